@@ -1,6 +1,7 @@
 # Alert rules for Prometheus. Compose and the Helm chart use this file.
 #
 # Each runbook_url is a path in the repository of Tidegate. If your pager needs full addresses, put yours before it.
+# Each dashboard_url is a path on the admin port, with the policy and the time of the alert. The same holds for it.
 # All rules work with any scrape interval up to one minute.
 groups:
   - name: tidegate
@@ -28,6 +29,8 @@ groups:
             {{ $labels.policy }}. Its onStoreFailure setting answers them: allow admits them all, deny rejects them all,
             local counts them on each node.
           runbook_url: docs/operations.md#tidegatedegraded
+          dashboard_url: >-
+            /#/policy?name={{ $labels.policy }}&at={{ query "time()" | first | value | printf "%.0f" }}
 
       # A node sends no ping while its circuit is open, and its circuit stays closed while it has no requests. So the
       # second part finds both, and the first part finds one lost shard of a Redis Cluster.
@@ -49,6 +52,8 @@ groups:
             Redis has not answered {{ $value }} of the nodes of {{ $labels.job }} for some minutes. Their policies
             answer requests without it.
           runbook_url: docs/operations.md#tidegatestoreaway
+          dashboard_url: >-
+            /#/?at={{ query "time()" | first | value | printf "%.0f" }}
 
       - alert: TidegateOverloaded
         expr: sum by (namespace, job) (rate(rate_limiter_refused_total[2m])) > 0
@@ -61,6 +66,8 @@ groups:
             The nodes of {{ $labels.job }} receive more than they can decide in time, and refuse {{ $value | humanize }}
             calls and connections a second. Limits stay in force.
           runbook_url: docs/operations.md#tidegateoverloaded
+          dashboard_url: >-
+            /#/?at={{ query "time()" | first | value | printf "%.0f" }}
 
       - alert: TidegateWrongConfiguration
         expr: max by (namespace, job) (rate_limiter_config_problems{topic="file"}) > 0
@@ -71,6 +78,8 @@ groups:
           summary: "{{ $labels.job }} has a wrong configuration file"
           description: The old limits stay in force, but a node that restarts may not come back.
           runbook_url: docs/operations.md#tidegatewrongconfiguration
+          dashboard_url: >-
+            /#/nodes?at={{ query "time()" | first | value | printf "%.0f" }}
 
       # Unusual is 10 percentage points more than in 95 % of the last day. So a new policy has some hours without
       # alerts, and a lasting change ends its alert after about an hour. Fewer than 60 denials in 10 minutes never fire.
@@ -89,6 +98,8 @@ groups:
             Policy {{ $labels.policy }} denied {{ $value | humanizePercentage }} of its requests in the last 10 minutes,
             much more than is usual for it. One client may send too much, or a limit may be too low.
           runbook_url: docs/operations.md#tidegateunusualdenials
+          dashboard_url: >-
+            /#/policy?name={{ $labels.policy }}&at={{ query "time()" | first | value | printf "%.0f" }}
 
       # The second part finds a node that runs alone beside others: another secret, or a broken network.
       - alert: TidegateNotJoined
@@ -108,6 +119,8 @@ groups:
             {{ $value }} of the nodes of {{ $labels.job }} do not exchange their counts with any other node. Each of
             them admits up to the whole limit.
           runbook_url: docs/operations.md#tidegatenotjoined
+          dashboard_url: >-
+            /#/nodes?at={{ query "time()" | first | value | printf "%.0f" }}
 
       # The second part finds a full table of keys: new keys then share counts.
       - alert: TidegateMemoryNearlyFull
@@ -124,6 +137,8 @@ groups:
             {{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory that it may use. When it is
             full, the node restarts and forgets its counts, or new keys share counts.
           runbook_url: docs/operations.md#tidegatememorynearlyfull
+          dashboard_url: >-
+            /#/nodes?at={{ query "time()" | first | value | printf "%.0f" }}
 
       - alert: TidegateCertificateExpiresSoon
         expr: |
@@ -137,3 +152,5 @@ groups:
             The certificate of the {{ $labels.port }} port expires at {{ $value | humanizeTimestamp }}. Renew it: nodes
             load the new files by themselves.
           runbook_url: docs/operations.md#tidegatecertificateexpiressoon
+          dashboard_url: >-
+            /#/nodes?at={{ query "time()" | first | value | printf "%.0f" }}

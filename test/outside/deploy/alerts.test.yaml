@@ -29,6 +29,7 @@ tests:
                 Redis does not answer in time for 100% of the requests of policy api. Its onStoreFailure setting answers
                 them: allow admits them all, deny rejects them all, local counts them on each node.
               runbook_url: docs/operations.md#tidegatedegraded
+              dashboard_url: /#/policy?name=api&at=900
 
   - name: TidegateDegraded ignores a restart of Redis, single late answers and an idle service
     interval: 1m
@@ -67,6 +68,7 @@ tests:
               summary: tidegate has a wrong configuration file
               description: The old limits stay in force, but a node that restarts may not come back.
               runbook_url: docs/operations.md#tidegatewrongconfiguration
+              dashboard_url: /#/nodes?at=900
 
   - name: TidegateOverloaded fires if requests are refused for minutes, and not for a moment
     interval: 1m
@@ -87,6 +89,7 @@ tests:
                 The nodes of tidegate receive more than they can decide in time, and refuse 10 calls and connections a
                 second. Limits stay in force.
               runbook_url: docs/operations.md#tidegateoverloaded
+              dashboard_url: /#/?at=900
 
   - name: TidegateStoreAway counts the nodes without an answer, with and without requests
     interval: 1m
@@ -117,6 +120,7 @@ tests:
                 Redis has not answered 2 of the nodes of tidegate for some minutes. Their policies answer requests
                 without it.
               runbook_url: docs/operations.md#tidegatestoreaway
+              dashboard_url: /#/?at=900
 
   - name: TidegateStoreAway finds one lost shard of a Redis Cluster, and ignores starts and short outages
     interval: 1m
@@ -146,6 +150,7 @@ tests:
                 Redis has not answered 1 of the nodes of cluster for some minutes. Their policies answer requests
                 without it.
               runbook_url: docs/operations.md#tidegatestoreaway
+              dashboard_url: /#/?at=840
       - { alertname: TidegateStoreAway, eval_time: 14m, exp_alerts: *lost-shard }
 
   - name: TidegateUnusualDenials compares a policy with its own past day
@@ -183,6 +188,7 @@ tests:
                 Policy api denied 50% of its requests in the last 10 minutes, much more than is usual for it. One client
                 may send too much, or a limit may be too low.
               runbook_url: docs/operations.md#tidegateunusualdenials
+              dashboard_url: /#/policy?name=api&at=91200
 
   - name: TidegateUnusualDenials ignores new services, restarts of nodes and the daily job
     interval: 1m
@@ -246,6 +252,7 @@ tests:
                 2 of the nodes of tidegate do not exchange their counts with any other node. Each of them admits up to
                 the whole limit.
               runbook_url: docs/operations.md#tidegatenotjoined
+              dashboard_url: /#/nodes?at=300
 
   - name: TidegateMemoryNearlyFull finds a full process and a full table of keys
     interval: 1m
@@ -272,6 +279,7 @@ tests:
                 full uses 95% of the memory that it may use. When it is full, the node restarts and forgets its counts,
                 or new keys share counts.
               runbook_url: docs/operations.md#tidegatememorynearlyfull
+              dashboard_url: /#/nodes?at=840
           - exp_labels: { severity: warning, job: tidegate, instance: keys }
             exp_annotations:
               summary: The memory of keys is nearly full
@@ -279,6 +287,7 @@ tests:
                 keys uses 100% of the memory that it may use. When it is full, the node restarts and forgets its counts,
                 or new keys share counts.
               runbook_url: docs/operations.md#tidegatememorynearlyfull
+              dashboard_url: /#/nodes?at=840
 
   - name: TidegateCertificateExpiresSoon fires a week before, once for all nodes
     interval: 1m
@@ -300,3 +309,4 @@ tests:
                 The certificate of the peers port expires at 1970-01-08 01:00:00 +0000 UTC. Renew it: nodes load the
                 new files by themselves.
               runbook_url: docs/operations.md#tidegatecertificateexpiressoon
+              dashboard_url: /#/nodes?at=3660

@@ -202,6 +202,7 @@ export const serviceStatus = resource("Status", {
   caller: text("Name of the caller's token or certificate"),
   degraded: listOf(text(), "Reasons why answers, or these figures, are not as usual"),
   nodes: listOf(nodeStatus),
+  unknownNodes: listOf(text(), "Names of nodes that do not report. `traffic` lacks their requests"),
   traffic: listOf(policyTraffic, "One for each policy"),
 });
 

@@ -75,7 +75,8 @@ const HEARTBEAT = `
 local now = redis.call('TIME')[1] * 1000
 redis.call('ZADD', KEYS[1], now, ARGV[1])
 redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
-redis.call('PEXPIRE', KEYS[1], ARGV[2])`;
+redis.call('PEXPIRE', KEYS[1], ARGV[2])
+return redis.call('ZRANGE', KEYS[1], 0, -1)`;
 
 /** The ClaimLog, as a sorted set. The position of an entry is its time in microseconds. */
 const CLAIMS = `
@@ -106,6 +107,8 @@ export class ThroughRedis implements Cluster, LogReplica {
   readonly #timers: Timers;
   #heartbeatAtMs = Number.NEGATIVE_INFINITY;
   #reportAtMs = Number.NEGATIVE_INFINITY;
+  /** The nodes at the last contact with Redis. */
+  #names: readonly string[] = [];
 
   constructor(redis: RedisCommands, prefix: string, node: OwnNode, timers: Timers) {
     this.#redis = redis;
@@ -167,12 +170,18 @@ export class ThroughRedis implements Cluster, LogReplica {
   }
 
   async reports(): ReturnType<Cluster["reports"]> {
-    const [[watched], all] = await Promise.all([
+    const asked = await Promise.all([
       this.#get("watched"),
       this.#send<string[]>("ZRANGE", this.#key("nodes"), 0, -1),
       this.#send("SET", this.#key("watched"), 1, "PX", WATCH_TTL_MS),
-    ]);
-    const names = all.filter((name) => name !== this.#node.name);
+    ]).catch((error: unknown) => {
+      if (this.#names.length === 0) throw error;
+    });
+    this.#names = asked?.[1] ?? this.#names;
+    const names = this.#names.filter((name) => name !== this.#node.name);
+    // Without Redis, the other nodes are unknown, not gone.
+    if (asked === undefined) return new Map(names.map((name) => [name, undefined]));
+    const [[watched]] = asked;
     if (names.length === 0) return new Map();
     // If the watch has just begun, the other nodes need a moment for their first report.
     for (let retries = watched === null ? 4 : 0; ; retries -= 1) {
@@ -205,7 +214,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     }
     if (nowMs - this.#heartbeatAtMs >= (isWatched ? REPORT_MS : HEARTBEAT_MS)) {
       this.#heartbeatAtMs = nowMs;
-      await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
+      this.#names = await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
     }
   }
 

@@ -2,6 +2,7 @@
 
 import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
+import { sayFirst } from "../../base/words.ts";
 import type { NodeStatus, ServiceStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { addTraffic } from "../traffic/traffic.ts";
@@ -9,10 +10,10 @@ import { addTraffic } from "../traffic/traffic.ts";
 export async function collectStatus(node: ServiceNode): Promise<Omit<ServiceStatus, "caller">> {
   const degraded: string[] = [];
   const reports: NodeReport[] = [];
+  const unknownNodes: string[] = [];
   try {
     for (const [name, text] of await node.otherReports()) {
-      if (text === undefined)
-        degraded.push(`Node ${name} does not report; its traffic is missing here.`);
+      if (text === undefined) unknownNodes.push(name);
       else reports.push(JSON.parse(text));
       await nextTurn(node.timers);
     }
@@ -28,10 +29,16 @@ export async function collectStatus(node: ServiceNode): Promise<Omit<ServiceStat
     return addTraffic(policy, own, node.timers);
   });
   const traffic = await inSlices(steps, node.timers);
-  degraded.unshift(...nodes.flatMap(findStoreFaults));
-  if (traffic.some((one) => one.degraded > 0)) {
+  if (unknownNodes.length > 0)
     degraded.push(
-      "In the last minute, some requests were answered without the store, by onStoreFailure.",
+      `The state and traffic of ${sayFirst(unknownNodes)} are unknown: no report arrives.`,
+    );
+  const outage = describeOutage(node, nodes);
+  degraded.unshift(...outage);
+  const affected = traffic.filter((one) => one.degraded > 0).map(({ policy }) => `\`${policy}\``);
+  if (outage.length === 0 && affected.length > 0) {
+    degraded.push(
+      `In the last minute, ${sayFirst(affected)} answered some requests without Redis, by onStoreFailure.`,
     );
   }
   for (const { status } of reports.filter(({ isOverloaded }) => isOverloaded)) {
@@ -42,12 +49,47 @@ export async function collectStatus(node: ServiceNode): Promise<Omit<ServiceStat
   if (new Set(nodes.map(({ fileHash }) => fileHash)).size > 1) {
     degraded.push("The nodes have different policies in their files.");
   }
-  return { node: node.name, degraded, nodes, traffic };
+  return { node: node.name, degraded, nodes, unknownNodes, traffic };
 }
 
-function findStoreFaults({ name, readiness: { store, circuits, reason } }: NodeStatus): string[] {
-  if (store !== "unavailable" && circuits.every(({ state }) => state === "closed")) return [];
+/** The effect of each onStoreFailure, for one policy and for several. */
+const EFFECTS = {
+  allow: ["admits all requests", "admit all requests"],
+  deny: ["refuses all requests", "refuse all requests"],
+  local: ["is counted by each node alone", "are counted by each node alone"],
+} as const;
+
+/** Returns the effect of an outage of Redis, and then its causes. Empty if there is no outage. */
+function describeOutage(node: ServiceNode, nodes: readonly NodeStatus[]): string[] {
+  const openOf = ({ readiness }: NodeStatus) =>
+    readiness.circuits.filter(({ state }) => state !== "closed");
+  const cut = nodes.filter(
+    (one) => one.readiness.store === "unavailable" || openOf(one).length > 0,
+  );
+  if (cut.length === 0) return [];
+  const times = cut.flatMap(openOf).map(({ since }) => since);
+  if (node.storeWatch.state === "unavailable") times.push(node.storeWatch.since);
+  const since = times.length > 0 ? ` since ${times.sort()[0]}` : "";
+  const shards = [...new Set(cut.flatMap(openOf).map((circuit) => circuit.node))];
+  const isPart = !shards.includes("") && shards.length > 0;
+  const where = cut.length < nodes.length ? ` for ${sayFirst(cut.map(({ name }) => name))}` : "";
+  const what = isPart ? `Redis at ${sayFirst(shards)}` : "Redis";
+  const { policies } = node.control;
+  const stored = [...policies.byName].filter(([, { options }]) =>
+    ["central", "hybrid"].includes(policies.coordinationOf(options)),
+  );
+  const effects = Object.entries(EFFECTS).flatMap(([mode, [one, several]]) => {
+    const names = stored
+      .filter(
+        ([, { options }]) =>
+          (options.shadow ? "allow" : (options.onStoreFailure ?? "allow")) === mode,
+      )
+      .map(([name]) => `\`${name}\``);
+    return names.length === 0 ? [] : `${sayFirst(names)} ${names.length > 1 ? several : one}`;
+  });
+  const effect = effects.join("; ") || "no policy counts there";
   return [
-    `The store does not answer node ${name}, so onStoreFailure decides${reason ? `: ${reason}` : ""}.`,
+    `${what} is down${where}${since}${isPart ? ". For its keys," : ":"} ${effect}.`,
+    ...cut.map(({ name, readiness }) => `Cause on ${name}: ${readiness.reason ?? "no answer"}.`),
   ];
 }

@@ -15,6 +15,8 @@ export type StoreState = "unknown" | "reachable" | "unavailable";
 
 export interface StoreWatch {
   readonly state: StoreState;
+  /** Time of the last change of state. */
+  readonly since: string;
   /** Why the last ping failed; undefined if it did not. */
   readonly reason: string | undefined;
   /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time. */
@@ -34,6 +36,7 @@ export interface StoreWatchOptions {
 export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreWatch {
   let state: StoreState = "unknown";
   let reason: string | undefined;
+  let since = timers.timestamp();
   let stopped = false;
   let lastPing = 0;
   let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
@@ -43,6 +46,7 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreW
     reason = next === "reachable" ? undefined : messageOf(cause);
     if (next === state) return;
     state = next;
+    since = timers.timestamp();
     changed(next, cause);
   }
 
@@ -81,6 +85,9 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreW
   return {
     get state() {
       return state;
+    },
+    get since() {
+      return since;
     },
     get reason() {
       return reason;

@@ -131,7 +131,10 @@ test("while Redis is away, changes stay and new ones are refused; an empty Redis
     summary: "Admitted: the store does not answer, so onStoreFailure decides.",
   });
   await eventually(async () =>
-    assert.match((await node.status()).degraded[0]!, /^The store does not answer/),
+    assert.match(
+      (await node.status()).degraded[0]!,
+      /^Redis is down since 20.*Z: `api`.* admits? all requests/,
+    ),
   );
   const empty = await startRedis({ port: redis.port });
   context.after(() => empty.stop());

@@ -30,7 +30,7 @@ const EFFECTS = {
   unlimited: "Unlimited",
   blocked: "Blocked",
 };
-const DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days"];
+const DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days", "never"];
 
 /** @param {Draft} draft @returns {Form} */
 export function overrideForm(draft) {
@@ -45,14 +45,15 @@ export function overrideForm(draft) {
     revision,
     read(fields) {
       const effect = isBlock ? "blocked" : String(fields.get("effect"));
-      const end = fields.get("end");
+      const end = String(fields.get("end")).trim();
       return {
         key: key ?? String(fields.get("key")).trim(),
         ...(effect === "limits" && { limits: readLimits(fields) }),
         ...(fields.get("plan") && { plan: fields.get("plan") }),
         ...(fields.get("only") && { only: true }),
         ...((effect === "unlimited" || effect === "blocked") && { [effect]: true }),
-        ...(end !== "never" && { [end === existing?.until ? "until" : "for"]: end }),
+        ...(end !== "never" &&
+          (existing && end === endOf(existing) ? { until: existing.until } : { for: end })),
       };
     },
   };
@@ -65,7 +66,7 @@ function OverrideFields({ draft }) {
   const [effect, setEffect] = useState(isBlock ? "blocked" : effectOf(existing));
   const { definition } = useService().policies.find(({ name }) => name === draft.policy) ?? {};
   const plans = Object.keys(definition?.plans ?? {});
-  const [end, setEnd] = useState(existing ? (existing.until ?? "never") : "1 hour");
+  const [end, setEnd] = useState(existing ? endOf(existing) : "1 hour");
   const others = otherMatches(key.trim());
   const keyField = html`<label>Key, pattern or address range
     <input name="key" required placeholder="e.g. user:42, trial-* or 10.0.0.0/8" onInput=${withValue(setKey)} />
@@ -90,14 +91,15 @@ function OverrideFields({ draft }) {
       (effect === "limits" || effect === "plan") &&
       html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`
     }
-    <label>Ends
-      <select name="end" value=${end} onChange=${withValue(setEnd)}>
-        ${existing?.until && html`<option value=${existing.until}>${localTime(existing.until)}</option>`}
-        ${DURATIONS.map((value) => html`<option value=${value}>in ${value}</option>`)}
-        <option>never</option>
-      </select>
-    </label>`;
+    <label>Ends after
+      <input name="end" required list="ends" value=${end} onInput=${withValue(setEnd)} />
+      <small>Any duration, such as 2h or 1d12h, or never</small>
+    </label>
+    <datalist id="ends">${DURATIONS.map((value) => html`<option value=${value} />`)}</datalist>`;
 }
+
+/** @param {OverrideEntry} override */
+const endOf = ({ until }) => (until ? localTime(until) : "never");
 
 /** @param {OverrideEntry | undefined} override */
 function effectOf(override) {

@@ -88,7 +88,7 @@ function Header({ path, caller, isLive }) {
     <${SearchForm} />
     <div class="actions caller">
       <span class="badge ${isLive ? "good" : "bad"}">${isLive ? "live" : "offline"}</span>
-      <span class="muted">${caller}</span>
+      <span class="muted">${hasToken() || caller !== "local" ? `Signed in as ${caller}` : "No sign-in"}</span>
       ${hasToken() && html`<button onClick=${() => setToken()}>Sign out</button>`}
     </div>
   </header>`;

@@ -8,15 +8,20 @@ import { useService } from "./service.js";
 /** @import { NodeStatus } from "../../../../node/resources.ts" */
 
 export function NodesPage() {
-  const { nodes, node: own } = useService().status;
+  const { nodes, unknownNodes, node: own } = useService().status;
   const reference = nodes.find(({ name }) => name === own);
   const cards = nodes
     .toSorted((first, second) => first.name.localeCompare(second.name))
     .map(
       (node) => html`<li key=${node.name}><${NodeCard} node=${node} reference=${reference} /></li>`,
     );
-  return html`<${PageHead} title="Nodes" note="${plural(nodes.length, "node")}, as seen by ${own}" />
-    <div class="cards"><ul class="rows">${cards}</ul></div>`;
+  const unknown = unknownNodes.map(
+    (name) => html`<li key=${name}><${Card} title=${name} aside=${badge("unknown", false)}>
+      <p class="muted">No report arrives from this node. It may still answer requests.</p>
+    <//></li>`,
+  );
+  return html`<${PageHead} title="Nodes" note="${plural(nodes.length + unknown.length, "node")}, as seen by ${own}" />
+    <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>`;
 }
 
 /** @param {{ node: NodeStatus, reference?: NodeStatus }} props */
