@@ -142,16 +142,20 @@ tests:
     alert_rule_test:
       - alertname: TidegateStoreAway
         eval_time: 12m
-        exp_alerts: &lost-shard
+        exp_alerts:
           - exp_labels: { severity: warning, job: cluster }
-            exp_annotations:
+            exp_annotations: &lost-shard
               summary: Redis does not answer Tidegate
               description: >-
                 Redis has not answered 1 of the nodes of cluster for some minutes. Their policies answer requests
                 without it.
               runbook_url: docs/operations.md#tidegatestoreaway
-              dashboard_url: /#/?at=840
-      - { alertname: TidegateStoreAway, eval_time: 14m, exp_alerts: *lost-shard }
+              dashboard_url: /#/?at=720
+      - alertname: TidegateStoreAway
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: cluster }
+            exp_annotations: { <<: *lost-shard, dashboard_url: "/#/?at=840" }
 
   - name: TidegateUnusualDenials compares a policy with its own past day
     interval: 1m
@@ -279,7 +283,7 @@ tests:
                 full uses 95% of the memory that it may use. When it is full, the node restarts and forgets its counts,
                 or new keys share counts.
               runbook_url: docs/operations.md#tidegatememorynearlyfull
-              dashboard_url: /#/nodes?at=840
+              dashboard_url: /#/nodes?at=720
           - exp_labels: { severity: warning, job: tidegate, instance: keys }
             exp_annotations:
               summary: The memory of keys is nearly full
@@ -287,7 +291,7 @@ tests:
                 keys uses 100% of the memory that it may use. When it is full, the node restarts and forgets its counts,
                 or new keys share counts.
               runbook_url: docs/operations.md#tidegatememorynearlyfull
-              dashboard_url: /#/nodes?at=840
+              dashboard_url: /#/nodes?at=720
 
   - name: TidegateCertificateExpiresSoon fires a week before, once for all nodes
     interval: 1m

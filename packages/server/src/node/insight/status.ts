@@ -90,6 +90,6 @@ function describeOutage(node: ServiceNode, nodes: readonly NodeStatus[]): string
   const effect = effects.join("; ") || "no policy counts there";
   return [
     `${what} is down${where}${since}${isPart ? ". For its keys," : ":"} ${effect}.`,
-    ...cut.map(({ name, readiness }) => `Cause on ${name}: ${readiness.reason ?? "no answer"}.`),
+    ...new Set(cut.map(({ readiness }) => `Cause: ${readiness.reason ?? "no answer"}.`)),
   ];
 }

@@ -1,51 +1,83 @@
-// Traffic over time, drawn by uPlot in the colours of the style sheet.
+// Traffic and events over time, drawn by uPlot in the colours of the style sheet. Dragging zooms.
 
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { short } from "./format.js";
+import { localTime, short } from "./format.js";
 import { html } from "./html.js";
+import { between, withRange } from "./range.js";
 
-/** @import { TrafficPoint } from "../../../../node/resources.ts" */
+/** @import { History } from "../../../../node/history-resources.ts" */
 
 /**
  * @typedef {object} Line
  * @property {string} label
  * @property {string} tone name of a colour
- * @property {Exclude<keyof TrafficPoint, "at"> | number} value a member of the points, or a limit
+ * @property {number[] | number} values one for each step, or a limit
  */
 
-/** @typedef {{ title: string, points: readonly TrafficPoint[], lines: Line[], isSmall?: boolean }} Props */
+/** @typedef {{ title: string, history: History, lines: Line[], isSmall?: boolean }} Props */
 
-/** @type {Line[]} */
-export const OUTCOMES = [
-  { label: "Admitted", tone: "accent", value: "allowed" },
-  { label: "Denied", tone: "bad", value: "denied" },
-];
+const OUTCOMES = /** @type {const} */ ([
+  ["allowed", "Admitted", "accent"],
+  ["denied", "Denied", "bad"],
+  ["degraded", "Degraded", "warn"],
+  ["candidateDenied", "Candidate would deny", "candidate"],
+]);
+
+/**
+ * Returns the lines of the requests, added up. Rare outcomes have a line only if they occur.
+ * @param {readonly { points: readonly Partial<Record<(typeof OUTCOMES)[number][0], number>>[] }[]} all
+ * @returns {Line[]}
+ */
+export function outcomeLines(all) {
+  return OUTCOMES.map(([name, label, tone]) => {
+    const values = (all[0]?.points ?? []).map((_, step) =>
+      all.reduce((sum, { points }) => sum + (points[step]?.[name] ?? 0), 0),
+    );
+    return { label, tone, values };
+  }).filter(({ values }, index) => (index < 2 ? values.length > 0 : values.some(Boolean)));
+}
+
+/** In seconds. */
+const TICKS = [1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map((m) => 60 * m);
+
+/** @param {string} name */
+const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
+/** @param {string} iso */
+const secondsOf = (iso) => Date.parse(iso) / 1_000;
 
 const DARK = matchMedia("(prefers-color-scheme: dark)");
 
-/** @param {Props} props */
+/** @param {Omit<Props, "history"> & { history: History | undefined }} props */
 export function Chart(props) {
-  if (props.points.length === 0) {
-    return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">No traffic to draw yet.</p>`;
+  if (props.history === undefined || props.lines.length === 0) {
+    const text = props.history?.isOn && props.history.gaps.length === 0 ? "Nothing to draw in this range." : "Unknown.";
+    return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">${text}</p>`;
   }
   return html`<${Plot} key=${props.lines.map(({ label }) => label).join()} ...${props} />`;
 }
 
 /** @param {Props} props */
-function Plot({ title, points, lines, isSmall = false }) {
+function Plot({ title, history, lines, isSmall = false }) {
   const element = useRef(/** @type {HTMLElement | null} */ (null));
   const plot = useRef(/** @type {uPlot | undefined} */ (undefined));
-  const columns = lines.map(({ value }) =>
-    points.map((point) => (typeof value === "number" ? value : point[value])),
+  const events = useRef(history.events);
+  events.current = history.events;
+  const [from, step] = [secondsOf(history.from), history.stepMs / 1_000];
+  const steps = Math.round((secondsOf(history.to) - from) / step);
+  // One more point ends the last step.
+  const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
+  const columns = lines.map(({ values }) =>
+    times.map((_, index) => (typeof values === "number" ? values : (values[Math.min(index, steps - 1)] ?? 0))),
   );
   /** @type {uPlot.AlignedData} */
-  const data = [points.map(({ at }) => Date.parse(at) / 1_000), ...columns];
+  const data = [times, ...columns];
   useLayoutEffect(() => plot.current?.setData(data));
   useLayoutEffect(() => {
     const parent = /** @type {HTMLElement} */ (element.current);
-    const size = () => ({ width: parent.clientWidth, height: isSmall ? 64 : 220 });
-    const created = new uPlot({ ...size(), ...plotOptions(lines, isSmall) }, data, parent);
+    const size = () => ({ width: parent.clientWidth, height: isSmall ? 96 : 200 });
+    const hooks = { drawAxes: [(/** @type {uPlot} */ own) => drawEvents(own, events.current)], setSelect: [zoom] };
+    const created = new uPlot({ ...size(), ...plotOptions(lines, isSmall), hooks }, data, parent);
     plot.current = created;
     // A resize inside the observer's callback would trigger the observer again.
     const observer = new ResizeObserver(() =>
@@ -61,63 +93,87 @@ function Plot({ title, points, lines, isSmall = false }) {
       plot.current = undefined;
     };
   }, []);
-  const latest = lines.map(({ label }, index) => `${label} ${short(columns[index]?.at(-1) ?? 0)}`);
-  return html`<div class="chart" ref=${element} role="img" aria-label="${title}, per second: ${latest.join(", ")}" />`;
+  const peaks = lines.map(({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? [])))}`);
+  return html`<div class="chart" ref=${element} role="img" aria-label="${title}, at most: ${peaks.join(", ")}" />`;
+}
+
+/** @param {uPlot} plot */
+function zoom(plot) {
+  const { left, width } = plot.select;
+  const msAt = (/** @type {number} */ x) => Math.round(1_000 * plot.posToVal(x, "x"));
+  if (width > 0) location.hash = withRange(between(msAt(left), msAt(left + width)));
+}
+
+/** An outage is a band; any other event is a line with its kind. @param {uPlot} plot @param {History["events"]} events */
+function drawEvents(plot, events) {
+  const { ctx, bbox } = plot;
+  const end = bbox.left + bbox.width;
+  const xOf = (/** @type {string} */ at) => Math.max(bbox.left, Math.min(end, plot.valToPos(secondsOf(at), "x", true)));
+  let free = 0;
+  ctx.save();
+  Object.assign(ctx, { font: `${11 * devicePixelRatio}px system-ui`, textAlign: "left", textBaseline: "bottom" });
+  for (const { at, until, kind } of events) {
+    const x = xOf(at);
+    const width = kind === "outage" ? (until ? xOf(until) : end) - x : 0;
+    const tone = colour(kind === "outage" ? "warn" : "muted");
+    ctx.fillStyle = `${tone}${width > 2 ? 20 : 80}`;
+    ctx.fillRect(x, bbox.top, Math.max(width, devicePixelRatio), bbox.height);
+    if (x < free) continue;
+    const textWidth = ctx.measureText(`${kind} `).width;
+    ctx.fillStyle = tone;
+    ctx.fillText(kind, Math.min(x, ctx.canvas.width - textWidth), bbox.top - 1);
+    free = x + textWidth;
+  }
+  ctx.restore();
 }
 
 /** @param {Line[]} lines @param {boolean} isSmall @returns {Omit<uPlot.Options, "width" | "height">} */
 function plotOptions(lines, isSmall) {
-  /** @param {string} name */
-  const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
-  /** @param {number} seconds */
-  const clock = (seconds) => new Date(seconds * 1_000).toLocaleTimeString("en-GB");
+  /** At midnight, the day. @param {number} seconds */
+  const clock = (seconds) => {
+    const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").slice(0, 5);
+    return time === "00:00" ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" }) : time;
+  };
   /** Without a cursor, the legend has the latest values. @type {(format: typeof clock) => uPlot.Series.Value} */
   const legend = (format) => (plot, value, series) =>
     format(value ?? plot.data[series]?.at(-1) ?? 0);
   const axis = {
-    show: !isSmall,
     font: "12px system-ui",
     stroke: () => colour("muted"),
     grid: { stroke: () => colour("border"), width: 1 },
     ticks: { show: false },
   };
   return {
-    padding: isSmall ? [4, 4, 4, 4] : [12, 20, 0, 0],
+    padding: [16, 20, 0, 0],
     legend: {
       show: !isSmall,
       markers: { width: 0, fill: (_, series) => `var(--${lines[series - 1]?.tone})` },
     },
-    cursor: { show: !isSmall, y: false, drag: { x: false } },
+    cursor: { y: false, drag: { setScale: false, dist: 3 } },
     scales: {
-      x: { range: (plot) => timeRange(plot.data[0]) },
       y: { range: (_plot, _min, max) => [0, max * 1.1 || 1] },
     },
     axes: [
       {
         ...axis,
-        size: 30,
+        size: 24,
         space: 70,
-        incrs: [60, 120, 300, 600],
-        values: (_, ticks) => ticks.map((tick) => clock(tick).slice(0, 5)),
+        incrs: TICKS,
+        values: (_, ticks) => ticks.map(clock),
       },
-      { ...axis, size: 48, values: (_, ticks) => ticks.map(short) },
+      { ...axis, size: 48, space: 24, values: (_, ticks) => ticks.map(short) },
     ],
     series: [
-      { label: "Time", value: legend(clock) },
-      ...lines.map(({ label, tone, value }) => ({
+      { label: "Time", value: legend((seconds) => localTime(new Date(seconds * 1_000).toISOString())) },
+      ...lines.map(({ label, tone, values }) => ({
         label,
         value: legend(short),
         width: 2,
         stroke: () => colour(tone),
-        points: { show: (/** @type {uPlot} */ plot) => plot.data[0].length === 1 },
-        ...(typeof value === "number" ? { dash: [8, 6] } : { fill: () => `${colour(tone)}18` }),
+        points: { show: false },
+        paths: uPlot.paths.stepped?.({ align: 1 }) ?? (() => null),
+        ...(typeof values === "number" ? { dash: [8, 6] } : { fill: () => `${colour(tone)}18` }),
       })),
     ],
   };
-}
-
-/** At least a minute, so that the axis has a label. @param {uPlot.AlignedData[0]} times @returns {[number, number]} */
-function timeRange(times) {
-  const last = times.at(-1) ?? 0;
-  return [Math.min(times[0] ?? 0, last - 60), last];
 }

@@ -69,15 +69,19 @@ export function Facts({ of, kind = "facts" }) {
   </dl>`;
 }
 
-/** Returns the sums of some traffic, for Facts. @param {readonly (PolicyTraffic | undefined)[]} traffic */
-export function trafficFacts(traffic) {
+/**
+ * Returns the sums of some traffic, for Facts.
+ * @param {readonly (Pick<PolicyTraffic, "allowed" | "denied" | "distinctKeys" | "degraded"> | undefined)[]} traffic
+ * @param {boolean} isPartial whether an unknown part is missing
+ */
+export function trafficFacts(traffic, isPartial) {
   /** @param {"allowed" | "denied" | "distinctKeys" | "degraded"} name */
   const sum = (name) => traffic.reduce((total, one) => total + (one?.[name] ?? 0), 0);
   const denied = sum("denied");
   const requests = sum("allowed") + denied;
   const share = html`<small>${percent(denied, requests)}</small>`;
   return {
-    Requests: short(requests),
+    Requests: html`${short(requests)}${isPartial && html` <small>+ unknown</small>`}`,
     Denied: denied > 0 ? html`<span class="bad">${short(denied)}</span> ${share}` : "0",
     "Distinct keys": short(sum("distinctKeys")),
     Degraded:

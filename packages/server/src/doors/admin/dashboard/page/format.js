@@ -44,16 +44,30 @@ export function localTime(iso) {
 export const withLocalTimes = (sentence) =>
   sentence.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, localTime);
 
+/** Splits the fragment of a URL. @param {string} hash */
+export function pageOf(hash) {
+  const [path = ""] = hash.split("?", 1);
+  return { page: path.slice(2), query: new URLSearchParams(hash.slice(path.length)) };
+}
+
+/** @param {[string, string]} entry of a query */
+const isRange = ([name]) => ["from", "to", "last", "at"].includes(name);
+
 /**
  * Returns the URL of a page. It is a fragment, so the service has a single document.
  * @param {string} page
  * @param {Record<string, string>} query
+ * @param {Record<string, string>} [range] by default, that of the current page
  */
-export const linkTo = (page, query) => `#/${page}?${new URLSearchParams(query)}`;
+export function linkTo(page, query = {}, range = undefined) {
+  const kept = range ? Object.entries(range) : [...pageOf(location.hash).query].filter(isRange);
+  const all = [...Object.entries(query).filter((entry) => !isRange(entry)), ...kept];
+  return `#/${page}${all.length > 0 ? "?" : ""}${new URLSearchParams(all)}`;
+}
 
 /** Returns the other keys that an override for `key` matches, in words; undefined for none. @param {string} key */
 export function otherMatches(key) {
   if (key.includes("*")) return "every key that matches this pattern; * stands for any text";
-  const isRange = /^(\d+(\.\d+){3}|[\da-f]*:[\da-f]*:[^/]*)\/\d+$/i.test(key);
-  return isRange ? "every address in this range" : undefined;
+  const isNetwork = /^(\d+(\.\d+){3}|[\da-f]*:[\da-f]*:[^/]*)\/\d+$/i.test(key);
+  return isNetwork ? "every address in this range" : undefined;
 }

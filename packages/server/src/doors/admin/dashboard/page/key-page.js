@@ -1,6 +1,7 @@
-// A key of a policy: the explanation of its next decision, and the buttons that change it.
+// A key of a policy: its denials, its next decision, and the buttons that change it.
 
 import { useResource } from "./api.js";
+import { Chart, outcomeLines } from "./chart.js";
 import {
   Bar,
   Byline,
@@ -14,31 +15,41 @@ import {
   withFields,
 } from "./components.js";
 import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
+import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";
-import { useService, useTraffic } from "./service.js";
+import { currentRange } from "./range.js";
+import { useMayChange, useService, useTraffic } from "./service.js";
 
 /** @import { Denial, Explanation, Outlook } from "../../../../node/resources.ts" */
 
 /** @param {{ query: URLSearchParams }} props */
 export function KeyPage({ query }) {
   const { open, version } = useService();
+  const mayChange = useMayChange();
+  const asked = [...query].filter(([name]) => ["policy", "key", "cost", "plan", "id"].includes(name));
+  const request = new URLSearchParams({ ...Object.fromEntries(asked), ...currentRange() });
   /** @type {ReturnType<typeof useResource<Explanation>>} */
-  const { data, problem } = useResource(`explain?${query}`, version);
+  const { data, problem } = useResource(`explain?${request}`, version);
   if (data === undefined) return html`<${PageHead} title="Key" /><${Loading} problem=${problem} />`;
-  const { policy, key, revision, override, candidate, denial } = data;
-  const exceeded = data.limits.findIndex(({ name }) => !data.allowed && name === data.limitName);
-  const draft = { policy, key, revision, exceeded, limits: data.definitions };
+  const { policy, key, revision, override, candidate, denial, recent } = data;
+  const limitName = recent?.limitName ?? (data.allowed ? undefined : data.limitName);
+  const exceeded = data.limits.findIndex(({ name }) => name === limitName);
+  const limits = data.definitions.map((limit, index) => (index === exceeded && recent?.raised) || limit);
+  const draft = { policy, key, revision, exceeded, limits };
   const existing = override?.key === key ? override : undefined;
   const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "admit" : "deny"}</span>`;
+  const buttons = html`
+    <button class="primary" onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
+    <button onClick=${() => open(overrideForm({ ...draft, isBlock: true }))}>Block</button>
+    <button onClick=${() => open(resetForm(draft))}>Reset</button>`;
   return html`<${PageHead} title="Key" heading=${html`<${Key} value=${key} />`}
       note=${html`Key of the policy <${PolicyLink} name=${policy} />`}>
-      <button class="primary" onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
-      <button onClick=${() => open(overrideForm({ ...draft, isBlock: true }))}>Block</button>
-      <button onClick=${() => open(resetForm(draft))}>Reset</button>
+      ${mayChange(policy) && buttons}
     <//>
     <${ProblemNotice} problem=${problem} />
     <${Answer} explanation=${data} />
+    <${KeyHistory} explanation=${data} />
     <div class="split">
       <div class="stack">
         ${denial && html`<${PastDenial} denial=${denial} />`}
@@ -51,16 +62,49 @@ export function KeyPage({ query }) {
 }
 
 /** @param {{ explanation: Explanation }} props */
-function Answer({ explanation: { policy, key, allowed, summary, admittedAt } }) {
+function Answer({ explanation: { policy, key, allowed, summary, admittedAt, recent } }) {
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
-  return html`<section class="notice outlook ${allowed ? "good" : "bad"}">
-    <h2>${summary}</h2>
+  const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
+  const lead = recent ? withLocalTimes(recent.summary) : lately;
+  const tone = !allowed || denials ? "bad" : recent ? "warn" : "good";
+  return html`<section class="notice verdict ${tone}">
+    <h2>${lead ?? summary}</h2>
+    ${recent && html`<p>${withLocalTimes(recent.remedy)}</p>`}
     <p>
-      ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}. `}
-      ${denials && `At least ${plural(denials, "denial")} in the last minute.`}
+      ${lead && html`The next request: <span>${summary} </span>`}
+      ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}.`}
     </p>
   </section>`;
+}
+
+/** @param {{ explanation: Explanation }} props */
+function KeyHistory({ explanation: { policy, key, limits } }) {
+  const past = useHistory({ policy, key });
+  const { history, perStep } = past;
+  const range = html`<${Range} past=${past} />`;
+  if (!history?.key) {
+    const isKept = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
+    const text = "This key has no history in this range: it was never among the most denied or most used.";
+    return html`${range}${isKept && html`<p class="notice accent">${text}</p>`}`;
+  }
+  // A key may take a whole daily quota in one step, so a limit is never spread over its window.
+  const [lowest] = limits
+    .flatMap(({ name, limit, windowMs }) => {
+      if (windowMs === undefined) return [];
+      return { label: `Limit “${name}” now`, tone: "bad", values: limit * Math.max(1, history.stepMs / windowMs) };
+    })
+    .sort((first, second) => first.values - second.values);
+  const taken = { label: "Taken", tone: "accent", values: history.key.points.map(({ units }) => units) };
+  return html`${range}<div class="columns">
+    <${Card} title="Requests" aside=${perStep}>
+      <${Chart} title="Requests" history=${history} lines=${outcomeLines([history.key])} />
+    <//>
+    <${Card} title="Units and limit" aside=${perStep}>
+      <${Chart} title="Units" history=${history} lines=${lowest ? [taken, lowest] : [taken]} />
+    <//>
+    ${!past.isLive && html`<${Events} past=${past} />`}
+  </div>`;
 }
 
 /** @param {{ outlook: Outlook }} props */
@@ -88,10 +132,11 @@ function Usage({ outlook: { limits, allowed, limitName } }) {
 /** @param {{ explanation: Explanation }} props */
 function Override({ explanation: { override, policy, revision } }) {
   const { open } = useService();
+  const mayChange = useMayChange()(policy);
   if (override === undefined) return undefined;
   const { key, origin, summary } = override;
   const remove = () => open(removeOverrideForm({ policy, key, revision }, override));
-  return html`<${Card} title="Override" aside=${origin && html`<button onClick=${remove}>Remove</button>`}>
+  return html`<${Card} title="Override" aside=${mayChange && origin && html`<button onClick=${remove}>Remove</button>`}>
     <div><${Key} value=${key} /><p class="lead">${withLocalTimes(summary)}</p><${Byline} origin=${origin} /></div>
   <//>`;
 }

@@ -6,14 +6,15 @@ import { hasToken, isAccessProblem, setToken, useResource } from "./api.js";
 import { ChangeDialog } from "./change-dialog.js";
 import { ChangesPage, undoForm } from "./changes-page.js";
 import { Loading, PageHead } from "./components.js";
-import { withLocalTimes } from "./format.js";
+import { linkTo, pageOf, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
 import { KeyPage } from "./key-page.js";
 import { NodesPage } from "./nodes-page.js";
 import { OverviewPage } from "./overview-page.js";
 import { PolicyPage } from "./policy-page.js";
+import { around } from "./range.js";
 import { SearchForm, SearchPage } from "./search-page.js";
-import { Service } from "./service.js";
+import { Service, useService } from "./service.js";
 import { SignInPage } from "./sign-in-page.js";
 
 /** @import { ChangeEntry, PolicyList, ServiceStatus } from "../../../../node/resources.ts" */
@@ -21,14 +22,14 @@ import { SignInPage } from "./sign-in-page.js";
 /** @import { Form } from "./service.js" */
 
 const PAGES = new Map([
-  ["#/", OverviewPage],
-  ["#/policy", PolicyPage],
-  ["#/search", SearchPage],
-  ["#/key", KeyPage],
-  ["#/nodes", NodesPage],
-  ["#/changes", ChangesPage],
+  ["", OverviewPage],
+  ["policy", PolicyPage],
+  ["search", SearchPage],
+  ["key", KeyPage],
+  ["nodes", NodesPage],
+  ["changes", ChangesPage],
 ]);
-const MENU = { "#/": "Overview", "#/nodes": "Nodes", "#/changes": "Changes" };
+const MENU = { "": "Overview", "nodes": "Nodes", "changes": "Changes" };
 
 const UnknownPage = () =>
   html`<${PageHead} title="Unknown page" note="Choose a page from the menu." />`;
@@ -49,13 +50,12 @@ function Dashboard() {
   if (isAccessProblem(problem)) return html`<${SignInPage} problem=${problem} />`;
   if (!status.data || !policies.data) return html`<main><${Loading} problem=${problem} /></main>`;
 
-  const [path = ""] = hash.split("?", 1);
-  const query = new URLSearchParams(hash.slice(path.length));
+  const { page, query } = pageOf(hash);
   return html`<${Service.Provider} value=${{ ...policies.data, status: status.data, version, open }}>
-    <${Header} path=${path} caller=${status.data.caller} isLive=${!problem} />
+    <${Header} page=${page} caller=${status.data.caller} isLive=${!problem} />
     <main tabindex="-1">
       <${Warnings} status=${status.data} problem=${problem} />
-      <${PAGES.get(path) ?? UnknownPage} key=${hash} query=${query} />
+      <${PAGES.get(page) ?? UnknownPage} key=${hash} query=${query} />
       <div class="toast" role="status">
         ${saved && html`<${Saved} change=${saved} open=${open} dismiss=${() => setSaved(undefined)} />`}
       </div>
@@ -77,14 +77,14 @@ function useHash() {
   return hash || "#/";
 }
 
-/** @param {{ path: string, caller: string, isLive: boolean }} props */
-function Header({ path, caller, isLive }) {
+/** @param {{ page: string, caller: string, isLive: boolean }} props */
+function Header({ page, caller, isLive }) {
   const links = Object.entries(MENU).map(
-    ([href, label]) => html`<a href=${href} aria-current=${href === path && "page"}>${label}</a>`,
+    ([name, label]) => html`<a href=${linkTo(name)} aria-current=${name === page && "page"}>${label}</a>`,
   );
   return html`<header>
     <p class="brand"><img src="dashboard/icon.svg" alt="" />Tidegate</p>
-    <nav>${links}</nav>
+    <nav aria-label="Pages">${links}</nav>
     <${SearchForm} />
     <div class="actions caller">
       <span class="badge ${isLive ? "good" : "bad"}">${isLive ? "live" : "offline"}</span>
@@ -102,20 +102,33 @@ function Warnings({ status, problem }) {
     return `${nodes.map(({ name }) => name).join(", ")}: ${sentence}`;
   });
   return html`${problem && warning("These figures are out of date", [`${problem.detail} Retrying…`], "bad")}
-    ${warning("Degraded", status.degraded)}
+    ${warning("Degraded", status.degraded, "warn", 2)}
     ${warning("Needs attention", withNodes)}`;
 }
 
 /** Many nodes can fail at once, so later sentences are folded. @param {string} title @param {readonly string[]} all */
-function warning(title, all, tone = "warn") {
-  const [first, ...others] = all.map((sentence) => html`<p>${withLocalTimes(sentence)}</p>`);
+function warning(title, all, tone = "warn", shown = 1) {
+  const first = all.map((sentence) => html`<p><${Linked} sentence=${sentence} /></p>`);
+  const others = first.splice(shown);
   const more = html`<details><summary>${others.length} more</summary>${others}</details>`;
   return (
-    first &&
+    first.length > 0 &&
     html`<div class="notice ${tone}" role="alert">
       <strong>${title}</strong>${first}${others.length > 0 && more}
     </div>`
   );
+}
+
+/** Links the policies in a sentence, and its time, to the traffic of that time. @param {{ sentence: string }} props */
+function Linked({ sentence }) {
+  const { policies } = useService();
+  const since = /\d{4}-[\d-]+T[\d:.]+Z/.exec(sentence)?.[0];
+  const range = since ? { from: around(since).from } : {};
+  return sentence.split(/(`[^`]+`|\d{4}-[\d-]+T[\d:.]+Z)/).map((part) => {
+    if (part === since) return html`<a href=${linkTo("", {}, range)}>${withLocalTimes(part)}</a>`;
+    const name = policies.find((policy) => part === `\`${policy.name}\``)?.name;
+    return name ? html`<a href=${linkTo("policy", { name }, range)}>${name}</a>` : withLocalTimes(part);
+  });
 }
 
 /** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */

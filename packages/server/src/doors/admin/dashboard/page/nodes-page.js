@@ -2,6 +2,7 @@
 
 import { Card, Facts, PageHead } from "./components.js";
 import { duration, exact, localTime, plural } from "./format.js";
+import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { useService } from "./service.js";
 
@@ -9,6 +10,7 @@ import { useService } from "./service.js";
 
 export function NodesPage() {
   const { nodes, unknownNodes, node: own } = useService().status;
+  const past = useHistory();
   const reference = nodes.find(({ name }) => name === own);
   const cards = nodes
     .toSorted((first, second) => first.name.localeCompare(second.name))
@@ -21,7 +23,9 @@ export function NodesPage() {
     <//></li>`,
   );
   return html`<${PageHead} title="Nodes" note="${plural(nodes.length + unknown.length, "node")}, as seen by ${own}" />
-    <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>`;
+    <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>
+    <${Range} past=${past} />
+    <${Events} past=${past} />`;
 }
 
 /** @param {{ node: NodeStatus, reference?: NodeStatus }} props */

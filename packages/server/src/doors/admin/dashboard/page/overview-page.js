@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { call } from "./api.js";
-import { Chart, OUTCOMES } from "./chart.js";
+import { Chart, outcomeLines } from "./chart.js";
 import {
   Card,
   Facts,
@@ -14,8 +14,9 @@ import {
   useFilter,
 } from "./components.js";
 import { plural } from "./format.js";
+import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
-import { useService, useTraffic } from "./service.js";
+import { useService } from "./service.js";
 import { TopKeys } from "./top-keys.js";
 
 /** @import { PolicyEntry } from "../../../../node/resources.ts" */
@@ -25,19 +26,30 @@ export function OverviewPage() {
   const { status, policies } = useService();
   const [problem, setProblem] = useState(/** @type {Problem | undefined} */ (undefined));
   const filter = useFilter("Filter policies");
-  const mostDenied = status.traffic
+  const past = useHistory();
+  const { unknownNodes } = status;
+  const known = unknownNodes.length > 0 ? `${status.nodes.length} of ` : "";
+  const nodes = past.isLive ? ` on ${known}${plural(status.nodes.length + unknownNodes.length, "node")}` : "";
+  const mostDenied = past.traffic
     .flatMap(({ policy, mostDenied }) => mostDenied.map((entry) => ({ ...entry, policy })))
     .sort((first, second) => second.count - first.count);
   /** @param {PolicyEntry} policy */
-  const row = (policy) => html`<li key=${policy.name}><${PolicyCard} policy=${policy} /></li>`;
-  return html`<${PageHead} title="Overview" note="Traffic of the last minute on ${plural(status.nodes.length, "node")}">
+  const row = (policy) => html`<li key=${policy.name}><${PolicyCard} policy=${policy} past=${past} /></li>`;
+  return html`<${PageHead} title="Overview" note="${past.note}${nodes}">
       ${policies.length > 6 && filter.field}
       <button onClick=${() => downloadPolicies().then(setProblem)}>Download as YAML</button>
     <//>
     <${ProblemNotice} problem=${problem} />
-    <${Facts} kind="figures tiles" of=${trafficFacts(status.traffic)} />
+    <${Range} past=${past} />
+    <${Facts} kind="figures tiles" of=${trafficFacts(past.traffic, past.isPartial)} />
+    <${Card} title="Requests" aside="${past.perStep} · drag to zoom">
+      <${Chart} title="Requests" history=${past.history} lines=${outcomeLines(past.history?.policies ?? [])} />
+    <//>
     <div class="split mirrored">
-      <${TopKeys} title="Limited now" unit="denials" tone="bad" keys=${mostDenied} />
+      <div class="stack">
+        <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied} />
+        <${Events} past=${past} />
+      </div>
       <div class="cards">
         <${Rows} items=${policies.filter(({ name }) => filter.matches(name))} row=${row} size=${24}
           empty="No policies found." />
@@ -45,9 +57,10 @@ export function OverviewPage() {
     </div>`;
 }
 
-/** @param {{ policy: PolicyEntry }} props */
-function PolicyCard({ policy: { name, coordination, summary, definition, overrideCount } }) {
-  const traffic = useTraffic(name);
+/** @param {{ policy: PolicyEntry, past: import("./history.js").Past }} props */
+function PolicyCard({ policy: { name, coordination, summary, definition, overrideCount }, past }) {
+  const traffic = past.traffic.find(({ policy }) => policy === name);
+  const lines = outcomeLines(past.history?.policies.filter(({ policy }) => policy === name) ?? []);
   const badges = html`
     ${definition.shadow && html`<span class="badge warn">shadow</span>`}
     ${definition.candidate && html`<span class="badge candidate">candidate</span>`}
@@ -55,8 +68,8 @@ function PolicyCard({ policy: { name, coordination, summary, definition, overrid
     <span class="badge">${coordination}</span>`;
   return html`<${Card} title=${html`<${PolicyLink} name=${name} />`} aside=${badges}>
     <p class="muted grow">${summary}</p>
-    <${Chart} title="Requests" points=${traffic?.series ?? []} lines=${OUTCOMES} isSmall />
-    <${Facts} kind="figures" of=${trafficFacts([traffic])} />
+    <${Chart} title="Requests" history=${past.history} lines=${lines} isSmall />
+    <${Facts} kind="figures" of=${trafficFacts([traffic], past.isPartial)} />
   <//>`;
 }
 

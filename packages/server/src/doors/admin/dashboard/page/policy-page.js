@@ -1,6 +1,6 @@
 // A policy: its limits and candidate, its traffic, its top keys and its overrides.
 
-import { Chart, OUTCOMES } from "./chart.js";
+import { Chart, outcomeLines } from "./chart.js";
 import {
   Byline,
   Card,
@@ -12,10 +12,11 @@ import {
   useSearch,
 } from "./components.js";
 import { exact, percent, plural, withLocalTimes } from "./format.js";
+import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm } from "./key-forms.js";
 import { policyForms } from "./policy-forms.js";
-import { useService, useTraffic } from "./service.js";
+import { useMayChange, useService, useTraffic } from "./service.js";
 import { TopKeys } from "./top-keys.js";
 
 /** @import { OverrideEntry, PolicyEntry } from "../../../../node/resources.ts" */
@@ -24,20 +25,24 @@ import { TopKeys } from "./top-keys.js";
 export function PolicyPage({ query }) {
   const name = query.get("name") ?? "";
   const policy = useService().policies.find((entry) => entry.name === name);
-  const traffic = useTraffic(name);
+  const past = useHistory({ policy: name });
+  const traffic = past.traffic.find((one) => one.policy === name);
+  const live = useTraffic(name);
   if (policy === undefined) {
     return html`<${PageHead} title="Unknown policy" note="The overview lists all policies that you may see." />`;
   }
-  const candidateKeys = html`<${TopKeys} title="Candidate would deny" unit="requests" tone="candidate"
-    policy=${name} keys=${traffic?.mostCandidateDenied} />`;
-  return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · Traffic of the last minute" />
-    <${Facts} kind="figures tiles" of=${trafficFacts([traffic])} />
+  const candidateKeys = html`<${TopKeys} title="Candidate would deny" unit="last minute" tone="candidate"
+    policy=${name} keys=${live?.mostCandidateDenied} />`;
+  return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · ${past.note}" />
+    <${Range} past=${past} />
+    <${Facts} kind="figures tiles" of=${trafficFacts([traffic], past.isPartial)} />
     <div class="columns"><${Limits} policy=${policy} /><${Candidate} policy=${policy} /></div>
-    <div class="columns"><${Charts} policy=${policy} /></div>
+    <div class="columns"><${Charts} past=${past} /></div>
     <div class="columns">
       <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied} />
       <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed} />
-      ${policy.definition.candidate && candidateKeys}
+      ${policy.definition.candidate && past.isLive && candidateKeys}
+      <${Events} past=${past} />
     </div>
     <${Overrides} key=${policy.name} policy=${policy} />`;
 }
@@ -52,7 +57,7 @@ function Limits({ policy }) {
     `Plan ${plan}`,
     limits,
   ]);
-  return html`<${Card} title="Limits" aside=${buttons}>
+  return html`<${Card} title="Limits" aside=${useMayChange()(policy.name) && buttons}>
     <div><p class="lead">${policy.summary}</p><${Byline} origin=${policy.origin} /></div>
     ${policy.planSummaries && html`<${Facts} of=${Object.fromEntries(plans)} />`}
     ${policy.definition.shadow && html`<p class="notice warn">Shadow mode: these limits deny nothing.</p>`}
@@ -63,10 +68,11 @@ function Limits({ policy }) {
 function Candidate({ policy }) {
   const { open, revision } = useService();
   const { allowed = 0, denied = 0, candidateDenied = 0 } = useTraffic(policy.name) ?? {};
+  const mayChange = useMayChange()(policy.name);
   const { tryCandidate, enforce, discard } = policyForms(policy, revision);
   if (policy.definition.candidate === undefined) {
     const button = html`<button onClick=${() => open(tryCandidate)}>Try a candidate</button>`;
-    return html`<${Card} title="Candidate" aside=${button}>
+    return html`<${Card} title="Candidate" aside=${mayChange && button}>
       <p class="muted">See the effect of other limits on real traffic before you enforce them.</p>
     <//>`;
   }
@@ -74,32 +80,31 @@ function Candidate({ policy }) {
     <button aria-label="Edit candidate" onClick=${() => open(tryCandidate)}>Edit</button>
     <button class="primary" onClick=${() => open(enforce)}>Enforce</button>`;
   const effect = `${plural(candidateDenied, "request")} (${percent(candidateDenied, allowed + denied)})`;
-  return html`<${Card} title="Candidate" aside=${buttons}>
+  return html`<${Card} title="Candidate" aside=${mayChange && buttons}>
     <div>
       <p class="lead">${policy.candidateSummary}</p>
-      <p class="muted">It would have denied ${effect}. The limits denied ${exact(denied)}.</p>
+      <p class="muted">In the last minute, it would have denied ${effect}. The limits denied ${exact(denied)}.</p>
     </div>
   <//>`;
 }
 
-/** @param {{ policy: PolicyEntry }} props */
-function Charts({ policy: { name, definition, rate, candidateRate } }) {
-  const points = useTraffic(name)?.series ?? [];
-  const requests = [...OUTCOMES];
-  if (definition.candidate)
-    requests.push({ label: "Candidate would deny", tone: "candidate", value: "candidateDenied" });
-  if (points.some(({ degraded }) => degraded > 0))
-    requests.push({ label: "Degraded", tone: "warn", value: "degraded" });
-  const busiest = [
-    { label: "Busiest key", tone: "accent", value: "busiestKey" },
-    { label: "Long-run limit", tone: "bad", value: rate },
-    { label: "Candidate", tone: "candidate", value: candidateRate },
-  ].filter(({ value }) => value !== undefined);
-  return html`<${Card} title="Requests" aside="per second">
-      <${Chart} title="Requests" points=${points} lines=${requests} />
+const TONES = ["bad", "candidate", "warn", "good", "muted"];
+
+/** @param {{ past: import("./history.js").Past }} props */
+function Charts({ past: { history, perStep } }) {
+  const { points = [], deniedBy = {} } = history?.policies[0] ?? {};
+  const limits = Object.entries(deniedBy).sort((first, second) => second[1] - first[1]);
+  const lines = limits.map(([label], index) => ({
+    label,
+    tone: TONES[index % TONES.length],
+    values: points.map((point) => point.deniedBy[label] ?? 0),
+  }));
+  return html`<${Card} title="Requests" aside="${perStep} · drag to zoom">
+      <${Chart} title="Requests" history=${history} lines=${outcomeLines(history?.policies ?? [])} />
     <//>
-    <${Card} title="Busiest key and limit" aside="units per second">
-      <${Chart} title="Units" points=${points} lines=${busiest} />
+    <${Card} title="Denied by limit" aside=${perStep}>
+      <${Chart} title="Denials" history=${history} lines=${lines} />
+      <p class="muted">${limits.map(([name, count]) => `${name}: ${plural(count, "denial")}`).join(" · ")}</p>
     <//>`;
 }
 
@@ -112,6 +117,7 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
     version,
     "Filter overrides",
   );
+  const mayChange = useMayChange()(name);
   const revision = data?.revision ?? latest;
   const draft = { policy: name, revision, limits: definition.limits };
   /** @param {OverrideEntry} existing */
@@ -122,14 +128,14 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
       <div>
         <${KeyLink} policy=${name} value=${key} /><p>${withLocalTimes(summary)}</p><${Byline} origin=${origin} />
       </div>
-      <div class="actions">
+      ${mayChange && html`<div class="actions">
         ${origin && html`<button onClick=${remove}>Remove</button>`}
         <button onClick=${() => open(overrideForm({ ...draft, key, limits, existing }))}>Edit</button>
-      </div>
+      </div>`}
     </li>`;
   };
   const aside = html`${overrideCount > 0 && field}
-    <button onClick=${() => open(overrideForm(draft))}>Add override</button>`;
+    ${mayChange && html`<button onClick=${() => open(overrideForm(draft))}>Add override</button>`}`;
   return html`<${Card} title="Overrides" aside=${aside}>
     ${data ? rows(data.overrides.map(row), "No overrides found.") : html`<${Loading} problem=${problem} />`}
   <//>`;

@@ -3,7 +3,9 @@
 import { useResource } from "./api.js";
 import { Card, Key, Loading, PageHead, Rows, withFields } from "./components.js";
 import { linkTo, withLocalTimes } from "./format.js";
+import { Range, useHistory } from "./history.js";
 import { html } from "./html.js";
+import { currentRange } from "./range.js";
 import { useService } from "./service.js";
 import { TopKeys } from "./top-keys.js";
 
@@ -25,17 +27,20 @@ export function SearchForm() {
 
 /** @param {{ query: URLSearchParams }} props */
 export function SearchPage({ query }) {
-  const { policies, status } = useService();
+  const { policies } = useService();
+  const past = useHistory();
   const key = query.get("key") ?? "";
   /** @param {"mostDenied" | "mostUsed"} ranking */
   const matches = (ranking) =>
-    status.traffic
+    past.traffic
       .flatMap((traffic) => traffic[ranking].map((entry) => ({ ...entry, policy: traffic.policy })))
+      .filter((entry) => !("isHashed" in entry && entry.isHashed))
       .filter((entry) => entry.key.toLowerCase().includes(key.toLowerCase()))
       .sort((first, second) => second.count - first.count);
   /** @param {PolicyEntry} policy */
   const row = ({ name }) => html`<${Result} key=${name} target=${{ policy: name, key }} />`;
-  return html`<${PageHead} title="Search" heading=${html`<${Key} value=${key} />`} note="Search in all policies" />
+  return html`<${PageHead} title="Search" heading=${html`<${Key} value=${key} />`} note="All policies · ${past.note}" />
+    <${Range} past=${past} />
     <div class="columns">
       <${TopKeys} title="Matches among most denied" unit="denials" tone="bad" keys=${matches("mostDenied")} />
       <${TopKeys} title="Matches among most used" unit="units" tone="accent" keys=${matches("mostUsed")} />
@@ -48,15 +53,16 @@ export function SearchPage({ query }) {
 /** @param {{ target: { policy: string, key: string } }} props */
 function Result({ target }) {
   const { version } = useService();
+  const query = new URLSearchParams({ ...target, ...currentRange() });
   /** @type {ReturnType<typeof useResource<Explanation>>} */
-  const { data, problem } = useResource(`explain?${new URLSearchParams(target)}`, version, 5_000);
+  const { data, problem } = useResource(`explain?${query}`, version, 5_000);
   const isKnown = data && !problem;
-  const [tone, word] = data?.allowed ? ["good", "Admitted"] : ["bad", "Denied"];
+  const [tone, word] = data?.allowed && !data.recent ? ["good", "Admitted"] : ["bad", "Denied"];
   return html`<li>
     <div class="line">
       <a href=${linkTo("key", target)}>${target.policy}</a>
       ${isKnown && html`<span class="badge ${tone}">${word}</span>`}
     </div>
-    ${isKnown ? html`<p class="muted">${withLocalTimes(data.summary)}</p>` : Loading({ problem })}
+    ${isKnown ? html`<p class="muted">${withLocalTimes((data.recent ?? data).summary)}</p>` : Loading({ problem })}
   </li>`;
 }

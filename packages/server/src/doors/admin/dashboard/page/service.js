@@ -28,6 +28,12 @@ export const Service = createContext(/** @type {PolicyList & Shared} */ ({}));
 
 export const useService = () => useContext(Service);
 
+/** Returns a test of the caller's right to change a policy. */
+export function useMayChange() {
+  const { mayChange } = useService().status;
+  return (/** @type {string} */ policy) => mayChange.includes(policy);
+}
+
 /** @param {string} name of a policy */
 export const useTraffic = (name) =>
   useService().status.traffic.find(({ policy }) => policy === name);

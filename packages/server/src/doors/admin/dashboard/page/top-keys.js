@@ -1,11 +1,11 @@
 // A ranking of keys. It pauses under the pointer or the focus, so that a click never hits another key.
 
 import { useRef } from "preact/hooks";
-import { Bar, Card, KeyLink, Rows } from "./components.js";
+import { Bar, Card, Key, KeyLink, Rows } from "./components.js";
 import { exact } from "./format.js";
 import { html } from "./html.js";
 
-/** @typedef {import("../../../../node/resources.ts").KeyCount & { policy?: string }} Ranked */
+/** @typedef {{ key: string, count: number, policy?: string, limitName?: string, isHashed?: boolean }} Ranked */
 
 /**
  * Either the ranking has a policy, or each key has one.
@@ -20,15 +20,20 @@ export function TopKeys({ title, unit, tone, policy, keys = [] }) {
   /** @param {Ranked} entry */
   const row = (entry) => html`<li key=${`${entry.policy} ${entry.key}`}>
     <div class="line">
-      <${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />
+      ${
+        entry.isHashed
+          ? html`<${Key} value=${entry.key} />`
+          : html`<${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />`
+      }
       ${entry.policy && html`<span class="badge cut">${entry.policy}</span>`}
+      ${entry.limitName && html`<span class="badge bad cut" title="Denied by">${entry.limitName}</span>`}
       <span class="number">${exact(entry.count)}</span>
     </div>
     <${Bar} share=${entry.count / most} tone=${tone} />
   </li>`;
   return html`<${Card} title=${title} aside=${isPaused ? "paused" : unit}>
     <div class="ranking" ref=${element}>
-      <${Rows} items=${shown.current} row=${row} size=${10} empty="No keys in the last minute." />
+      <${Rows} items=${shown.current} row=${row} size=${10} empty="No keys in this range." />
     </div>
   <//>`;
 }
