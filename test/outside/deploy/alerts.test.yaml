@@ -144,9 +144,9 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { severity: warning, job: cluster }
-            exp_annotations: &lost-shard
+            exp_annotations:
               summary: Redis does not answer Tidegate
-              description: >-
+              description: &lost-shard >-
                 Redis has not answered 1 of the nodes of cluster for some minutes. Their policies answer requests
                 without it.
               runbook_url: docs/operations.md#tidegatestoreaway
@@ -155,7 +155,11 @@ tests:
         eval_time: 14m
         exp_alerts:
           - exp_labels: { severity: warning, job: cluster }
-            exp_annotations: { <<: *lost-shard, dashboard_url: "/#/?at=840" }
+            exp_annotations:
+              summary: Redis does not answer Tidegate
+              description: *lost-shard
+              runbook_url: docs/operations.md#tidegatestoreaway
+              dashboard_url: /#/?at=840
 
   - name: TidegateUnusualDenials compares a policy with its own past day
     interval: 1m

@@ -14,12 +14,13 @@ import {
 } from "./components.js";
 import { plural, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
-import { useService } from "./service.js";
+import { useMayChange, useService } from "./service.js";
 
 /** @import { ChangeEntry, ChangeList } from "../../../../node/resources.ts" */
 
 export function ChangesPage() {
   const { open, version } = useService();
+  const mayChange = useMayChange();
   /** @type {ReturnType<typeof useSearch<ChangeList>>} */
   const { data, problem, field, rows } = useSearch("changes", version, "Filter changes");
   const head = html`<${PageHead} title="Changes" note="Made while the service runs, newest first" />`;
@@ -33,7 +34,7 @@ export function ChangesPage() {
         <span class="badge">${change.kind}</span>
         <${PolicyLink} name=${change.policy} />
         ${change.key && html`<span class="muted">›</span><${KeyLink} policy=${change.policy} value=${change.key} />`}
-        ${change.undoes && html`<span class="badge accent">undo</span>`}
+        ${change.undoes && html`<span class="badge accent">${sayUndo(change)}</span>`}
         ${undone.has(change.id) && html`<span class="badge">undone</span>`}
         ${change.conflict && html`<span class="badge warn">replaced after a partition</span>`}
       </div>
@@ -44,7 +45,11 @@ export function ChangesPage() {
         <${Facts} of=${{ Before: definition(change.before), After: definition(change.after) }} />
       </details>
     </div>
-    ${change.canUndo && html`<button onClick=${() => open(undoForm(change, data.revision))}>Undo</button>`}
+    ${
+      change.canUndo &&
+      mayChange(change.policy) &&
+      html`<button onClick=${() => open(undoForm(change, data.revision))}>Undo</button>`
+    }
   </li>`;
   return html`${head}<${ProblemNotice} problem=${problem} />
     <${Card} title=${plural(data.total, "change")} aside=${field}>
@@ -69,6 +74,9 @@ export function undoForm(change, revision) {
     revision,
   };
 }
+
+/** @param {ChangeEntry} change */
+const sayUndo = ({ undoesRevision }) => (undoesRevision ? `undoes #${undoesRevision}` : "undo");
 
 /** @param {ChangeEntry["before"]} value */
 const definition = (value) =>

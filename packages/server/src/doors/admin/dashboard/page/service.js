@@ -30,8 +30,8 @@ export const useService = () => useContext(Service);
 
 /** Returns a test of the caller's right to change a policy. */
 export function useMayChange() {
-  const { mayChange } = useService().status;
-  return (/** @type {string} */ policy) => mayChange.includes(policy);
+  const { mayChange, mayChangeAll } = useService().status;
+  return (/** @type {string} */ policy) => mayChangeAll || mayChange.includes(policy);
 }
 
 /** @param {string} name of a policy */
