@@ -33,10 +33,12 @@ export async function startNode(t: TestContext, yaml = POLICIES): Promise<Tidega
 
 export async function openDashboard(
   t: TestContext,
-  node: TidegateProcess,
+  node: Pick<TidegateProcess, "adminPort">,
   path = "",
+  now?: string,
 ): Promise<Page> {
-  const page = await browser.newPage();
+  const page = await browser.newPage({ timezoneId: "UTC" });
+  if (now) await page.clock.setFixedTime(now);
   page.setDefaultTimeout(60_000);
   const base = `http://127.0.0.1:${node.adminPort}/`;
   const problems: string[] = [];

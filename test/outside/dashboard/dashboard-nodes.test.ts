@@ -76,7 +76,7 @@ test("while Redis is away, a warning is on top and a refused form can be sent ag
   await see(page, "earlier denial");
   await visit(page, "key?policy=api&key=a");
   await see(page, "counts are unknown");
-  await see(page.getByRole("alert"), "Degraded");
+  await see(page.getByRole("alert"), /^Redis is down since .*: api admits all requests\.$/);
   await press(page, "Block");
   await submit(page);
   await see(page.getByRole("dialog").getByRole("alert"), "Nothing was changed");
@@ -84,4 +84,26 @@ test("while Redis is away, a warning is on top and a refused form can be sent ag
   await see(page, "0 of 3 used");
   await save(page);
   assert.equal((await check(node, "a")).allowed, false);
+});
+
+test("in an outage, the other node is unknown, and the warning links to its policy and time", async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const login =
+    "  login: { onStoreFailure: deny, limits: [{ algorithm: sliding-log, limit: 1, window: 1h }] }";
+  const yaml = onRedis(redis.url).replace("store:", `${login}\nstore:`);
+  const [node] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
+  const page = await openDashboard(t, node);
+  await see(page, "on 2 nodes");
+  await redis.stop();
+  const alert = page.getByRole("alert");
+  await see(alert, "api admits all requests; login refuses all requests.");
+  await see(alert, /^Cause: /);
+  await see(page, "on 1 of 2 nodes");
+  await see(page.locator(".tiles"), "+ unknown");
+  await assertUsable(page);
+  await alert.getByRole("link", { name: "login" }).click();
+  assert.match(page.url(), /#\/policy\?name=login&from=20/);
+  await visit(page, "nodes");
+  await see(page, /^unknown$/);
 });

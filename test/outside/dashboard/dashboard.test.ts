@@ -85,10 +85,10 @@ test("every page is accessible, fits a phone, and shows an odd key as text", asy
   await admin(node, "policies/api/overrides", { key, limits });
   await exhaust(node, key);
   const page = await openDashboard(t, node);
-  await page.locator("canvas").waitFor();
+  await page.locator("canvas").first().waitFor();
   for (const [path, title, text] of [
     ["", "Overview", shown],
-    ["policy?name=api", "api", "Long-run limit"],
+    ["policy?name=api", "api", "Denied by limit"],
     ["policy?name=none", "Unknown policy", "all policies"],
     ["search?key=WW", "Search", shown],
     ["nodes", "Nodes", "memory"],
@@ -177,10 +177,12 @@ test("an override for more than one key needs a confirmation", async (t) => {
     await confirmation.check();
   }
   await page.getByLabel("Blocked").check();
+  await page.getByLabel("Ends after").fill("2h15m");
   await save(page);
   assert.equal((await check(node, "10.1.2.3")).allowed, false);
   assert.equal((await check(node, KEY)).allowed, true);
-  const { until } = await overrideOf(node);
+  const { until, origin } = await overrideOf(node);
+  assert.equal(Math.round((Date.parse(until!) - Date.parse(origin!.at)) / 60_000), 135);
   await press(page, "Edit");
   await confirmation.check();
   await save(page);

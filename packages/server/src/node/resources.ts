@@ -128,10 +128,6 @@ export const batchResult = resource("BatchResult", {
   ),
 });
 
-const rate = v.optional(
-  about(v.number(), "Units per second that one key can take in the long run, if that is limited"),
-);
-
 const policyEntry = resource("Policy", {
   name: text(),
   coordination: v.picklist(COORDINATIONS),
@@ -139,8 +135,6 @@ const policyEntry = resource("Policy", {
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
   planSummaries: v.optional(about(v.record(text(), text()), "The same for each plan")),
   candidateSummary: v.optional(text()),
-  rate,
-  candidateRate: rate,
   origin: v.optional(origin),
   overrideCount: count(),
 });
@@ -157,16 +151,6 @@ const outcomes = v.strictObject({
   candidateDenied: v.number(),
 });
 
-const trafficPoint = resource(
-  "TrafficPoint",
-  {
-    at: time(),
-    ...outcomes.entries,
-    busiestKey: about(v.number(), "Units that the busiest key took"),
-  },
-  "Ten seconds of traffic. All figures are per second",
-);
-
 const keyCount = resource("KeyCount", {
   key: text(),
   count: count("Among very many keys it may be too low, never too high"),
@@ -181,9 +165,8 @@ const policyTraffic = resource(
     mostDenied: listOf(keyCount, "Up to 20 keys, by denied requests"),
     mostUsed: listOf(keyCount, "By units taken"),
     mostCandidateDenied: listOf(keyCount, "By requests that the candidate would deny"),
-    series: listOf(trafficPoint, "Up to 15 minutes, oldest first"),
   },
-  "The traffic of a policy on all nodes: of the last 60 to 70 seconds, except `series`",
+  "The traffic of a policy on all nodes: of the last 60 to 70 seconds",
 );
 
 const nodeStatus = resource("Node", {
@@ -221,6 +204,12 @@ const outlook = resource(
       resource("LimitState", {
         ...limitStatus.entries,
         summary: text(),
+        windowMs: v.optional(
+          about(
+            v.number(),
+            "The time in which a key gets all units back. Absent for permits, shares and named units",
+          ),
+        ),
         fairShare: v.optional(
           flag("True if all keys share the limit. Then remaining is an estimate for this key"),
         ),
@@ -283,7 +272,7 @@ export type BatchResult = v.InferOutput<typeof batchResult>;
 export type PolicyEntry = v.InferOutput<typeof policyEntry>;
 export type PolicyList = v.InferOutput<typeof policyList>;
 export type Outcomes = v.InferOutput<typeof outcomes>;
-export type TrafficPoint = v.InferOutput<typeof trafficPoint>;
+
 export type KeyCount = v.InferOutput<typeof keyCount>;
 export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
 export type NodeStatus = v.InferOutput<typeof nodeStatus>;

@@ -8,7 +8,13 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
-import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
+import {
+  compileLimits,
+  describeLimit,
+  hasTrait,
+  validateLimit,
+  writtenLimits,
+} from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
@@ -80,9 +86,16 @@ function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
     limits: states.map((one, index) => ({
       ...one,
       summary: describeLimit(limits[index]!),
+      windowMs: windowOf(limits[index]!),
       ...(limits[index]!.algorithm === "fair-share" && { fairShare: true }),
     })),
   };
+}
+
+function windowOf(limit: Limit): number | undefined {
+  if (limit.algorithm === "fair-share" || limit.unit !== undefined) return undefined;
+  const compiled = compileLimits([limit]);
+  return hasTrait(compiled, "holdsPermits") ? undefined : compiled[0]!.windowUs / 1_000;
 }
 
 function summarize(decision: Decision, reason: string): string {

@@ -1,7 +1,6 @@
 // The policies in force, as the admin API shows them.
 
-import type { Limit, OverrideOptions } from "tidegate";
-import { compileLimits, hasTrait } from "tidegate/validation";
+import type { OverrideOptions } from "tidegate";
 import type { Change } from "../control/change-log.ts";
 import {
   defineOverride,
@@ -24,8 +23,6 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
       plans &&
       Object.fromEntries(Object.entries(plans).map(([plan, own]) => [plan, summarizeLimits(own)])),
     candidateSummary: candidate && summarizeLimits(candidate),
-    rate: rateOf(limits),
-    candidateRate: candidate && rateOf(candidate),
     origin: originOf(change),
     overrideCount: overrides.size,
   };
@@ -48,13 +45,4 @@ function originOf(change: Change | undefined): Origin | undefined {
   if (change === undefined) return undefined;
   const { id, revision, at, author, caller, reason } = change;
   return { id, revision, at, author, caller, reason };
-}
-
-/** Returns the units per second that the limits without a unit admit in the long run; undefined if none bounds them. */
-function rateOf(limits: readonly Limit[]): number | undefined {
-  const rates = compileLimits(limits).filter(
-    (limit) => !limit.soft && limit.unit === undefined && !hasTrait([limit], "holdsPermits"),
-  );
-  if (rates.length === 0) return undefined;
-  return Math.min(...rates.map(({ limit, windowUs }) => (1_000_000 * limit) / windowUs));
 }

@@ -26,7 +26,7 @@ export async function collectStatus(node: ServiceNode): Promise<ClusterStatus> {
     const own = reports.flatMap((one) =>
       Object.hasOwn(one.traffic, policy) ? one.traffic[policy]! : [],
     );
-    return addTraffic(policy, own, node.timers);
+    return addTraffic(policy, own);
   });
   const traffic = await inSlices(steps, node.timers);
   if (unknownNodes.length > 0)

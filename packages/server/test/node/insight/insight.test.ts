@@ -19,7 +19,7 @@ test("heavy keys are found among 200,000 others, and never counted too high", ()
   }
 });
 
-test("keys leave the lists after a minute, and the series after 15", async (context) => {
+test("keys leave the lists after a minute", async (context) => {
   const timers = createManualTimers();
   const node = await startNode(context, {}, { timers });
   for (const cost of [70, 70]) await node.check("a", cost);
@@ -38,18 +38,9 @@ test("keys leave the lists after a minute, and the series after 15", async (cont
     { key: "a", count: 70 },
     { key: "b", count: 5 },
   ]);
-  assert.partialDeepStrictEqual(recent.series[0], {
-    at: timers.timestamp(60_000),
-    allowed: 0.2,
-    denied: 0.1,
-    busiestKey: 7,
-  });
+  assert.deepEqual([recent.allowed, recent.denied], [2, 1]);
   const { mostDenied, denied, distinctKeys } = await after(10_000);
   assert.deepEqual([mostDenied, denied, distinctKeys], [[], 0, 0]);
-  assert.deepEqual(
-    (await after(900_000)).series.map(({ allowed }) => allowed),
-    new Array(90).fill(0),
-  );
 });
 
 test("explain has every limit and the author of the override, and takes nothing", async (context) => {

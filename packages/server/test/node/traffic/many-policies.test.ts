@@ -112,7 +112,7 @@ test("the status has the last minute of every policy, and the keys of the busies
   for (let minute = 0; minute < 3; minute += 1) {
     node.deny(LAST, 10);
     const report = node.telemetry.policies.get(LAST)!.traffic!.report();
-    const { denied, mostDenied, distinctKeys } = addTraffic(LAST, [report], systemTimers);
+    const { denied, mostDenied, distinctKeys } = addTraffic(LAST, [report]);
     minutes.push([denied, mostDenied.length, distinctKeys]);
     node.passMinute();
   }

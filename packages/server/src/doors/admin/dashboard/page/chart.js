@@ -39,7 +39,9 @@ export function outcomeLines(all) {
 }
 
 /** In seconds. */
-const TICKS = [1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map((m) => 60 * m);
+const TICKS = [1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map(
+  (m) => 60 * m,
+);
 
 /** @param {string} name */
 const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
@@ -51,7 +53,10 @@ const DARK = matchMedia("(prefers-color-scheme: dark)");
 /** @param {Omit<Props, "history"> & { history: History | undefined }} props */
 export function Chart(props) {
   if (props.history === undefined || props.lines.length === 0) {
-    const text = props.history?.isOn && props.history.gaps.length === 0 ? "Nothing to draw in this range." : "Unknown.";
+    const text =
+      props.history?.isOn && props.history.gaps.length === 0
+        ? "Nothing to draw in this range."
+        : "Unknown.";
     return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">${text}</p>`;
   }
   return html`<${Plot} key=${props.lines.map(({ label }) => label).join()} ...${props} />`;
@@ -68,7 +73,9 @@ function Plot({ title, history, lines, isSmall = false }) {
   // One more point ends the last step.
   const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
   const columns = lines.map(({ values }) =>
-    times.map((_, index) => (typeof values === "number" ? values : (values[Math.min(index, steps - 1)] ?? 0))),
+    times.map((_, index) =>
+      typeof values === "number" ? values : (values[Math.min(index, steps - 1)] ?? 0),
+    ),
   );
   /** @type {uPlot.AlignedData} */
   const data = [times, ...columns];
@@ -76,7 +83,10 @@ function Plot({ title, history, lines, isSmall = false }) {
   useLayoutEffect(() => {
     const parent = /** @type {HTMLElement} */ (element.current);
     const size = () => ({ width: parent.clientWidth, height: isSmall ? 96 : 200 });
-    const hooks = { drawAxes: [(/** @type {uPlot} */ own) => drawEvents(own, events.current)], setSelect: [zoom] };
+    const hooks = {
+      drawAxes: [(/** @type {uPlot} */ own) => drawEvents(own, events.current)],
+      setSelect: [zoom],
+    };
     const created = new uPlot({ ...size(), ...plotOptions(lines, isSmall), hooks }, data, parent);
     plot.current = created;
     // A resize inside the observer's callback would trigger the observer again.
@@ -93,7 +103,9 @@ function Plot({ title, history, lines, isSmall = false }) {
       plot.current = undefined;
     };
   }, []);
-  const peaks = lines.map(({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? [])))}`);
+  const peaks = lines.map(
+    ({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? [])))}`,
+  );
   return html`<div class="chart" ref=${element} role="img" aria-label="${title}, at most: ${peaks.join(", ")}" />`;
 }
 
@@ -108,10 +120,15 @@ function zoom(plot) {
 function drawEvents(plot, events) {
   const { ctx, bbox } = plot;
   const end = bbox.left + bbox.width;
-  const xOf = (/** @type {string} */ at) => Math.max(bbox.left, Math.min(end, plot.valToPos(secondsOf(at), "x", true)));
+  const xOf = (/** @type {string} */ at) =>
+    Math.max(bbox.left, Math.min(end, plot.valToPos(secondsOf(at), "x", true)));
   let free = 0;
   ctx.save();
-  Object.assign(ctx, { font: `${11 * devicePixelRatio}px system-ui`, textAlign: "left", textBaseline: "bottom" });
+  Object.assign(ctx, {
+    font: `${11 * devicePixelRatio}px system-ui`,
+    textAlign: "left",
+    textBaseline: "bottom",
+  });
   for (const { at, until, kind } of events) {
     const x = xOf(at);
     const width = kind === "outage" ? (until ? xOf(until) : end) - x : 0;
@@ -132,7 +149,9 @@ function plotOptions(lines, isSmall) {
   /** At midnight, the day. @param {number} seconds */
   const clock = (seconds) => {
     const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").slice(0, 5);
-    return time === "00:00" ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" }) : time;
+    return time === "00:00"
+      ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" })
+      : time;
   };
   /** Without a cursor, the legend has the latest values. @type {(format: typeof clock) => uPlot.Series.Value} */
   const legend = (format) => (plot, value, series) =>
@@ -164,7 +183,10 @@ function plotOptions(lines, isSmall) {
       { ...axis, size: 48, space: 24, values: (_, ticks) => ticks.map(short) },
     ],
     series: [
-      { label: "Time", value: legend((seconds) => localTime(new Date(seconds * 1_000).toISOString())) },
+      {
+        label: "Time",
+        value: legend((seconds) => localTime(new Date(seconds * 1_000).toISOString())),
+      },
       ...lines.map(({ label, tone, values }) => ({
         label,
         value: legend(short),

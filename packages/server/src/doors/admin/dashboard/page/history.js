@@ -40,7 +40,8 @@ export function useHistory(filter = {}) {
 
 const KEY_SETTINGS = {
   plain: undefined,
-  hashed: "History keeps hashes instead of keys (history.keys: hashed). Search for a key to see its history.",
+  hashed:
+    "History keeps hashes instead of keys (history.keys: hashed). Search for a key to see its history.",
   off: "History keeps no keys (history.keys: off).",
 };
 
@@ -48,7 +49,7 @@ const KEY_SETTINGS = {
 export function Range({ past: { history, problem, isLive } }) {
   const notes = (history?.gaps ?? []).map(withLocalTimes);
   if (history?.isOn === false) {
-    notes.push("History is switched off in the configuration. “Now” shows the last minute.");
+    notes.push("History is switched off (history.enabled: false). “Now” shows the last minute.");
   } else if (history && !isLive) {
     if (Date.parse(currentRange()?.from ?? "") < Date.parse(history.keptFrom) - history.stepMs)
       notes.push(`Nothing is kept from before ${localTime(history.keptFrom)}.`);

@@ -27,7 +27,9 @@ import { useMayChange, useService, useTraffic } from "./service.js";
 export function KeyPage({ query }) {
   const { open, version } = useService();
   const mayChange = useMayChange();
-  const asked = [...query].filter(([name]) => ["policy", "key", "cost", "plan", "id"].includes(name));
+  const asked = [...query].filter(([name]) =>
+    ["policy", "key", "cost", "plan", "id"].includes(name),
+  );
   const request = new URLSearchParams({ ...Object.fromEntries(asked), ...currentRange() });
   /** @type {ReturnType<typeof useResource<Explanation>>} */
   const { data, problem } = useResource(`explain?${request}`, version);
@@ -35,7 +37,9 @@ export function KeyPage({ query }) {
   const { policy, key, revision, override, candidate, denial, recent } = data;
   const limitName = recent?.limitName ?? (data.allowed ? undefined : data.limitName);
   const exceeded = data.limits.findIndex(({ name }) => name === limitName);
-  const limits = data.definitions.map((limit, index) => (index === exceeded && recent?.raised) || limit);
+  const limits = data.definitions.map(
+    (limit, index) => (index === exceeded && recent?.raised) || limit,
+  );
   const draft = { policy, key, revision, exceeded, limits };
   const existing = override?.key === key ? override : undefined;
   const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "admit" : "deny"}</span>`;
@@ -85,17 +89,26 @@ function KeyHistory({ explanation: { policy, key, limits } }) {
   const range = html`<${Range} past=${past} />`;
   if (!history?.key) {
     const isKept = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
-    const text = "This key has no history in this range: it was never among the most denied or most used.";
+    const text =
+      "This key has no history in this range: it was never among the most denied or most used.";
     return html`${range}${isKept && html`<p class="notice accent">${text}</p>`}`;
   }
   // A key may take a whole daily quota in one step, so a limit is never spread over its window.
   const [lowest] = limits
     .flatMap(({ name, limit, windowMs }) => {
       if (windowMs === undefined) return [];
-      return { label: `Limit “${name}” now`, tone: "bad", values: limit * Math.max(1, history.stepMs / windowMs) };
+      return {
+        label: `Limit “${name}” now`,
+        tone: "bad",
+        values: limit * Math.max(1, history.stepMs / windowMs),
+      };
     })
     .sort((first, second) => first.values - second.values);
-  const taken = { label: "Taken", tone: "accent", values: history.key.points.map(({ units }) => units) };
+  const taken = {
+    label: "Taken",
+    tone: "accent",
+    values: history.key.points.map(({ units }) => units),
+  };
   return html`${range}<div class="columns">
     <${Card} title="Requests" aside=${perStep}>
       <${Chart} title="Requests" history=${history} lines=${outcomeLines([history.key])} />

@@ -29,7 +29,7 @@ const PAGES = new Map([
   ["nodes", NodesPage],
   ["changes", ChangesPage],
 ]);
-const MENU = { "": "Overview", "nodes": "Nodes", "changes": "Changes" };
+const MENU = { "": "Overview", nodes: "Nodes", changes: "Changes" };
 
 const UnknownPage = () =>
   html`<${PageHead} title="Unknown page" note="Choose a page from the menu." />`;
@@ -80,7 +80,8 @@ function useHash() {
 /** @param {{ page: string, caller: string, isLive: boolean }} props */
 function Header({ page, caller, isLive }) {
   const links = Object.entries(MENU).map(
-    ([name, label]) => html`<a href=${linkTo(name)} aria-current=${name === page && "page"}>${label}</a>`,
+    ([name, label]) =>
+      html`<a href=${linkTo(name)} aria-current=${name === page && "page"}>${label}</a>`,
   );
   return html`<header>
     <p class="brand"><img src="dashboard/icon.svg" alt="" />Tidegate</p>
@@ -127,7 +128,9 @@ function Linked({ sentence }) {
   return sentence.split(/(`[^`]+`|\d{4}-[\d-]+T[\d:.]+Z)/).map((part) => {
     if (part === since) return html`<a href=${linkTo("", {}, range)}>${withLocalTimes(part)}</a>`;
     const name = policies.find((policy) => part === `\`${policy.name}\``)?.name;
-    return name ? html`<a href=${linkTo("policy", { name }, range)}>${name}</a>` : withLocalTimes(part);
+    return name
+      ? html`<a href=${linkTo("policy", { name }, range)}>${name}</a>`
+      : withLocalTimes(part);
   });
 }
 

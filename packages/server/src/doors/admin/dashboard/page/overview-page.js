@@ -29,12 +29,15 @@ export function OverviewPage() {
   const past = useHistory();
   const { unknownNodes } = status;
   const known = unknownNodes.length > 0 ? `${status.nodes.length} of ` : "";
-  const nodes = past.isLive ? ` on ${known}${plural(status.nodes.length + unknownNodes.length, "node")}` : "";
+  const nodes = past.isLive
+    ? ` on ${known}${plural(status.nodes.length + unknownNodes.length, "node")}`
+    : "";
   const mostDenied = past.traffic
     .flatMap(({ policy, mostDenied }) => mostDenied.map((entry) => ({ ...entry, policy })))
     .sort((first, second) => second.count - first.count);
   /** @param {PolicyEntry} policy */
-  const row = (policy) => html`<li key=${policy.name}><${PolicyCard} policy=${policy} past=${past} /></li>`;
+  const row = (policy) =>
+    html`<li key=${policy.name}><${PolicyCard} policy=${policy} past=${past} /></li>`;
   return html`<${PageHead} title="Overview" note="${past.note}${nodes}">
       ${policies.length > 6 && filter.field}
       <button onClick=${() => downloadPolicies().then(setProblem)}>Download as YAML</button>

@@ -128,10 +128,13 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
       <div>
         <${KeyLink} policy=${name} value=${key} /><p>${withLocalTimes(summary)}</p><${Byline} origin=${origin} />
       </div>
-      ${mayChange && html`<div class="actions">
+      ${
+        mayChange &&
+        html`<div class="actions">
         ${origin && html`<button onClick=${remove}>Remove</button>`}
         <button onClick=${() => open(overrideForm({ ...draft, key, limits, existing }))}>Edit</button>
-      </div>`}
+      </div>`
+      }
     </li>`;
   };
   const aside = html`${overrideCount > 0 && field}

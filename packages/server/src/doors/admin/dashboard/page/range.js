@@ -9,7 +9,12 @@ import { html } from "./html.js";
 
 const MINUTE_MS = 60_000;
 /** In minutes. */
-const LAST = new Map([["1h", 60], ["6h", 360], ["24h", 1_440], ["7d", 10_080]]);
+const LAST = new Map([
+  ["1h", 60],
+  ["6h", 360],
+  ["24h", 1_440],
+  ["7d", 10_080],
+]);
 
 /** @param {number} ms */
 const iso = (ms) => new Date(ms - (ms % MINUTE_MS)).toISOString().replace(".000", "");
@@ -43,7 +48,9 @@ export function RangePicker() {
   const range = currentRange();
   const chosen = range ? pageOf(location.hash).query.get("last") : "Now";
   const links = ["Now", ...LAST.keys()].map(
-    (last) => html`<a href=${withRange(LAST.has(last) ? { last } : {})} aria-current=${last === chosen && "page"}>
+    (
+      last,
+    ) => html`<a href=${withRange(LAST.has(last) ? { last } : {})} aria-current=${last === chosen && "page"}>
       ${last}
     </a>`,
   );

@@ -1,0 +1,171 @@
+// The past in the dashboard: time ranges, events, the history of a key, and a caller who may only read.
+
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { type TestContext, test } from "node:test";
+import type { Page } from "playwright-core";
+import {
+  at,
+  createClock,
+  startRecording,
+} from "../../../packages/server/test/node/history/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { extendDeadlines } from "../../support/patient.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import {
+  admin,
+  assertUsable,
+  check,
+  openDashboard,
+  POLICIES,
+  press,
+  save,
+  see,
+  startNode,
+  visit,
+} from "./dashboard-browser.ts";
+
+extendDeadlines();
+
+const STEP_MS = 1_200_000;
+const card = (page: Page, name: string) =>
+  page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
+
+/** Three nodes record a day. A key is refused at 03:00, and Redis is down from 04:00. Returns a new node. */
+async function recordDay(t: TestContext) {
+  const redis = await startRedis();
+  const proxy = await startFaultProxy({ target: redis.port });
+  t.after(() => proxy.stop().then(redis.stop));
+  const { timers, jump } = createClock(at("09:00", 1));
+  const daily = { name: "daily", algorithm: "sliding-log", limit: 500, window: "1d" } as const;
+  const policies = {
+    api: { limits: [daily], deadline: "1s" },
+    login: { limits: [daily], deadline: "1s", onStoreFailure: "deny" },
+  } as const;
+  const start = () =>
+    startRecording(t, { store: `redis://127.0.0.1:${proxy.port}`, policies }, timers);
+  const nodes = [await start(), await start(), await start()];
+  const onAll = (work: (node: (typeof nodes)[0]) => Promise<unknown>) =>
+    Promise.all(nodes.map(work));
+  const outageIs = (isOver: boolean) =>
+    eventually(() =>
+      onAll(async (node) => {
+        await node.check("ann", 0, "login");
+        const outage = (await node.history()).events.find(({ kind }) => kind === "outage");
+        assert.equal(outage && outage.until !== undefined, isOver);
+      }),
+    );
+  for (let step = 0; step < 72; step += 1) {
+    const now = timers.timestamp();
+    if (now === at("04:00")) await proxy.turn({ kind: "refuse" }).then(() => outageIs(false));
+    if (now === at("04:20")) await proxy.turn({ kind: "pass" }).then(() => outageIs(true));
+    await onAll((node) =>
+      Promise.all([node.check(`user:${step % 7}`), node.check("ann", 1, "login")]),
+    );
+    if (now === at("03:00"))
+      for (let round = 0; round < 20; round += 1)
+        await onAll((node) => node.check("customer:42", 25));
+    jump(STEP_MS);
+  }
+  await onAll((node) => node.service.drain());
+  jump(at("09:05"));
+  return start();
+}
+
+test("three clicks find who was refused at 03:00, by which limit, and whether Redis was down", async (t) => {
+  let page: Page;
+  // An open page would log the end of the service as an error.
+  t.after(() => page?.close());
+  const node = await recordDay(t);
+  page = await openDashboard(t, { adminPort: node.service.addresses.admin.port }, "", at("09:05"));
+  await page.getByRole("link", { name: "24h" }).click();
+  await see(card(page, "Events"), "Redis did not answer");
+  await assertUsable(page);
+
+  const box = (await page.locator(".u-over").first().boundingBox())!;
+  // The chart begins at 09:00, and is ten minutes longer than a day.
+  const xOf = (hour: number) => box.x + (box.width * (hour + 15)) / (24 + 1 / 6);
+  await page.mouse.move(xOf(2.75), box.y + 50);
+  await page.mouse.down();
+  await page.mouse.move(xOf(3.5), box.y + 50, { steps: 5 });
+  await page.mouse.up();
+  await see(page, /Traffic from 2 Feb, 02:4.* to 2 Feb, 03:[234]/);
+  const rows = card(page, "Most denied").getByRole("listitem");
+  assert.deepEqual(await rows.allInnerTexts(), ["customer:42\napi\ndaily\n40"]);
+  await see(page, "No events in this range.");
+
+  await page.getByRole("link", { name: "customer:42" }).click();
+  await see(page.locator(".verdict h2"), /40 .*daily/);
+  await page
+    .getByRole("img", { name: "Units, at most: Taken 500, Limit “daily” now 500" })
+    .waitFor();
+  await assertUsable(page);
+
+  await page.getByRole("link", { name: "api", exact: true }).click();
+  await see(page, "daily: 40 denials");
+  await assertUsable(page);
+  await page.getByLabel("From", { exact: true }).fill("2027-02-02T04:00");
+  await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
+  await press(page, "Show");
+  await see(card(page, "Events"), "for 20 min");
+  await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
+  await see(page, "(fail-closed): ");
+  await visit(page, "key?policy=api&key=nobody&last=24h");
+  await see(page, "This key has no history in this range");
+});
+
+test("a key whose costly requests are denied is not green, and its override admits them", async (t) => {
+  const node = await startNode(t);
+  for (let round = 0; round < 3; round += 1) await check(node, "costly", 2);
+  const page = await openDashboard(t, node, "key?policy=api&key=costly&cost=1");
+  await see(page.locator(".verdict.bad"), /^Admitted/);
+  await see(page.locator(".verdict h2"), /2 of .*3/);
+  await press(page, "Override limits");
+  await save(page);
+  assert.ok((await check(node, "costly", 0)).limit > 3);
+});
+
+for (const [history, text] of [
+  ["{ keys: hashed, secret: the-secret-of-this-test }", "keeps hashes instead of keys"],
+  ["{ keys: off }", "keeps no keys"],
+  ["{ enabled: false }", "switched off"],
+] as const) {
+  test(`history: ${history} is explained, and no hash is a link`, async (t) => {
+    const node = await startNode(t, `${POLICIES}history: ${history}`);
+    await check(node, "greedy", 9);
+    const page = await openDashboard(t, node);
+    await page.getByRole("link", { name: "greedy" }).waitFor();
+    await page.getByRole("link", { name: "1h" }).click();
+    await see(page, text);
+    assert.equal(await page.locator(".ranking li").count(), history.includes("hashed") ? 1 : 0);
+    assert.equal(await page.locator(".ranking a").count(), 0);
+  });
+}
+
+test("with the right read alone, no page has a button that changes something", async (t) => {
+  const token = "support-0123456789abcdef0123456789abcdef";
+  const node = await startNode(t);
+  const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
+  await admin(node, "policies/api", { definition: { limits, candidate: limits } });
+  await admin(node, "policies/api/overrides", { key: "vip", limits });
+  const hash = createHash("sha256").update(token).digest("hex");
+  writeFileSync(
+    node.file,
+    `${POLICIES}access: { callers: { support: { tokenHash: "sha256:${hash}", rights: [read] } } }`,
+  );
+  const page = await openDashboard(t, node);
+  await page.getByLabel("Token").fill(token);
+  await press(page, "Sign in");
+  await see(page, "Signed in as support");
+  for (const path of ["policy?name=api", "key?policy=api&key=vip", "changes"]) {
+    await visit(page, path);
+    await see(page.locator("main"), "vip");
+    const buttons = await page.locator("main button").allInnerTexts();
+    assert.deepEqual(
+      buttons.filter((name) => name !== "Show" && name !== "Apply"),
+      [],
+    );
+  }
+});
