@@ -26,6 +26,7 @@ export interface PolicyTally {
   readonly allowed: number;
   readonly denied: number;
   readonly degraded: number;
+  readonly candidateDenied: number;
   readonly deniedBy: readonly (readonly [limitName: string, count: number])[];
   /** See DistinctKeys.smallSketch(). Empty for a policy without details. */
   readonly sketch: string;
@@ -59,6 +60,7 @@ export function addTallies(all: readonly PolicyTally[]): PolicyTally {
     allowed: sumOf(all, (one) => one.allowed),
     denied: sumOf(all, (one) => one.denied),
     degraded: sumOf(all, (one) => one.degraded),
+    candidateDenied: sumOf(all, (one) => one.candidateDenied),
     deniedBy: [...deniedBy],
     sketch: String.fromCharCode(...registers),
     keys: groupBy(keys, (one) => one.key).map((same) => same.reduce(addKeys)),

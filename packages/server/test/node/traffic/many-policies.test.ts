@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { systemTimers } from "../../../src/base/timers.ts";
 import { MAX_OWN_SERIES } from "../../../src/node/traffic/busiest-policies.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";

@@ -73,6 +73,6 @@ export function RangePicker() {
 function TimeField({ name, time }) {
   const [date] = useState(new Date(time));
   const local = new Date(date.getTime() - date.getTimezoneOffset() * MINUTE_MS);
-  return html`<input type="datetime-local" name=${name} aria-label=${name} required
+  return html`<input type="datetime-local" class="time" name=${name} aria-label=${name} required
     defaultValue=${local.toJSON()?.slice(0, 16)} />`;
 }
