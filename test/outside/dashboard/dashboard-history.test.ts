@@ -29,7 +29,7 @@ import {
 
 extendDeadlines();
 
-const STEP_MS = 1_200_000;
+const STEP_MS = 600_000;
 const card = (page: Page, name: string) =>
   page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
 
@@ -57,7 +57,7 @@ async function recordDay(t: TestContext) {
         assert.equal(outage && outage.until !== undefined, isOver);
       }),
     );
-  for (let step = 0; step < 72; step += 1) {
+  for (let step = 0; step < 144; step += 1) {
     const now = timers.timestamp();
     if (now === at("04:00")) await proxy.turn({ kind: "refuse" }).then(() => outageIs(false));
     if (now === at("04:20")) await proxy.turn({ kind: "pass" }).then(() => outageIs(true));

@@ -223,6 +223,8 @@ test("a candidate is tried, enforced, downloaded and reverted", async (t) => {
   await save(page);
   assert.equal((await check(node, KEY, 2)).allowed, true);
   await see(page, "would have denied 1 request");
+  await page.reload();
+  await page.getByRole("img", { name: "Candidate would deny 1" }).waitFor();
   await press(page, "Enforce");
   await save(page);
   const limits = [{ algorithm: "sliding-log", limit: 1, window: "1d" }];
