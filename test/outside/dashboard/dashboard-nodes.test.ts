@@ -101,6 +101,9 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await see(alert, /^Cause: /);
   await see(page, "on 1 of 2 nodes");
   await see(page.locator(".tiles"), "+ unknown");
+  await check(node, "a");
+  await page.reload();
+  await see(page, "per minute, partly unknown");
   await assertUsable(page);
   await alert.getByRole("link", { name: "login" }).click();
   assert.match(page.url(), /#\/policy\?name=login&from=20/);

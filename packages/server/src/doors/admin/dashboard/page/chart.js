@@ -72,9 +72,14 @@ function Plot({ title, history, lines, isSmall = false }) {
   const steps = Math.round((secondsOf(history.to) - from) / step);
   // One more point ends the last step.
   const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
+  // If a part of the history is missing, an empty step is unknown, not zero.
+  const isUnknown = (/** @type {number} */ index) =>
+    history.gaps.length > 0 &&
+    !lines.some(({ values }) => typeof values !== "number" && values[index]);
+  const indexes = times.map((_, index) => Math.min(index, steps - 1));
   const columns = lines.map(({ values }) =>
-    times.map((_, index) =>
-      typeof values === "number" ? values : (values[Math.min(index, steps - 1)] ?? 0),
+    indexes.map((index) =>
+      typeof values === "number" ? values : isUnknown(index) ? null : (values[index] ?? 0),
     ),
   );
   /** @type {uPlot.AlignedData} */
@@ -104,7 +109,7 @@ function Plot({ title, history, lines, isSmall = false }) {
     };
   }, []);
   const peaks = lines.map(
-    ({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? [])))}`,
+    ({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? []).map(Number)))}`,
   );
   return html`<div class="chart" ref=${element} role="img" aria-label="${title}, at most: ${peaks.join(", ")}" />`;
 }
@@ -154,8 +159,10 @@ function plotOptions(lines, isSmall) {
       : time;
   };
   /** Without a cursor, the legend has the latest values. @type {(format: typeof clock) => uPlot.Series.Value} */
-  const legend = (format) => (plot, value, series) =>
-    format(value ?? plot.data[series]?.at(-1) ?? 0);
+  const legend = (format) => (plot, _value, series, index) => {
+    const value = plot.data[series]?.at(index ?? -1);
+    return typeof value === "number" ? format(value) : "unknown";
+  };
   const axis = {
     font: "12px system-ui",
     stroke: () => colour("muted"),

@@ -27,6 +27,7 @@ export function useHistory(filter = {}) {
     mostUsed: one.mostUsed.map((entry) => ({ ...entry, count: entry.units, isHashed })),
   }));
   const span = history ? `from ${localTime(history.from)} to ${localTime(history.to)}` : "…";
+  const step = duration(history?.stepMs ?? 60_000).replace("60 s", "minute");
   return {
     history,
     problem,
@@ -34,7 +35,7 @@ export function useHistory(filter = {}) {
     traffic: range ? past : status.traffic,
     isPartial: range ? !history?.isOn || history.gaps.length > 0 : status.unknownNodes.length > 0,
     note: range ? `Traffic ${span}` : "Traffic of the last minute",
-    perStep: `per ${duration(history?.stepMs ?? 60_000).replace("60 s", "minute")}`,
+    perStep: `per ${step}${history?.gaps.length ? ", partly unknown" : ""}`,
   };
 }
 
