@@ -121,7 +121,7 @@ function zoom(plot) {
   if (width > 0) location.hash = withRange(between(msAt(left), msAt(left + width)));
 }
 
-/** An outage is a band; any other event is a line with its kind. @param {uPlot} plot @param {History["events"]} events */
+/** An outage is a band, any other event a line. @param {uPlot} plot @param {History["events"]} events */
 function drawEvents(plot, events) {
   const { ctx, bbox } = plot;
   const end = bbox.left + bbox.width;

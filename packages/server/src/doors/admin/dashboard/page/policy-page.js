@@ -42,8 +42,8 @@ export function PolicyPage({ query }) {
       <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied} />
       <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed} />
       ${policy.definition.candidate && past.isLive && candidateKeys}
-      <${Events} past=${past} />
     </div>
+    <${Events} past=${past} />
     <${Overrides} key=${policy.name} policy=${policy} />`;
 }
 
