@@ -18,7 +18,7 @@ import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./fo
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";
-import { currentRange } from "./range.js";
+import { currentRange, lastMinutes } from "./range.js";
 import { useMayChange, useService, useTraffic } from "./service.js";
 
 /** @import { Denial, Explanation, Outlook } from "../../../../node/resources.ts" */
@@ -27,10 +27,10 @@ import { useMayChange, useService, useTraffic } from "./service.js";
 export function KeyPage({ query }) {
   const { open, version } = useService();
   const mayChange = useMayChange();
-  const asked = [...query].filter(([name]) =>
-    ["policy", "key", "cost", "plan", "id"].includes(name),
-  );
-  const request = new URLSearchParams({ ...Object.fromEntries(asked), ...currentRange() });
+  const id = query.get("id");
+  const asked = [...query].filter(([name]) => ["policy", "key", "cost", "plan"].includes(name));
+  const range = currentRange() ?? lastMinutes(15);
+  const request = new URLSearchParams(id ? { id } : { ...Object.fromEntries(asked), ...range });
   /** @type {ReturnType<typeof useResource<Explanation>>} */
   const { data, problem } = useResource(`explain?${request}`, version);
   if (data === undefined) return html`<${PageHead} title="Key" /><${Loading} problem=${problem} />`;
@@ -70,13 +70,13 @@ function Answer({ explanation: { policy, key, allowed, summary, admittedAt, rece
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
-  const lead = recent ? withLocalTimes(recent.summary) : lately;
+  const lead = recent ? `Since ${localTime(recent.since)}, ${recent.summary}` : lately;
   const tone = !allowed || denials ? "bad" : recent ? "warn" : "good";
   return html`<section class="notice verdict ${tone}">
     <h2>${lead ?? summary}</h2>
-    ${recent && html`<p>${withLocalTimes(recent.remedy)}</p>`}
+    ${recent && html`<p>${recent.remedy}</p>`}
     <p>
-      ${lead && html`The next request: <span>${summary} </span>`}
+      ${lead && html`Now · <span>${summary} </span>`}
       ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}.`}
     </p>
   </section>`;

@@ -6,7 +6,7 @@ import { linkTo, withLocalTimes } from "./format.js";
 import { Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { currentRange } from "./range.js";
-import { useService } from "./service.js";
+import { useService, useTraffic } from "./service.js";
 import { TopKeys } from "./top-keys.js";
 
 /** @import { Explanation, PolicyEntry } from "../../../../node/resources.ts" */
@@ -57,7 +57,11 @@ function Result({ target }) {
   /** @type {ReturnType<typeof useResource<Explanation>>} */
   const { data, problem } = useResource(`explain?${query}`, version, 5_000);
   const isKnown = data && !problem;
-  const [tone, word] = data?.allowed && !data.recent ? ["good", "Admitted"] : ["bad", "Denied"];
+  const isLimited = useTraffic(target.policy)?.mostDenied.some(({ key }) => key === target.key);
+  const denies = !data?.allowed || data.recent || isLimited;
+  const [tone, word] = denies
+    ? ["bad", data?.allowed ? "Partly denied" : "Denied"]
+    : ["good", "Admitted"];
   return html`<li>
     <div class="line">
       <a href=${linkTo("key", target)}>${target.policy}</a>
