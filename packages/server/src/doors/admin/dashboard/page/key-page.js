@@ -70,11 +70,11 @@ function Answer({ explanation: { policy, key, allowed, summary, admittedAt, rece
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
-  const lead = recent ? `Since ${localTime(recent.since)}, ${recent.summary}` : lately;
+  const lead = recent?.summary ?? lately;
   const tone = !allowed || denials ? "bad" : recent ? "warn" : "good";
   return html`<section class="notice verdict ${tone}">
     <h2>${lead ?? summary}</h2>
-    ${recent && html`<p>${recent.remedy}</p>`}
+    ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
     <p>
       ${lead && html`Now · <span>${summary} </span>`}
       ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}.`}
