@@ -53,7 +53,7 @@ async function recordDay(t: TestContext) {
     eventually(() =>
       onAll(async (node) => {
         await node.check("ann", 0, "login");
-        const outage = (await node.history()).events.find(({ kind }) => kind === "outage");
+        const outage = (await node.history()).events.findLast(({ kind }) => kind === "outage");
         assert.equal(outage && outage.until !== undefined, isOver);
       }),
     );
