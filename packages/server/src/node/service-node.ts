@@ -47,7 +47,9 @@ export interface ServiceNode extends WatchedLimiter {
   ready(): Promise<boolean>;
 }
 
-type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" | "timers">;
+type NodeParts = WatchedLimiter &
+  Pick<NodeSurroundings, "logger"> &
+  Pick<ServiceNode, "configuration" | "control" | "timers">;
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
 export async function openNode(
@@ -58,7 +60,8 @@ export async function openNode(
   const watched = await openLimiter(configuration, around);
   try {
     const control = await openControl({ ...around, ...watched, configuration }, rules);
-    return createNode({ ...watched, configuration, control, timers: around.timers });
+    const { timers, logger } = around;
+    return createNode({ ...watched, configuration, control, timers, logger });
   } catch (error) {
     await watched.close();
     throw error;

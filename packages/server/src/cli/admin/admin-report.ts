@@ -159,8 +159,9 @@ export function sayTime(time: string): string {
 
 /** Keys come from strangers, so control characters must not reach the terminal. */
 export function quote(key: string): string {
-  return JSON.stringify(key).replace(
-    /[\p{Cc}\p{Cf}]/gu,
-    (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`,
-  );
+  return printable(JSON.stringify(key));
+}
+
+export function printable(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
 }

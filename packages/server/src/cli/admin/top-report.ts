@@ -4,7 +4,7 @@ import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import type { History, HistoryKey, PolicyHistory } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
-import { quote, sayTime } from "./admin-report.ts";
+import { printable, quote, sayTime } from "./admin-report.ts";
 
 /** The parts of a history that `top` shows. */
 export interface TopTraffic extends Pick<History, "events" | "gaps"> {
@@ -34,7 +34,7 @@ export function writeTop({ title, policies, events, gaps }: TopTraffic, first: n
   const sorted = policies.toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed);
   const lines = events.map(
     ({ at, until, text }) =>
-      [sayTime(at), [until ? `${text} (until ${sayTime(until)})` : text]] as const,
+      [sayTime(at), [printable(until ? `${text} (until ${sayTime(until)})` : text)]] as const,
   );
   return [
     [title, ...gaps, ...(policies.length === 0 ? ["No requests."] : []), ""].join("\n"),

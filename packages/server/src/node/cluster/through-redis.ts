@@ -104,6 +104,11 @@ if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}) ~= ARG
 redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
 return 1`;
 
+/** A script, because twemproxy closes the connection on INFO. */
+const MEMORY = "return redis.call('INFO', 'memory')";
+/** The history leaves the rest of `maxmemory` to the counts. */
+const HISTORY_PERCENT = 75;
+
 type Texts = (string | null)[];
 
 export class ThroughRedis implements Cluster, LogReplica {
@@ -200,9 +205,23 @@ export class ThroughRedis implements Cluster, LogReplica {
     get: (names) => this.#get(...names.map((name) => `history:${name}`)),
     swap: async (name, { before, after, ttlMs }) => {
       const [key, version] = [this.#key(`history:${name}`), before?.slice(0, VERSION_LENGTH) ?? ""];
+      if (before === null) await this.#requireRoom(key);
       return (await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
     },
   };
+
+  /** Does nothing if the user may not call INFO. */
+  async #requireRoom(key: string): Promise<void> {
+    const info = String(await this.#send("EVAL", MEMORY, 1, key).catch(() => ""));
+    const bytesOf = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(info)?.[1]);
+    const most = bytesOf("maxmemory");
+    if (most > 0 && 100 * bytesOf("used_memory") > HISTORY_PERCENT * most) {
+      throw new Error(
+        `Redis uses over ${HISTORY_PERCENT} % of its maxmemory, and the rest is for the counts: ` +
+          "raise maxmemory, or shorten history.keep",
+      );
+    }
+  }
 
   async close(): Promise<void> {
     this.#heartbeatAtMs = Number.POSITIVE_INFINITY;

@@ -52,12 +52,14 @@ export function* changesIn(
   { changes }: ChangeLog,
   { from, to }: { readonly from: string; readonly to: string },
   isShown: (policy: string) => boolean,
+  namesKeys: boolean,
 ): Steps<HistoryEvent[]> {
   const events: HistoryEvent[] = [];
   for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
     const { at, policy, key, summary, author } = changes[index]!;
     if (at >= from && at < to && isShown(policy)) {
-      const text = `${author} changed ${key === undefined ? "" : `${key} in `}${policy}: ${summary}.`;
+      const part = key === undefined ? "" : `${namesKeys ? key : "a key"} in `;
+      const text = `${author} changed ${part}${policy}: ${summary}.`;
       events.push({ at, kind: "change", policy, text });
     }
     yield;

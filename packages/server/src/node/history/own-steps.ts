@@ -2,6 +2,7 @@
 
 import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { drawBytes } from "../../base/random.ts";
 import type { StepStore } from "../cluster/cluster.ts";
 
 type IsExpired = (name: string) => boolean;
@@ -18,8 +19,9 @@ export function stepsInMemory(isExpired: IsExpired): StepStore {
   };
 }
 
-/** Only one node writes to the directory. */
+/** Meant for one node. Nodes that share the directory may lose a write, but never mix up steps. */
 export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore {
+  const writer = drawBytes(4).toString("hex");
   const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
     if (error.code !== code) throw error;
     return null;
@@ -29,12 +31,14 @@ export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore
     get: (names) => Promise.all(names.map(read)),
     async swap(name, { before, after }) {
       if (before === null) await mkdir(directory, 0o700).catch(ignoring("EEXIST"));
-      await writeFile(join(directory, "next"), after, { mode: 0o600 });
-      await rename(join(directory, "next"), join(directory, name));
+      // A draft that a crash leaves expires with its step.
+      const draft = join(directory, `${name}.${writer}`);
+      await writeFile(draft, after, { mode: 0o600 });
+      await rename(draft, join(directory, name));
       // With each new step of ten minutes.
       if (before === null && name.startsWith("10-"))
         for (const old of await readdir(directory))
-          if (isExpired(old)) await rm(join(directory, old));
+          if (isExpired(old)) await rm(join(directory, old), { force: true });
       return true;
     },
   };

@@ -7,6 +7,7 @@ import { toMs } from "../../base/dates.ts";
 import { drawBytes } from "../../base/random.ts";
 import { inSlices, mapSteps, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
+import type { Logger } from "../../telemetry/logger.ts";
 import type { StepPage, StepStore } from "../cluster/cluster.ts";
 import type { Readiness } from "../readiness.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
@@ -30,6 +31,8 @@ import {
 const MAX_PARTS = 1_440;
 /** After so many conflicts with other nodes, a part waits for the next ten seconds. */
 const MAX_TRIES = 8;
+/** Fewer failures may be conflicts, or the start of an outage. */
+const LOGGED_FAILURES = 3;
 const WATCH_MS = 1_000;
 const CLOSE_MS = 2_000;
 const MAX_REASON = 200;
@@ -52,6 +55,7 @@ export interface RecorderOptions {
   readonly telemetry: Pick<ServiceTelemetry, "tallies" | "rotated">;
   readonly readiness: Pick<Readiness, "check">;
   readonly timers: Timers;
+  readonly logger: Pick<Logger, "info" | "warn">;
 }
 
 export class Recorder {
@@ -62,6 +66,8 @@ export class Recorder {
   readonly #stopWatching: () => void;
   readonly #parts: HistoryPart[] = [];
   #number = 0;
+  /** In a row. */
+  #failures = 0;
   #lastMinuteMs = 0;
   /** The start of the current ten seconds. */
   #sinceMs: number;
@@ -129,6 +135,7 @@ export class Recorder {
 
   /** Writes the waiting parts. Never rejects. */
   readonly flush = withoutOverlap(async () => {
+    const { logger } = this.#options;
     try {
       for (let part = this.#parts[0]; part !== undefined; part = this.#parts[0]) {
         part.isSent = true;
@@ -137,9 +144,19 @@ export class Recorder {
           await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), part, step);
         if (this.#parts[0] === part) this.#parts.shift();
       }
+      if (this.#failures >= LOGGED_FAILURES) logger.info({}, "the history is written again");
+      this.#failures = 0;
       this.failure = undefined;
     } catch (error) {
       this.failure = messageOf(error);
+      // An outage has lines of its own.
+      if (this.#outage() !== undefined) return;
+      this.#failures += 1;
+      if (this.#failures !== LOGGED_FAILURES) return;
+      logger.warn(
+        { reason: this.failure },
+        "cannot write the history: up to a day waits in memory",
+      );
     }
   });
 

@@ -56,7 +56,8 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const steps = all.slice(1);
   const isCut = steps.some((step) => step.isCut);
   if (isCut) gaps.add("Some steps were too large or damaged, and lack policies or events.");
-  const changes = await inSlices(changesIn(node.control.changes.log, range, asked.isShown), timers);
+  const { log } = node.control.changes;
+  const changes = await inSlices(changesIn(log, range, asked.isShown, keys === "plain"), timers);
   if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);
   const spans = addSpans(all.flatMap((step) => step.spans));
   const knownMs = isCut ? 0 : Math.min(endMs, nowMs);

@@ -1,15 +1,16 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
+import { writeTop } from "../../../src/cli/admin/top-report.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import type { StepStore } from "../../../src/node/cluster/cluster.ts";
 import { eventsOf } from "../../../src/node/history/events.ts";
-import { stepsInMemory } from "../../../src/node/history/own-steps.ts";
+import { stepsInFiles, stepsInMemory } from "../../../src/node/history/own-steps.ts";
 import { Recorder } from "../../../src/node/history/recorder.ts";
 import { EMPTY, MAX_STEP_BYTES, pack, TIERS, unpack } from "../../../src/node/history/step.ts";
 import type { History } from "../../../src/node/history-resources.ts";
@@ -148,7 +149,18 @@ function record(store: StepStore) {
     check: () => ({ ready: true, draining: false, store: "reachable" as const, circuits: [] }),
   };
   const settings = TEST_CONFIGURATION.history;
-  const recorder = new Recorder({ node: "a", settings, store, telemetry, readiness, timers });
+  const lines: string[] = [];
+  const log = (_: object, line: string) => void lines.push(line);
+  const logger = { info: log, warn: log };
+  const recorder = new Recorder({
+    node: "a",
+    settings,
+    store,
+    telemetry,
+    readiness,
+    timers,
+    logger,
+  });
   const deny = (key: string, times = 1, limitName = "api") => {
     for (let count = 0; count < times; count += 1)
       telemetry.decided(decisionWith({ key, allowed: false, limitName }));
@@ -160,8 +172,43 @@ function record(store: StepStore) {
   };
   const read = async (stepMs = 3_600_000) =>
     (await recorder.read({ stepMs, starts: [Date.parse(at("03:00"))] })).steps[0]!;
-  return { recorder, deny, rotate, read };
+  return { recorder, deny, rotate, read, lines };
 }
+
+test("a disk that cannot be written is logged once, and loses nothing", async (context) => {
+  const directory = join(temporaryDirectory(context), "history");
+  writeFileSync(directory, "");
+  const { deny, rotate, read, recorder, lines } = record(stepsInFiles(directory, () => false));
+  for (let count = 0; count < 3; count += 1) {
+    deny("a");
+    await rotate();
+  }
+  rmSync(directory);
+  await recorder.flush().then(recorder.flush);
+  assert.match(lines.join("|"), /^cannot write the history[^|]*\|the history is written again$/);
+  assert.equal((await read()).tallies[0]!.denied, 3);
+});
+
+test("nodes that share a directory do not mix up their steps", async (context) => {
+  const directory = temporaryDirectory(context);
+  const open = () => stepsInFiles(directory, () => false);
+  const names = ["1-0", "10-0", "60-0"];
+  await Promise.all(
+    names.map((name) => open().swap(name, { before: null, after: name, ttlMs: 1 })),
+  );
+  assert.deepEqual(await open().get(names), names);
+});
+
+test("a changed key reaches no terminal, and no history without plain keys", async (context) => {
+  for (const keys of ["plain", "off"]) {
+    const { node } = await withFile(context, { keys });
+    await node.override({ key: "eve\u001b[2J\n", blocked: true });
+    const text = writeTop({ title: "", ...(await node.history()) }, 5);
+    assert.ok(
+      text.includes(keys === "off" ? "changed a key in" : "changed eve\\u{1b}[2J\\u{a} in"),
+    );
+  }
+});
 
 test("a write whose answer is lost counts once", async () => {
   const store = stepsInMemory(() => false);

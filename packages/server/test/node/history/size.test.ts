@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { test } from "node:test";
 import { connectRedis } from "tidegate/redis";
+import { eventually } from "../../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { ThroughRedis } from "../../../src/node/cluster/through-redis.ts";
@@ -15,6 +16,23 @@ import { at, createClock } from "./support.ts";
 
 const POLICIES = Array.from({ length: 100 }, (_, index) => `policy-${index}`);
 const HEALTHY = { ready: true, draining: false, store: "reachable" as const, circuits: [] };
+
+test("a Redis that is nearly full gets no new step, and keeps room for the counts", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis({ args: ["--maxmemory", "8mb"] });
+  const { timers } = createClock(at("03:00"));
+  const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
+  context.after(() => cluster.close().then(redis.stop));
+  await eventually(() => cluster.steps.get(["1-0"]));
+  const step = { before: null, after: "x".repeat(100_000), ttlMs: 60_000 };
+  await assert.rejects(async () => {
+    for (let minute = 0; minute < 100; minute += 1) await cluster.steps.swap(`1-${minute}`, step);
+  }, /over 75 % of its maxmemory/);
+  await redis.client.set("counts", "x".repeat(300_000));
+  await redis.client.config("SET", "maxmemory", "0");
+  assert.ok(await cluster.steps.swap("1-100", step));
+});
 
 test("a week of 100 busy policies is within the bound", {
   skip: onlyLong || withoutRedis,
@@ -33,6 +51,7 @@ test("a week of 100 busy policies is within the bound", {
     store: cluster.steps,
     telemetry,
     readiness,
+    logger: console,
     timers,
   });
   for (let round = 0; round < 12; round += 1) {
