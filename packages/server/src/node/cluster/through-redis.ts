@@ -77,7 +77,8 @@ const HEARTBEAT = `
 local now = redis.call('TIME')[1] * 1000
 redis.call('ZADD', KEYS[1], now, ARGV[1])
 redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
-redis.call('PEXPIRE', KEYS[1], ARGV[2])`;
+redis.call('PEXPIRE', KEYS[1], ARGV[2])
+return redis.call('ZRANGE', KEYS[1], 0, -1)`;
 
 /** The ClaimLog, as a sorted set. The position of an entry is its time in microseconds. */
 const CLAIMS = `
@@ -104,6 +105,11 @@ if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}) ~= ARG
 redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
 return 1`;
 
+/** A script, because twemproxy closes the connection on INFO. */
+const MEMORY = "return redis.call('INFO', 'memory')";
+/** The history leaves the rest of `maxmemory` to the counts. */
+const HISTORY_PERCENT = 75;
+
 type Texts = (string | null)[];
 
 export class ThroughRedis implements Cluster, LogReplica {
@@ -114,6 +120,8 @@ export class ThroughRedis implements Cluster, LogReplica {
   readonly #timers: Timers;
   #heartbeatAtMs = Number.NEGATIVE_INFINITY;
   #reportAtMs = Number.NEGATIVE_INFINITY;
+  /** The nodes at the last contact with Redis. */
+  #names: readonly string[] = [];
 
   constructor(redis: RedisCommands, prefix: string, node: OwnNode, timers: Timers) {
     this.#redis = redis;
@@ -175,12 +183,18 @@ export class ThroughRedis implements Cluster, LogReplica {
   }
 
   async reports(): ReturnType<Cluster["reports"]> {
-    const [[watched], all] = await Promise.all([
+    const asked = await Promise.all([
       this.#get("watched"),
       this.#send<string[]>("ZRANGE", this.#key("nodes"), 0, -1),
       this.#send("SET", this.#key("watched"), 1, "PX", WATCH_TTL_MS),
-    ]);
-    const names = all.filter((name) => name !== this.#node.name);
+    ]).catch((error: unknown) => {
+      if (this.#names.length === 0) throw error;
+    });
+    this.#names = asked?.[1] ?? this.#names;
+    const names = this.#names.filter((name) => name !== this.#node.name);
+    // Without Redis, the other nodes are unknown, not gone.
+    if (asked === undefined) return new Map(names.map((name) => [name, undefined]));
+    const [[watched]] = asked;
     if (names.length === 0) return new Map();
     // If the watch has just begun, the other nodes need a moment for their first report.
     for (let retries = watched === null ? 4 : 0; ; retries -= 1) {
@@ -200,9 +214,23 @@ export class ThroughRedis implements Cluster, LogReplica {
     get: (names) => this.#get(...names.map((name) => `history:${name}`)),
     swap: async (name, { before, after, ttlMs }) => {
       const [key, version] = [this.#key(`history:${name}`), before?.slice(0, VERSION_LENGTH) ?? ""];
+      if (before === null) await this.#requireRoom(key);
       return (await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
     },
   };
+
+  /** Does nothing if the user may not call INFO. */
+  async #requireRoom(key: string): Promise<void> {
+    const info = String(await this.#send("EVAL", MEMORY, 1, key).catch(() => ""));
+    const bytesOf = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(info)?.[1]);
+    const most = bytesOf("maxmemory");
+    if (most > 0 && 100 * bytesOf("used_memory") > HISTORY_PERCENT * most) {
+      throw new Error(
+        `Redis uses over ${HISTORY_PERCENT} % of its maxmemory, and the rest is for the counts: ` +
+          "raise maxmemory, or shorten history.keep",
+      );
+    }
+  }
 
   async close(): Promise<void> {
     this.#heartbeatAtMs = Number.POSITIVE_INFINITY;
@@ -221,7 +249,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     }
     if (nowMs - this.#heartbeatAtMs >= (isWatched ? REPORT_MS : HEARTBEAT_MS)) {
       this.#heartbeatAtMs = nowMs;
-      await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
+      this.#names = await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
     }
   }
 

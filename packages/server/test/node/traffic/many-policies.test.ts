@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { systemTimers } from "../../../src/base/timers.ts";
 import { MAX_OWN_SERIES } from "../../../src/node/traffic/busiest-policies.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
@@ -112,7 +111,7 @@ test("the status has the last minute of every policy, and the keys of the busies
   for (let minute = 0; minute < 3; minute += 1) {
     node.deny(LAST, 10);
     const report = node.telemetry.policies.get(LAST)!.traffic!.report();
-    const { denied, mostDenied, distinctKeys } = addTraffic(LAST, [report], systemTimers);
+    const { denied, mostDenied, distinctKeys } = addTraffic(LAST, [report]);
     minutes.push([denied, mostDenied.length, distinctKeys]);
     node.passMinute();
   }

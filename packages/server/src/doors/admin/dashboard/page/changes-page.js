@@ -14,12 +14,13 @@ import {
 } from "./components.js";
 import { plural, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
-import { useService } from "./service.js";
+import { useMayChange, useService } from "./service.js";
 
 /** @import { ChangeEntry, ChangeList } from "../../../../node/resources.ts" */
 
 export function ChangesPage() {
   const { open, version } = useService();
+  const mayChange = useMayChange();
   /** @type {ReturnType<typeof useSearch<ChangeList>>} */
   const { data, problem, field, rows } = useSearch("changes", version, "Filter changes");
   const head = html`<${PageHead} title="Changes" note="Made while the service runs, newest first" />`;
@@ -44,7 +45,11 @@ export function ChangesPage() {
         <${Facts} of=${{ Before: definition(change.before), After: definition(change.after) }} />
       </details>
     </div>
-    ${change.canUndo && html`<button onClick=${() => open(undoForm(change, data.revision))}>Undo</button>`}
+    ${
+      change.canUndo &&
+      mayChange(change.policy) &&
+      html`<button onClick=${() => open(undoForm(change, data.revision))}>Undo</button>`
+    }
   </li>`;
   return html`${head}<${ProblemNotice} problem=${problem} />
     <${Card} title=${plural(data.total, "change")} aside=${field}>
