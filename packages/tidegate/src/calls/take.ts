@@ -141,9 +141,7 @@ async function takeGroups(
       giveBack(parts, outcomes[index], options, deniedUs),
     );
     // If this fails, the units stay taken, so no limit is exceeded.
-    const returned = Promise.allSettled(returns.flat());
-    // The wait could take a second deadline. Only a repetition under the caller's id needs it, to find the denial.
-    if (record?.fresh === false) await returned;
+    await Promise.allSettled(returns.flat());
   }
   if (failed !== undefined) throw failed.reason;
   if (isDenied && !chargeDenied) dropUndone(groups, outcomes as Outcome[]);

@@ -59,17 +59,6 @@ test("limits of this node and of the store are decided together", async () => {
   assert.deepEqual(await lefts(a), [3]);
 });
 
-test("a denial does not wait for the return of units, which could take a second deadline", async () => {
-  const { limiter, drain, store } = create();
-  await drain("node", "n");
-  store.endings.push("ok", "hung");
-  assert.equal((await limiter.check([a, node])).allowed, false);
-  assert.deepEqual(
-    store.works.map(({ kind }) => kind),
-    ["take", "give"],
-  );
-});
-
 test("if several groups deny, the decision is the one with the longest wait", async () => {
   const { limiter, clock, drain } = create({ day: [fixedWindow({ limit: 5, window: "1d" })] });
   clock.advanceMs(60_000);

@@ -11,9 +11,9 @@ export interface SharedStore extends Store {
   readonly works: Command[];
   /**
    * Results of the next calls, in order: "ok"; "lost", which has no effect and fails; "late", which takes effect and
-   * fails, like a lost response; "hung", which never ends. When the list is empty, calls succeed.
+   * fails, like a lost response. When the list is empty, calls succeed.
    */
-  readonly endings: ("ok" | "lost" | "late" | "hung")[];
+  readonly endings: ("ok" | "lost" | "late")[];
 }
 
 const storeFailure = (): Error => {
@@ -30,7 +30,7 @@ export function createSharedStore(
 ): SharedStore {
   const memory = memoryStore({ clock });
   const works: Command[] = [];
-  const endings: ("ok" | "lost" | "late" | "hung")[] = [];
+  const endings: ("ok" | "lost" | "late")[] = [];
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
   return shareStore({
     works,
@@ -42,7 +42,6 @@ export function createSharedStore(
       works.push(work);
       const ending = endings.shift() ?? "ok";
       if (ending === "lost") throw fail();
-      if (ending === "hung") await new Promise(() => {});
       const outcome = memory.run(work);
       if (ending === "late") throw fail();
       return {

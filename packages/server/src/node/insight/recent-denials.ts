@@ -18,6 +18,8 @@ export interface PresentLimit {
 
 /** A raised limit leaves this much room above the requests. */
 const HEADROOM = 1.25;
+/** A shorter time would turn one burst into a high rate. */
+const LEAST_SPAN_MS = 20_000;
 const MAX_WEIGHT = 1_000;
 
 /** By the name that stands for a denial without a limit. */
@@ -68,7 +70,7 @@ function factorOf(
   const rates = points.map((point) => {
     const startMs = toMs(point.at);
     const spanMs = Math.min(startMs + stepMs, nowMs) - Math.max(startMs, toMs(since));
-    return point.denied / Math.max(spanMs, 1_000);
+    return point.denied / Math.max(spanMs, LEAST_SPAN_MS);
   });
   const inWindow = Math.min(Math.max(Math.max(...rates) * windowMs, 1), denied);
   return 1 + (cost * inWindow) / Math.max(sizeOf(definition), 1);

@@ -72,6 +72,7 @@ local function runGeneral()
   local isInCalendar = link('plain-checks')
   if not isInCalendar then return { now } end
   if not (policy or list[listAt]) then return reply end
+  -- selene: allow(unused_variable)
   local commons, publish, writeCommons = link('common-buckets')
   if commons and not policy then
     link('short-shares')
