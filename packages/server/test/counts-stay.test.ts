@@ -34,7 +34,7 @@ test("no look frees a caller of CL.THROTTLE, and each shows the limit of its las
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");
   assert.match(
     await run("explain", "cell", "bob"),
-    /^Denied: .*0 of 3 left.*\(3 at once, refilled at 1\/d\)/s,
+    /The next request: Denied: .*0 of 3 left.*\(3 at once, refilled at 1\/d\)/s,
   );
   const { json, headers } = await http("GET", "/v1/status?policy=cell&key=bob");
   assert.deepEqual(
