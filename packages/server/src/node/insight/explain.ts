@@ -57,7 +57,11 @@ export async function explain(
   );
   const own = limits.filter(({ algorithm }) => algorithm === "adaptive");
   const present = node.limiter
-    .describe(request.policy, request.key, { plan, limits: ownLimits })
+    .describe(
+      request.policy,
+      request.key,
+      applied?.plan === undefined ? { plan, limits: ownLimits } : {},
+    )
     .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
   const recent = history && recentDenials(history, present, toMs(node.timers.timestamp()));
