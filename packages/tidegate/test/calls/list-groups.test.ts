@@ -294,3 +294,13 @@ test("no caller's id can collide with the ids of refunds", async () => {
     assert.deepEqual(await lefts(a), [5], JSON.stringify(id));
   }
 });
+
+test("a settled record does not stop the extension of another one with its id, as in Redis", async () => {
+  const { limiter, clock } = create();
+  const open = await limiter.reserve(a, { id: "x", ttl: "10s" });
+  await limiter.settle(await limiter.reserve({ ...a, key: "a2" }, { id: "x" }));
+  clock.advanceMs(8_000);
+  assert.equal(await limiter.extend({ id: "x", requests: [{ ...a, key: "a2" }, a] }), false);
+  clock.advanceMs(8_000);
+  assert.equal((await limiter.settle(open)).settled, true);
+});

@@ -236,7 +236,10 @@ export class MemoryCommands {
     const reserved = this.#findReserved(command, now);
     let done = true;
     for (const { record, taken, present } of reserved) {
-      if (record.status === "settled") return false;
+      if (record.status === "settled") {
+        done = false;
+        continue;
+      }
       record.expiresAt = now + record.ttlUs;
       this.#records.set(record, now);
       for (const [index, part] of present.entries()) {
