@@ -267,6 +267,8 @@ test("the form of a policy keeps every option of every algorithm", async (t) => 
     const { revision } = await admin<PolicyList>(node, "policies");
     await admin(node, "policies/api", { definition: { limits, shadow: true }, revision });
     const { definition, summary } = await policyOf(node);
+    // The list of events may show the summary before the form has the new revision.
+    await page.reload();
     await see(page, summary);
     await press(page, "Edit limits");
     await save(page);
