@@ -1,4 +1,4 @@
-// One of the nodes: sends its part of each tenant's requests. Arguments: its index, and Redis' URL.
+// A node of the benchmark. It sends a part of the requests of each tenant. Arguments: its index, and the URL of Redis.
 
 import { setTimeout } from "node:timers/promises";
 import { createLimiter } from "tidegate";

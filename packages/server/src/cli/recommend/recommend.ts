@@ -1,4 +1,4 @@
-// `tidegate recommend LOG`: shows whom each of several limits would refuse, and the command to try one.
+// `tidegate recommend LOG`: lists the callers that several limits would refuse, and prints a command to try one.
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
