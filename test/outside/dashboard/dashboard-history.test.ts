@@ -137,6 +137,7 @@ for (const [history, text] of [
     await check(node, "greedy", 9);
     const page = await openDashboard(t, node);
     await page.getByRole("link", { name: "greedy" }).waitFor();
+    await see(card(page, "Limited now").getByTitle("Denied by"), "api");
     await page.getByRole("link", { name: "1h" }).click();
     await see(page, text);
     assert.equal(await page.locator(".ranking li").count(), history.includes("hashed") ? 1 : 0);

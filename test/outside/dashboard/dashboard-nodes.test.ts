@@ -107,6 +107,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await assertUsable(page);
   await alert.getByRole("link", { name: "login" }).click();
   assert.match(page.url(), /#\/policy\?name=login&from=20/);
-  await visit(page, "nodes");
+  await alert.getByRole("link", { name: "See the nodes" }).first().click();
+  assert.match(page.url(), /#\/nodes\?from=20/);
   await see(page, /^unknown$/);
 });

@@ -337,6 +337,13 @@ test("a wrong file and a lost connection show on top until they end", async (t) 
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: many"));
   await see(alert, /tidegate\.yaml:5:\d+.*capacity/s);
   await assertUsable(page);
+  const place = await alert.getByRole("link", { name: "api" }).getAttribute("href");
+  assert.match(place!, /^#\/policy\?name=api&from=20/);
+  writeFileSync(node.file, `${POLICIES}colour: red`);
+  await alert.getByRole("link", { name: "See the nodes" }).click();
+  assert.match(page.url(), /#\/nodes\?from=20/);
+  await see(page, "Problems since");
+  await visit(page, "");
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: 8"));
   await see(page, "8 at once");
   await alert.waitFor({ state: "detached" });

@@ -154,6 +154,7 @@ const outcomes = v.strictObject({
 const keyCount = resource("KeyCount", {
   key: text(),
   count: count("Among very many keys it may be too low, never too high"),
+  limitName: v.optional(text("Only in mostDenied: the limit that denied most of the requests")),
 });
 
 const policyTraffic = resource(
@@ -179,6 +180,7 @@ const nodeStatus = resource("Node", {
   revision: count(),
   fileHash: text("Hash of the policies in the node's file"),
   problems: listOf(text(), "Sentences, for example about a wrong file"),
+  problemsSince: v.optional(about(time(), "The start of the oldest problem")),
 });
 
 export const serviceStatus = resource("Status", {

@@ -177,6 +177,7 @@ async function writeReport(
     revision,
     fileHash,
     problems: control.problems.all(),
+    problemsSince: control.problems.since,
   };
   return { status, traffic, isOverloaded: overload.isRecent };
 }

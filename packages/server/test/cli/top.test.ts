@@ -125,7 +125,7 @@ test("without a history, top shows the last minute", async (context) => {
   await send("a", 6, 5);
   assert.match(
     await run("top"),
-    /^The last minute\n\napi: 2 admitted, 4 denied.*Most denied +4 {2}"a"\n/s,
+    /^The last minute\n\napi: 2 admitted, 4 denied.*Most denied +4 {2}"a" by yearly\n/s,
   );
   assert.match(await run(`top ${NIGHT}`), /the history is switched off/);
 });

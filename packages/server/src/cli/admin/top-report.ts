@@ -23,7 +23,7 @@ export function lastMinute(
     .map((one) => ({
       ...one,
       deniedBy: {},
-      mostDenied: one.mostDenied.map(({ key, count }) => ({ ...none, key, denied: count })),
+      mostDenied: one.mostDenied.map(({ count, ...entry }) => ({ ...none, ...entry, denied: count })),
       mostUsed: one.mostUsed.map(({ key, count }) => ({ ...none, key, units: count })),
     }));
   return { title: "The last minute", policies, events: [], gaps: degraded };
@@ -62,9 +62,8 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
 
 function sayDenied({ key, limitName, cost = 1, since }: HistoryKey): string {
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
-  return limitName && since
-    ? `${quote(key)} by ${limitName}${costs}, since ${sayTime(since)}`
-    : quote(key);
+  const start = since ? `, since ${sayTime(since)}` : "";
+  return limitName ? `${quote(key)} by ${limitName}${costs}${start}` : quote(key);
 }
 
 function align(rows: readonly (readonly [count: number, text: string])[]): string[] {

@@ -23,12 +23,14 @@ const RECUR_MS = 30_000;
 
 export class Problems {
   readonly #byTopic = new Map<Topic, readonly string[]>();
+  /** The start of each current problem, oldest first. */
+  readonly #starts = new Map<string, string>();
   /** By topic and kind. */
   readonly #recurring = new Map<string, { topic: Topic; text: string; atMs: number }>();
   readonly #logger: Logger;
-  readonly #timers: Pick<Timers, "now">;
+  readonly #timers: Pick<Timers, "now" | "timestamp">;
 
-  constructor(logger: Logger, timers: Pick<Timers, "now">) {
+  constructor(logger: Logger, timers: Pick<Timers, "now" | "timestamp">) {
     this.#logger = logger;
     this.#timers = timers;
   }
@@ -60,8 +62,10 @@ export class Problems {
   set(topic: Topic, problems: readonly string[]): void {
     const before = this.of(topic);
     this.#byTopic.set(topic, problems);
-    for (const problem of problems) {
-      if (!before.includes(problem)) this.#logger.warn({ topic }, problem);
+    for (const problem of before) if (!problems.includes(problem)) this.#starts.delete(problem);
+    for (const problem of problems.filter((one) => !before.includes(one))) {
+      this.#starts.set(problem, this.#timers.timestamp());
+      this.#logger.warn({ topic }, problem);
     }
     if (before.length > 0 && problems.length === 0) {
       this.#logger.info({ topic, problem: before[0] }, "the problem has ended");
@@ -70,6 +74,11 @@ export class Problems {
 
   of(topic: Topic): readonly string[] {
     return this.#byTopic.get(topic) ?? [];
+  }
+
+  /** The start of the oldest problem. */
+  get since(): string | undefined {
+    return this.#starts.values().next().value;
   }
 
   all(): string[] {

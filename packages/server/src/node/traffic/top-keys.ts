@@ -77,7 +77,8 @@ export class TopKeys {
     const list: KeyCount[] = [];
     for (let place = 0; place < SETS * WAYS; place += 1) {
       const count = this.#counts[place]! - this.#inherited[place]!;
-      if (count > 0) list.push({ key: this.#keys[place]!, count });
+      if (count > 0)
+        list.push({ key: this.#keys[place]!, count, limitName: this.#denials[place]?.limitName });
     }
     return list;
   }
@@ -90,11 +91,19 @@ export class TopKeys {
   }
 }
 
-/** Adds up the counts of equal keys, and returns the highest. */
+/** Adds up the counts of equal keys, and returns the highest. The counts vote for the limit, as in KeyDenials. */
 export function highestCounts(counts: readonly KeyCount[], most: number): KeyCount[] {
-  const sums = new Map<string, number>();
-  for (const { key, count } of counts) sums.set(key, (sums.get(key) ?? 0) + count);
-  return Array.from(sums, ([key, count]) => ({ key, count }))
+  const sums = new Map<string, KeyCount & { lead: number }>();
+  for (const { key, count, limitName } of counts) {
+    const sum = sums.get(key) ?? { key, count: 0, limitName, lead: 0 };
+    const lead = sum.lead + (limitName === sum.limitName ? count : -count);
+    if (lead < 0) sum.limitName = limitName;
+    sum.lead = Math.abs(lead);
+    sum.count += count;
+    sums.set(key, sum);
+  }
+  return [...sums.values()]
     .sort((a, b) => b.count - a.count || (a.key < b.key ? -1 : 1))
-    .slice(0, most);
+    .slice(0, most)
+    .map(({ key, count, limitName }) => ({ key, count, ...(limitName && { limitName }) }));
 }

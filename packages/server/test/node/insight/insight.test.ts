@@ -19,6 +19,16 @@ test("heavy keys are found among 200,000 others, and never counted too high", ()
   }
 });
 
+test("a key has the limit of most of its denials, over all intervals and nodes", () => {
+  const parts = [3, 4, 2].map((count) => ({
+    key: "a",
+    count,
+    limitName: count === 4 ? "daily" : "burst",
+  }));
+  assert.deepEqual(highestCounts(parts, 1), [{ key: "a", count: 9, limitName: "burst" }]);
+  assert.equal(highestCounts(parts.slice(0, 2), 1)[0]!.limitName, "daily");
+});
+
 test("keys leave the lists after a minute", async (context) => {
   const timers = createManualTimers();
   const node = await startNode(context, {}, { timers });

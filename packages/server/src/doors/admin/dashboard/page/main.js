@@ -96,20 +96,24 @@ function Header({ page, caller, isLive }) {
 }
 
 /** @param {{ status: ServiceStatus, problem: Problem | undefined }} props */
-function Warnings({ status, problem }) {
-  const problems = new Set(status.nodes.flatMap((node) => node.problems));
-  const withNodes = [...problems].map((sentence) => {
-    const nodes = status.nodes.filter((node) => node.problems.includes(sentence));
-    return `${nodes.map(({ name }) => name).join(", ")}: ${sentence}`;
+function Warnings({ status: { nodes, degraded }, problem }) {
+  const problems = [...new Set(nodes.flatMap((node) => node.problems))].map((sentence) => {
+    const affected = nodes.filter((node) => node.problems.includes(sentence));
+    const names = affected.map(({ name }) => name).join(", ");
+    const [since] = affected.map(({ problemsSince }) => problemsSince).sort();
+    return html`<${Linked} sentence="${names}: ${sentence}" since=${since} />`;
   });
+  // The other sentences are causes or effects of an outage, if there is one.
+  const since = TIME.exec(degraded.join())?.[0];
+  const reasons = degraded.map((text) => html`<${Linked} sentence=${text} since=${since} />`);
   return html`${problem && warning("These figures are out of date", [`${problem.detail} Retrying…`], "bad")}
-    ${warning("Degraded", status.degraded, "warn", 2)}
-    ${warning("Needs attention", withNodes)}`;
+    ${warning("Degraded", reasons, "warn", 2)}
+    ${warning("Needs attention", problems)}`;
 }
 
-/** Many nodes can fail at once, so later sentences are folded. @param {string} title @param {readonly string[]} all */
+/** Many nodes can fail at once, so later sentences are folded. @param {string} title @param {unknown[]} all */
 function warning(title, all, tone = "warn", shown = 1) {
-  const first = all.map((sentence) => html`<p><${Linked} sentence=${sentence} /></p>`);
+  const first = all.map((sentence) => html`<p>${sentence}</p>`);
   const others = first.splice(shown);
   const more = html`<details><summary>${others.length} more</summary>${others}</details>`;
   return (
@@ -120,18 +124,28 @@ function warning(title, all, tone = "warn", shown = 1) {
   );
 }
 
-/** Links the policies in a sentence, and its time, to the traffic of that time. @param {{ sentence: string }} props */
-function Linked({ sentence }) {
+const TIME = /\d{4}-[\d-]+T[\d:.]+Z/;
+const PARTS = new RegExp(`(\`[^\`]+\`|(?<=policies\\.)[\\w-]+|(?<=change )#\\d+|${TIME.source})`);
+
+/**
+ * Links the policies, changes and times in a sentence. A sentence without any ends in a link to its cause.
+ * @param {{ sentence: string, since: string | undefined }} props
+ */
+function Linked({ sentence, since }) {
   const { policies } = useService();
-  const since = /\d{4}-[\d-]+T[\d:.]+Z/.exec(sentence)?.[0];
   const range = since ? { from: around(since).from } : {};
-  return sentence.split(/(`[^`]+`|\d{4}-[\d-]+T[\d:.]+Z)/).map((part) => {
-    if (part === since) return html`<a href=${linkTo("", {}, range)}>${withLocalTimes(part)}</a>`;
-    const name = policies.find((policy) => part === `\`${policy.name}\``)?.name;
-    return name
-      ? html`<a href=${linkTo("policy", { name }, range)}>${name}</a>`
-      : withLocalTimes(part);
+  /** @param {string} page @param {string} text */
+  const link = (page, text, query = {}) => html`<a href=${linkTo(page, query, range)}>${text}</a>`;
+  const parts = sentence.split(PARTS).map((part, index) => {
+    if (index % 2 === 0) return part;
+    if (TIME.test(part)) return link("", withLocalTimes(part));
+    if (part.startsWith("#")) return link("changes", part);
+    const name = policies.find((policy) => policy.name === part.replaceAll("`", ""))?.name;
+    return name ? link("policy", name, { name }) : part;
   });
+  if (parts.some((part) => typeof part !== "string")) return parts;
+  const isOverload = sentence.includes(" is overloaded: ");
+  return html`${parts} ${isOverload ? link("", "See the traffic") : link("nodes", "See the nodes")}`;
 }
 
 /** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */
