@@ -59,6 +59,12 @@ for (const [name, createFiles] of Object.entries(FILES)) {
     await save(page);
     await allEnforce(3);
     await see(page, /^undone$/);
+    for (const range of ["from=2020-01-01T00:00Z&to=2020-01-02T00:00Z", "from=2099-01-01T00:00Z"]) {
+      await visit(page, `changes?${range}`);
+      await see(page, "No changes");
+      await page.getByRole("link", { name: "1h" }).click();
+      await see(page, "2 changes");
+    }
 
     for (const node of nodes) await check(node, "greedy", 99);
     await visit(page, "key?policy=api&key=greedy");

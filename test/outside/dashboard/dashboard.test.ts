@@ -342,7 +342,7 @@ test("a wrong file and a lost connection show on top until they end", async (t) 
   writeFileSync(node.file, `${POLICIES}colour: red`);
   await alert.getByRole("link", { name: "See the nodes" }).click();
   assert.match(page.url(), /#\/nodes\?from=20/);
-  await see(page, "Problems since");
+  await see(page.locator(".facts"), /^since \d/);
   await visit(page, "");
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: 8"));
   await see(page, "8 at once");

@@ -250,7 +250,7 @@ const recentDenials = resource(
     summary: text("These facts in words, without the time, and any gaps of the history"),
     remedy: text("The change that would admit such requests, in one sentence"),
     raised: v.optional(
-      about(limitData, "That change as the limit of an override, if a limit can do it"),
+      listOf(limitData, "That change as the limits of an override, if limits can do it"),
     ),
   },
   "The denials of the key in the range, or around the denial of an id. Absent without any",

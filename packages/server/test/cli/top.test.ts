@@ -66,7 +66,7 @@ for (const limit of LIMITS) {
   test(`${limit.algorithm}: the proposed limit admits the same requests`, async (context) => {
     const { send, explain, override } = await start(context, limit);
     assert.ok((await send("a", 6, 5)) > 0);
-    await override({ key: "b", limits: [(await explain("a")).recent!.raised!] });
+    await override({ key: "b", limits: (await explain("a")).recent!.raised! });
     assert.equal(await send("b", 6, 5), 0);
   });
 }
@@ -80,12 +80,31 @@ test("a short limit is raised by the rate of the denials, not by their number", 
   await send("a", 24, 5);
   jump(at("03:05"));
   // 24 denials of 5 units in a minute are 20 units in ten seconds.
-  assert.deepEqual((await explain("a")).recent!.raised, {
-    algorithm: "sliding-log",
-    limit: 30,
-    window: "10s",
-    name: "api",
+  assert.deepEqual((await explain("a")).recent!.raised, [
+    { algorithm: "sliding-log", limit: 30, window: "10s", name: "api" },
+  ]);
+});
+
+test("the proposed command raises each limit that the requests exceed, and only once", async (context) => {
+  const log = (name: string, limit: number, window: "1d" | "2d" | "3d") =>
+    ({ algorithm: "sliding-log", name, limit, window }) as const;
+  const limits = [log("first", 10, "1d"), log("next", 20, "2d"), log("wide", 99, "3d")];
+  const { run, send, explain, override, jump } = await start(context, YEARLY, {
+    policies: { api: { limits } },
   });
+  await send("a", 6, 5);
+  jump(at("03:02"));
+  assert.match(
+    await run(`explain api a ${NIGHT}`),
+    /same window need more.\n.* --limit "[^"]*first[^"]*" --limit "[^"]*next[^"]*" --for/,
+  );
+  const raised = (await explain("a")).recent!.raised!;
+  for (const key of ["a", "b"]) await override({ key, limits: raised });
+  assert.equal(await send("b", 6, 5), 0);
+  assert.match(await run(`explain api a ${NIGHT}`), /got an override since.*denial.\n\n/);
+  jump(at("03:05"));
+  await send("a", 9, 5);
+  assert.ok((await explain("a")).recent!.raised);
 });
 
 test("a block gets no raised limit, and a stranger's key no place in a command", async (context) => {

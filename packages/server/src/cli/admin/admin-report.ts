@@ -1,5 +1,6 @@
 // Formats the answers of the admin API for a terminal.
 
+import type { Limit } from "tidegate";
 import { sayDuration, sayNumber } from "../../base/words.ts";
 import type {
   ChangeEntry,
@@ -39,11 +40,10 @@ export function writeExplanation(explanation: Explanation): string {
 }
 
 function sayRecent({ policy, key, summary }: Explanation, recent: RecentDenials): string {
-  const { algorithm, ...options } = recent.raised ?? {};
-  const limit = [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
+  const limits = recent.raised?.map((limit) => `--limit "${writeLimit(limit)}"`).join(" ");
   // A key comes from a stranger. In a command it could run code, or be a pattern.
   const safe = /^\w[\w.:@-]*$/.test(key) ? key : "KEY";
-  const command = `  tidegate override set ${policy} ${safe} --limit "${limit}" --for 2h --reason "..."`;
+  const command = `  tidegate override set ${policy} ${safe} ${limits} --for 2h --reason "..."`;
   return [
     `Since ${sayTime(recent.since)}, ${recent.summary}`,
     recent.remedy,
@@ -51,6 +51,11 @@ function sayRecent({ policy, key, summary }: Explanation, recent: RecentDenials)
     "",
     `The next request: ${summary}`,
   ].join("\n");
+}
+
+/** Returns a limit as `--limit` takes it. */
+export function writeLimit({ algorithm, ...options }: Limit): string {
+  return [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {

@@ -23,7 +23,11 @@ export function lastMinute(
     .map((one) => ({
       ...one,
       deniedBy: {},
-      mostDenied: one.mostDenied.map(({ count, ...entry }) => ({ ...none, ...entry, denied: count })),
+      mostDenied: one.mostDenied.map(({ count, ...entry }) => ({
+        ...none,
+        ...entry,
+        denied: count,
+      })),
       mostUsed: one.mostUsed.map(({ key, count }) => ({ ...none, key, units: count })),
     }));
   return { title: "The last minute", policies, events: [], gaps: degraded };

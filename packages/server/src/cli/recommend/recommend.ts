@@ -6,7 +6,7 @@ import type { Limit } from "tidegate";
 import { messageOf, parseDuration, show, validateName } from "tidegate/validation";
 import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
 import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
-import { quote } from "../admin/admin-report.ts";
+import { quote, writeLimit } from "../admin/admin-report.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { callersOf, type Rung, replayLadder, stepsOf } from "./ladder.ts";
 
@@ -65,9 +65,8 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
   };
 }
 
-function commandOf(policy: string, { limit: { algorithm, ...options } }: Rung): string {
-  const limit = [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
-  return `tidegate policy set ${policy} --candidate "${limit}" --reason "recommended from a log"`;
+function commandOf(policy: string, { limit }: Rung): string {
+  return `tidegate policy set ${policy} --candidate "${writeLimit(limit)}" --reason "recommended from a log"`;
 }
 
 function writeLadder(

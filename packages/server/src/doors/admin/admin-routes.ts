@@ -3,10 +3,11 @@
 import { countedKey, requestError, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
+import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
 import { readQuery } from "../../net/http/read-json.ts";
-import type { ChangeLog } from "../../node/control/change-log.ts";
+import type { Change, ChangeLog } from "../../node/control/change-log.ts";
 import { defineOverride, definePolicy, isPlanOnly } from "../../node/control/definitions.ts";
 import {
   type Authorship,
@@ -39,7 +40,7 @@ import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./
 import { editsOf } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
-import { getHistory, historyQuery } from "./history-route.ts";
+import { getHistory, historyQuery, readTime } from "./history-route.ts";
 import {
   batchRequest,
   changeRequest,
@@ -233,22 +234,19 @@ async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
   return { revision, total, next: hasMore ? items.at(-1)!.key : undefined, overrides };
 }
 
-async function getChanges({
-  node: { control, timers },
-  caller,
-  query,
-}: AdminCall): Promise<ChangeList> {
-  const { search = "", after: id, limit = PAGE } = readQuery(changesQuery, query);
+async function getChanges(call: AdminCall): Promise<ChangeList> {
+  const { control, timers } = call.node;
+  const { search = "", after: id, limit = PAGE, from, to } = readQuery(changesQuery, call.query);
+  const fromMs = from === undefined ? 0 : readTime("from", from);
+  const endMs = to === undefined ? Infinity : readTime("to", to);
   const { log } = control.changes;
   const { revision } = control.policies;
   const after = id === undefined ? undefined : log.find(id);
   if (id !== undefined && after === undefined)
     throw requestError("after", "the id of a change", id);
-  const steps = pageOfChanges(log, (policy) => caller.may("read", policy), {
-    search,
-    after,
-    limit,
-  });
+  const isShown = ({ policy, at }: Change) =>
+    call.caller.may("read", policy) && toMs(at) >= fromMs && toMs(at) < endMs;
+  const steps = pageOfChanges(log, isShown, { search, after, limit });
   const { items, total, hasMore } = await inSlices(steps, timers);
   return {
     revision,

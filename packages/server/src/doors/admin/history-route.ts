@@ -45,7 +45,7 @@ export function readRange(
   return { fromMs, toMs: endMs };
 }
 
-function readTime(field: string, time: string): number {
+export function readTime(field: string, time: string): number {
   if (ISO_TIME.test(time) && toMs(time) >= 0) return toMs(time);
   throw requestError(field, "a time with its zone, such as 2027-01-31T03:00:00Z", time);
 }

@@ -120,6 +120,8 @@ export const changesQuery = v.strictObject({
   search: v.optional(
     about(v.string(), "A part of the policy, key, author, reason or summary, in any case"),
   ),
+  from: v.optional(about(v.string(), "Only changes since a time such as 2027-01-31T03:00:00Z")),
+  to: v.optional(about(v.string(), "Only changes before this time")),
   ...pageEntries,
 });
 

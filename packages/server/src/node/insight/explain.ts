@@ -64,7 +64,8 @@ export async function explain(
     )
     .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
-  const recent = history && recentDenials(history, present, toMs(node.timers.timestamp()));
+  const recent =
+    history && recentDenials(history, present, toMs(node.timers.timestamp()), override?.origin?.at);
   const freshness = isFixed
     ? "The override decides; no count is needed."
     : freshnessOf(node, decision, coordination) + (own.length > 0 ? ADAPTIVE : "");

@@ -44,11 +44,11 @@ export function pageOfOverrides(
 /** Newest first. */
 export function pageOfChanges(
   log: ChangeLog,
-  mayRead: (policy: string) => boolean,
+  isShown: (change: Change) => boolean,
   search: Search<Change>,
 ): Steps<Found<Change>> {
-  const textsOf = ({ policy, key, author, caller, reason, summary }: Change) =>
-    mayRead(policy) ? [policy, key, author, caller, reason, summary] : [];
+  const textsOf = (one: Change) =>
+    isShown(one) ? [one.policy, one.key, one.author, one.caller, one.reason, one.summary] : [];
   return pageOf(log.changes.toReversed(), textsOf, (a, b) => (a === b ? 0 : inOrder(b, a)), search);
 }
 

@@ -21,6 +21,8 @@ const HEADROOM = 1.25;
 /** A shorter time would turn one burst into a high rate. */
 const LEAST_SPAN_MS = 20_000;
 const MAX_WEIGHT = 1_000;
+const OVERRIDDEN = "The key has got an override since. No later step of the history has a denial.";
+const OPEN_WINDOW = "More requests in the same window need more.";
 
 /** By the name that stands for a denial without a limit. */
 const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]>> = {
@@ -33,11 +35,15 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
   "(overload)": ["a node was overloaded", "No limit would have admitted them: add nodes."],
 };
 
-/** Returns undefined if the history has no denial of the key. */
+/**
+ * Returns undefined if the history has no denial of the key.
+ * @param overriddenAt when the key got its override. Earlier denials were not those of its present limits.
+ */
 export function recentDenials(
   { key, stepMs, gaps }: History,
   limits: readonly PresentLimit[],
   nowMs: number,
+  overriddenAt = "",
 ): RecentDenials | undefined {
   if (key?.limitName === undefined || key.denied === 0) return undefined;
   const { denied, allowed, limitName, cost = 1, since = key.points[0]!.at } = key;
@@ -52,9 +58,34 @@ export function recentDenials(
   if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
   if (limit.definition.algorithm === "adaptive")
     return { ...facts, remedy: "The backend was slower than the target: it needs more capacity." };
-  const raised = raise(limit, factorOf(limit, { ...key, cost, since }, { stepMs, nowMs }));
-  const remedy = `If they come evenly, this limit would admit them: ${describeLimit(raised)}.`;
-  return { ...facts, remedy, raised };
+  const points = key.points.filter(({ at }) => overriddenAt < since || at >= overriddenAt);
+  const later = points.reduce((sum, point) => sum + point.denied, 0);
+  if (later === 0) return { ...facts, remedy: OVERRIDDEN };
+  const [own, times] = [
+    { ...key, points, denied: later, cost, since },
+    { stepMs, nowMs },
+  ];
+  // The next limit may deny the requests that a raised one admits.
+  const raised = limits.flatMap((one) => {
+    const factor = (one === limit ? factorOf : demandOf)(one, own, times);
+    return one === limit || factor > 1 ? raise(one, factor) : [];
+  });
+  const these = raised.length > 1 ? "these limits" : "this limit";
+  const remedy = `If they come evenly, ${these} would admit them: ${raised.map(describeLimit).join("; ")}.`;
+  const isOpen = nowMs - toMs(since) < (limit.windowMs ?? 0);
+  return { ...facts, remedy: isOpen ? `${remedy} ${OPEN_WINDOW}` : remedy, raised };
+}
+
+/** Returns the most units that the key requested in a window of a limit, as a multiple of that limit. */
+function demandOf(
+  ...[{ definition, windowMs }, key, { stepMs, nowMs }]: Parameters<typeof factorOf>
+): number {
+  const units = key.points.map((point) => point.units + key.cost * point.denied);
+  const rates = key.points.map(({ at }, index) => {
+    return units[index]! / Math.max(Math.min(stepMs, nowMs - toMs(at)), LEAST_SPAN_MS);
+  });
+  const total = units.reduce((sum, one) => sum + one);
+  return Math.min(Math.max(...rates) * (windowMs ?? 0), total) / Math.max(sizeOf(definition), 1);
 }
 
 /** Returns by how much a limit was too small, in the step with the most denials. */

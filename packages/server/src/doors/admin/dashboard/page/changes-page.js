@@ -14,6 +14,7 @@ import {
 } from "./components.js";
 import { plural, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
+import { currentRange, RangePicker } from "./range.js";
 import { useMayChange, useService } from "./service.js";
 
 /** @import { ChangeEntry, ChangeList } from "../../../../node/resources.ts" */
@@ -22,8 +23,14 @@ export function ChangesPage() {
   const { open, version } = useService();
   const mayChange = useMayChange();
   /** @type {ReturnType<typeof useSearch<ChangeList>>} */
-  const { data, problem, field, rows } = useSearch("changes", version, "Filter changes");
-  const head = html`<${PageHead} title="Changes" note="Made while the service runs, newest first" />`;
+  const { data, problem, field, rows } = useSearch(
+    "changes",
+    version,
+    "Filter changes",
+    currentRange(),
+  );
+  const head = html`<${PageHead} title="Changes" note="Made while the service runs, newest first" />
+    <${RangePicker} present="All" />`;
   if (data === undefined) return html`${head}<${Loading} problem=${problem} />`;
   const undone = new Set(data.changes.map(({ undoes }) => undoes));
   /** @param {ChangeEntry} change */

@@ -125,12 +125,12 @@ const MAX_PAGE = 1_000;
 /**
  * Polls the start of a list that the service searches. Returns the search field, and a function that renders the rows.
  * @template {{ total: number }} Page
- * @param {string} path @param {unknown} version @param {string} label
+ * @param {string} path @param {unknown} version @param {string} label @param {object} filter further parameters
  */
-export function useSearch(path, version, label) {
+export function useSearch(path, version, label, filter = {}) {
   const [search, setSearch] = useState("");
   const [limit, setLimit] = useState(25);
-  const query = new URLSearchParams({ search, limit: String(limit) });
+  const query = new URLSearchParams({ ...filter, search, limit: String(limit) });
   /** @type {ReturnType<typeof useResource<Page>>} */
   const resource = useResource(`${path}?${query}`, version, 10_000);
   const field = html`<input type="search" class="filter" aria-label=${label} placeholder=${label}

@@ -139,7 +139,7 @@ function Linked({ sentence, since }) {
   const parts = sentence.split(PARTS).map((part, index) => {
     if (index % 2 === 0) return part;
     if (TIME.test(part)) return link("", withLocalTimes(part));
-    if (part.startsWith("#")) return link("changes", part);
+    if (part.startsWith("#")) return html`<a href=${linkTo("changes", {}, {})}>${part}</a>`;
     const name = policies.find((policy) => policy.name === part.replaceAll("`", ""))?.name;
     return name ? link("policy", name, { name }) : part;
   });

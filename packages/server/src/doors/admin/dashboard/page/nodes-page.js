@@ -48,7 +48,7 @@ function NodeCard({ node, reference = node }) {
   const facts = {
     Version: compared("version"),
     Started: localTime(node.startedAt),
-    "Problems since": node.problemsSince && localTime(node.problemsSince),
+    Problems: node.problemsSince && `since ${localTime(node.problemsSince)}`,
     Revision: compared("revision"),
     File: compared("fileHash"),
     Store: html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,

@@ -44,10 +44,11 @@ export function withRange(range) {
   return linkTo(page, Object.fromEntries(query), range);
 }
 
-export function RangePicker() {
+/** @param {{ present?: string }} props `present` labels the choice without a range. */
+export function RangePicker({ present = "Now" }) {
   const range = currentRange();
-  const chosen = range ? pageOf(location.hash).query.get("last") : "Now";
-  const links = ["Now", ...LAST.keys()].map(
+  const chosen = range ? pageOf(location.hash).query.get("last") : present;
+  const links = [present, ...LAST.keys()].map(
     (
       last,
     ) => html`<a href=${withRange(LAST.has(last) ? { last } : {})} aria-current=${last === chosen && "page"}>
