@@ -93,7 +93,7 @@ test("three clicks find who was refused at 03:00, by which limit, and whether Re
   await page.mouse.up();
   await see(page, /Traffic from 2 Feb, 02:4.* to 2 Feb, 03:[234]/);
   const rows = card(page, "Most denied").getByRole("listitem");
-  assert.deepEqual(await rows.allInnerTexts(), ["customer:42\napi\ndaily\n40"]);
+  assert.deepEqual(await rows.allInnerTexts(), ["customer:42\napi\nby daily\n40"]);
   await see(page, "No events in this range.");
 
   await page.getByRole("link", { name: "customer:42" }).click();
@@ -110,6 +110,7 @@ test("three clicks find who was refused at 03:00, by which limit, and whether Re
   await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
   await press(page, "Show");
   await see(card(page, "Events"), "for 20 min");
+  await see(card(page, "Requests").locator(".u-legend"), "04:30:00");
   await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
   await see(page, "(fail-closed): ");
   await visit(page, "key?policy=api&key=nobody&last=24h");
@@ -137,7 +138,7 @@ for (const [history, text] of [
     await check(node, "greedy", 9);
     const page = await openDashboard(t, node);
     await page.getByRole("link", { name: "greedy" }).waitFor();
-    await see(card(page, "Limited now").getByTitle("Denied by"), "api");
+    await see(card(page, "Limited now"), "by api");
     await page.getByRole("link", { name: "1h" }).click();
     await see(page, text);
     assert.equal(await page.locator(".ranking li").count(), history.includes("hashed") ? 1 : 0);

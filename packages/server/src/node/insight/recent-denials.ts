@@ -72,7 +72,10 @@ export function recentDenials(
   });
   const these = raised.length > 1 ? "these limits" : "this limit";
   const remedy = `If they come evenly, ${these} would admit them: ${raised.map(describeLimit).join("; ")}.`;
-  const isOpen = nowMs - toMs(since) < (limit.windowMs ?? 0);
+  const isOpen = limits.some(
+    ({ name, windowMs = 0 }) =>
+      nowMs - toMs(since) < windowMs && raised.some((one) => one.name === name),
+  );
   return { ...facts, remedy: isOpen ? `${remedy} ${OPEN_WINDOW}` : remedy, raised };
 }
 

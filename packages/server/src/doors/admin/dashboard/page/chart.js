@@ -158,9 +158,9 @@ function plotOptions(lines, isSmall) {
       ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" })
       : time;
   };
-  /** Without a cursor, the legend has the latest values. @type {(format: typeof clock) => uPlot.Series.Value} */
+  /** Without a cursor, the legend has the last step. @type {(format: typeof clock) => uPlot.Series.Value} */
   const legend = (format) => (plot, _value, series, index) => {
-    const value = plot.data[series]?.at(index ?? -1);
+    const value = plot.data[series]?.at(index ?? -2);
     return typeof value === "number" ? format(value) : "unknown";
   };
   const axis = {

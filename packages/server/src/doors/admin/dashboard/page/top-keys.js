@@ -26,7 +26,7 @@ export function TopKeys({ title, unit, tone, policy, keys = [] }) {
           : html`<${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />`
       }
       ${entry.policy && html`<span class="badge cut">${entry.policy}</span>`}
-      ${entry.limitName && html`<span class="badge bad cut" title="Denied by">${entry.limitName}</span>`}
+      ${entry.limitName && html`<span class="badge bad cut">by ${entry.limitName}</span>`}
       <span class="number">${exact(entry.count)}</span>
     </div>
     <${Bar} share=${entry.count / most} tone=${tone} />
