@@ -207,7 +207,7 @@ const outlook = resource(
         windowMs: v.optional(
           about(
             v.number(),
-            "The time in which a key gets all units back. Absent for permits, shares and named units",
+            "The time in which a key gets all units back. Absent for permits, shares, named units and candidates",
           ),
         ),
         fairShare: v.optional(

@@ -32,7 +32,6 @@ import {
 } from "./admin-report.ts";
 import { lastMinute, writeNodes, writeTop } from "./top-report.ts";
 
-const RECENT_MS = 900_000;
 const REFRESH_MS = 2_000;
 const CLEAR_SCREEN = "\x1b[H\x1b[2J";
 
@@ -87,12 +86,10 @@ export class AdminActions {
   async explain(policy: string, key?: string): Promise<string> {
     if (key === undefined && !policy.includes("tgd_"))
       throw new Error("pass a policy and a key, or the id of a denial");
-    const query = this.#withRange(key === undefined ? { id: policy } : { policy, key });
-    const { cost, plan, from, to } = this.#options;
-    if (key !== undefined && (from ?? to) === undefined)
-      query.set("from", systemTimers.timestamp(RECENT_MS));
-    if (cost !== undefined) query.set("cost", JSON.stringify(cost));
-    if (plan !== undefined) query.set("plan", plan);
+    const { cost, plan } = this.#options;
+    // Without a range, the service does not look for denials.
+    const asked = key === undefined ? { id: policy } : { policy, key, to: "now" };
+    const query = this.#withRange({ ...asked, cost: JSON.stringify(cost), plan });
     return this.#show(await this.#get<Explanation>(`/explain?${query}`), writeExplanation);
   }
 
@@ -102,7 +99,7 @@ export class AdminActions {
     const { stdout } = this.#context;
     const isRecent = (from ?? to) === undefined;
     const read = async () => {
-      const query = this.#withRange(policy === undefined ? {} : { policy });
+      const query = this.#withRange({ policy });
       if (isRecent) query.set("from", systemTimers.timestamp(60_000));
       const history = await this.#get<History>(`/history?${query}`);
       if (!history.isOn && !isRecent)
@@ -229,9 +226,10 @@ export class AdminActions {
     throw new Error(unknownName("policy", policy, "this service", names));
   }
 
-  #withRange(parameters: Record<string, string>): URLSearchParams {
-    const { from, to } = this.#options;
-    return new URLSearchParams({ ...parameters, ...(from && { from }), ...(to && { to }) });
+  #withRange(parameters: Record<string, string | undefined>): URLSearchParams {
+    const { from, to = parameters.to } = this.#options;
+    const all = Object.entries({ ...parameters, from, to });
+    return new URLSearchParams(all.filter((one): one is [string, string] => one[1] !== undefined));
   }
 
   #override(policy: string, fields: object): Promise<string> {

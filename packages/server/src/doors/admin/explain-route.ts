@@ -8,7 +8,7 @@ import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/insight/explain.ts";
 import type { Explanation } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf } from "./admin-call.ts";
-import { readRange } from "./history-route.ts";
+import { loadHistory, readRange } from "./history-route.ts";
 import { keyQuery } from "./read-edits.ts";
 
 const RECENT_MS = 900_000;
@@ -17,6 +17,8 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
   const { node, query } = call;
   const parameters = new URLSearchParams(query);
   const id = parameters.get("id");
+  const historyOf = (policy: string, key: string, range: ReturnType<typeof readRange>) =>
+    loadHistory(call, { ...range, key, isShown: (name) => name === policy });
   if (id === null) {
     const {
       policy = node.configuration.defaultPolicy,
@@ -29,7 +31,7 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
     findPolicy(call, policy);
     const range =
       (times.from ?? times.to) === undefined ? undefined : readRange(call, times, RECENT_MS);
-    return explain(node, { policy, key, cost, plan }, range);
+    return explain(node, { policy, key, cost, plan }, range && (await historyOf(policy, key, range)));
   }
   if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
   const denied = readDenialId(node.control.changes.log.secret, id);
@@ -47,5 +49,6 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
     fromMs: toMs(denial.at) - RECENT_MS,
     toMs: Math.min(toMs(denial.at) + RECENT_MS, nowOf(call) + 1),
   };
-  return { ...(await explain(node, { policy, key, cost, plan }, range)), denial };
+  const history = await historyOf(policy, key, range);
+  return { ...(await explain(node, { policy, key, cost, plan }, history)), denial };
 }

@@ -6,6 +6,7 @@ import { toMs } from "../../base/dates.ts";
 import { about } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";
+import type { HistoryQuestion } from "../../node/insight/history.ts";
 import { type AdminCall, nowOf, requireRight } from "./admin-call.ts";
 
 const HOUR_MS = 3_600_000;
@@ -17,7 +18,7 @@ export const historyQuery = v.strictObject({
   policy: parameter("Default: all policies that the caller may see"),
   key: parameter("Adds the history of this key. Needs `policy`"),
   from: parameter("A time such as 2027-01-31T03:00:00Z. Default: an hour before `to`"),
-  to: parameter("Default: now"),
+  to: parameter("Such a time, or `now`, the default"),
 });
 
 export async function getHistory(call: AdminCall): Promise<History> {
@@ -28,20 +29,23 @@ export async function getHistory(call: AdminCall): Promise<History> {
   if (policy !== undefined) requireRight(call, policy);
   const range = readRange(call, { from, to }, HOUR_MS);
   const isShown = (name: string) => (policy ? name === policy : call.caller.may("read", name));
-  // Loaded on demand, so that the service starts sooner.
-  const { readHistory } = await import("../../node/insight/history.ts");
-  return readHistory(call.node, { ...range, key, isShown });
+  return loadHistory(call, { ...range, key, isShown });
+}
+
+/** Loads its code on demand, so that the service starts sooner. */
+export async function loadHistory({ node }: AdminCall, asked: HistoryQuestion): Promise<History> {
+  return (await import("../../node/insight/history.ts")).readHistory(node, asked);
 }
 
 /** @param spanMs the length of a range without `from`. */
 export function readRange(
   call: AdminCall,
-  { from, to }: Partial<Record<"from" | "to", string | undefined>>,
+  { from, to = "now" }: Partial<Record<"from" | "to", string | undefined>>,
   spanMs: number,
 ) {
-  const endMs = to === undefined ? nowOf(call) + 1 : readTime("to", to);
+  const endMs = to === "now" ? nowOf(call) + 1 : readTime("to", to);
   const fromMs = from === undefined ? endMs - spanMs : readTime("from", from);
-  if (fromMs >= endMs) throw requestError("from", `a time before ${to ?? "now"}`, from);
+  if (fromMs >= endMs) throw requestError("from", `a time before ${to}`, from);
   return { fromMs, toMs: endMs };
 }
 

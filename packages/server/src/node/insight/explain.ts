@@ -6,39 +6,28 @@ import {
   type Decision,
   isCounted,
   type KeyStatus,
-  type Limit,
 } from "tidegate";
-import {
-  compileLimits,
-  describeLimit,
-  hasTrait,
-  validateLimit,
-  writtenLimits,
-} from "tidegate/validation";
+import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
+import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
-import { recentDenials } from "./recent-denials.ts";
+import { type PresentLimit, recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
+const WITHOUT_WINDOW = ["concurrency", "adaptive", "fair-share"];
 
 /**
  * @param asked names a policy that exists. Its default cost is that of the key's denials.
- * @param range of the denials. Without it, the history is not read.
+ * @param history of the key, for its denials.
  */
 export async function explain(
   node: ServiceNode,
   asked: Pick<Explanation, "policy" | "key" | "plan"> & { readonly cost?: Cost | undefined },
-  range?: { readonly fromMs: number; readonly toMs: number },
+  history?: History,
 ): Promise<Explanation> {
-  // Loaded on demand, so that the service starts sooner.
-  const history =
-    range &&
-    (await (
-      await import("./history.ts")
-    ).readHistory(node, { ...range, key: asked.key, isShown: (name) => name === asked.policy }));
   const request = { ...asked, cost: asked.cost ?? history?.key?.cost ?? 1 };
   const { policies } = node.control;
   const { revision, fileHash } = policies;
@@ -62,7 +51,11 @@ export async function explain(
       request.key,
       applied?.plan === undefined ? { plan, limits: ownLimits } : {},
     )
-    .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
+    .limits.slice(0, limits.length).map(({ name, algorithm, unit, windowMs }, index) => ({
+      name,
+      windowMs: unit !== undefined || WITHOUT_WINDOW.includes(algorithm) ? undefined : windowMs,
+      definition: limits[index]!,
+    }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
   const recent = history && recentDenials(history, present, toMs(node.timers.timestamp()));
   const freshness = isFixed
@@ -71,7 +64,7 @@ export async function explain(
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
-  const outlook = outlookOf(decision, isFixed ? [] : limits);
+  const outlook = outlookOf(decision, present);
   const isShare = outlook.limits.some((one) => one.fairShare && one.name === decision.limitName);
   return {
     ...request,
@@ -84,7 +77,7 @@ export async function explain(
     override,
     candidate:
       candidate && isCounted(candidate)
-        ? outlookOf(candidate, options.candidate!.flatMap(validateLimit))
+        ? outlookOf(candidate, options.candidate!.flatMap(validateLimit).map((definition) => ({ definition })))
         : undefined,
     revision,
     fileHash,
@@ -94,7 +87,7 @@ export async function explain(
   };
 }
 
-function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
+function outlookOf(decision: KeyStatus, limits: readonly Pick<PresentLimit, "definition" | "windowMs">[]): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
@@ -104,17 +97,11 @@ function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
     retryAfterMs,
     limits: states.map((one, index) => ({
       ...one,
-      summary: describeLimit(limits[index]!),
-      windowMs: windowOf(limits[index]!),
-      ...(limits[index]!.algorithm === "fair-share" && { fairShare: true }),
+      summary: describeLimit(limits[index]!.definition),
+      windowMs: limits[index]!.windowMs,
+      ...(limits[index]!.definition.algorithm === "fair-share" && { fairShare: true }),
     })),
   };
-}
-
-function windowOf(limit: Limit): number | undefined {
-  if (limit.algorithm === "fair-share" || limit.unit !== undefined) return undefined;
-  const compiled = compileLimits([limit]);
-  return hasTrait(compiled, "holdsPermits") ? undefined : compiled[0]!.windowUs / 1_000;
 }
 
 function summarize(decision: Decision, reason: string): string {

@@ -12,7 +12,8 @@ type KeyPoints = NonNullable<History["key"]>;
 /** A limit of the key as it is now. */
 export interface PresentLimit {
   readonly name: LimitStatus["name"];
-  readonly windowMs: number;
+  /** Absent for permits, shares and named units. */
+  readonly windowMs?: number | undefined;
   readonly definition: Limit;
 }
 
@@ -63,9 +64,8 @@ function factorOf(
   { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
   { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
 ): number {
-  const { algorithm, unit } = definition as Limit & { readonly unit?: string };
   // The history has neither the cost in other units, nor the time that permits are held, nor the rate of a share.
-  if (unit !== undefined || algorithm === "concurrency" || algorithm === "fair-share")
+  if (windowMs === undefined)
     return 1 + Math.max(...points.map((one) => one.denied / Math.max(one.allowed, 1)));
   const rates = points.map((point) => {
     const startMs = toMs(point.at);
