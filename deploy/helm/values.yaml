@@ -49,8 +49,8 @@ access:
   clientCaSecret: ""
 
 changes:
-  # Without a Redis, overrides and blocks are lost if all pods are deleted at once. To keep them, name a
-  # PersistentVolumeClaim that all pods can write to (ReadWriteMany).
+  # Without a Redis, overrides and blocks are lost if all pods are deleted at once, and the history with each pod.
+  # To keep them, name a PersistentVolumeClaim that all pods can write to (ReadWriteMany).
   volumeClaim: ""
 
 # Number of pods. With autoscaling it is the smallest number.

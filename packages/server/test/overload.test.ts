@@ -252,6 +252,7 @@ test("trap 25: shed calls are denials with their own source, and are counted and
     900,
   );
   assert.match((await admin("GET", "/admin/v1/status")).text, /is overloaded/);
+  assert.match((await admin("GET", "/admin/v1/history")).text, /"deniedBy":\{"\(overload\)":900\}/);
   for (let times = 0; times < 5; times += 1) timers.advance(10_000);
   const lines = log.lines.filter(({ message }) => message.includes("overloaded"));
   assert.deepEqual(

@@ -106,10 +106,14 @@ describe("store outage", { skip: withoutRedis }, () => {
       `${degraded}`,
     );
     // A thousand requests more are no line more.
-    const before = log.lines.filter(({ level }) => level !== "debug").length;
+    const before = log.lines.length;
     for (let times = 0; times < 56; times += 1) await askAll();
-    const after = log.lines.filter(({ level }) => level !== "debug").length;
-    assert.ok(after - before <= 1, "the watch's line, if it was not there yet");
+    const added = log.lines.slice(before).filter(({ level }) => level !== "debug");
+    // These two lines come by the clock: after a second, and after five.
+    assert.match(
+      added.map(({ message }) => `${message}\n`).join(""),
+      /^(the store does not answer\n)?(cannot exchange changes of limits.*\n)?$/,
+    );
 
     const again = await startRedis({ port: redis.port });
     context.after(() => again.stop());

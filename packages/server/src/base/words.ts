@@ -47,3 +47,9 @@ export function sayCost(cost: Cost): string {
     .map(([unit, amount]) => `${sayNumber(amount)} ${unit}`)
     .join(" and ");
 }
+
+/** Escapes the characters that could control a terminal or end a line. JSON stays valid. */
+export function printable(text: string): string {
+  const inHex = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => one.replace(/./gs, inHex));
+}

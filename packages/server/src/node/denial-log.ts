@@ -8,6 +8,7 @@ import type { Decision } from "tidegate";
 import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, type Timers, within } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
+import { printable } from "../base/words.ts";
 import type { DeniedRequest } from "./denial-ids.ts";
 
 interface DenialLogOptions {
@@ -106,10 +107,10 @@ export class DenialLog {
     this.#sample.clear();
     this.#byKey.clear();
     [this.#repeats, this.#skipped] = [[], 0];
-    const steps = mapSteps(sample, (line) => this.#fieldsOf(line));
-    const lines: object[] = await inSlices(steps, timers);
-    if (skipped > 0) lines.push({ time: timers.timestamp(), skipped });
-    if (!(await this.#append(lines.map((line) => `${JSON.stringify(line)}\n`).join(""))))
+    const steps = mapSteps(sample, (line) => printable(JSON.stringify(this.#fieldsOf(line))));
+    const lines = await inSlices(steps, timers);
+    if (skipped > 0) lines.push(JSON.stringify({ time: timers.timestamp(), skipped }));
+    if (!(await this.#append(`${lines.join("\n")}\n`)))
       this.#skipped += sample.reduce((sum, line) => sum + countOf(line), skipped);
   }
 

@@ -19,6 +19,7 @@ function prepare(context: TestContext) {
     lines(100, "bot\\u009b", 30),
   ];
   writeFileSync(join(directory, "access.log"), log.join(""));
+  writeFileSync(join(directory, "bot.log"), log.at(-1)!);
   writeFileSync(join(directory, "other.log"), "hello\n");
   return (line: string) => runHere(line.split(" ").slice(1), {}, directory);
 }
@@ -30,7 +31,7 @@ test("the ladder comes from the log, and its command sets a candidate", async (c
   assert.match(stdout, /^316 requests of 100 callers/);
   assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
   assert.match(stdout, /^> 20 +1 % \(1\) +25.3 % \(80\)$/m);
-  assert.match(stdout, /^ {2}70 .* "bot\\u\{9b\}": 30 of 100$/m);
+  assert.match(stdout, /^ {2}70 .* "bot\\u009b": 30 of 100$/m);
   assert.match(stdout, /^ {2}7 +2 % \(2\) +33.5 % \(106\) +"busy": 13 of 20$/m);
   assert.match(stdout, /^ {2}2 +2 % \(2\) +36.7 % \(116\)\n\n/m);
   const node = await startNode(context);
@@ -40,6 +41,13 @@ test("the ladder comes from the log, and its command sets a candidate", async (c
   assert.deepEqual((await node.policies())[0]!.definition.candidate, [
     { algorithm: "token-bucket", capacity: 20, refill: "20/1m" },
   ]);
+});
+
+test("a control character of a log reaches no terminal", async (context) => {
+  const run = prepare(context);
+  const { stdout } = await run("tidegate recommend access.log --json");
+  assert.ok(stdout.includes('"bot\\u009b"'));
+  assert.match((await run("tidegate recommend bot.log --time key")).stderr, /got "bot\\u009b"/);
 });
 
 test("each algorithm runs on the time of the log, with its costs", async (context) => {

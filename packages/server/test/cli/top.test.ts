@@ -7,6 +7,7 @@ import { parseTime } from "../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import type { Explanation } from "../../src/node/resources.ts";
 import { at, createClock, startRecording } from "../node/history/support.ts";
+import { gossipWith } from "../node/peers/support.ts";
 import { runHere } from "./support.ts";
 
 const NIGHT = `--from ${at("02:55")} --to ${at("03:10")}`;
@@ -88,6 +89,37 @@ test("a short limit is raised by the rate of the denials, not by their number", 
   });
 });
 
+test("the proposed limit admits the same requests in a region with a small part", async (context) => {
+  const limits: Limit[] = [{ algorithm: "fixed-window", limit: 40, window: "36500d" }];
+  const { send, explain, override } = await start(context, YEARLY, {
+    ...gossipWith({ members: [] }),
+    region: "eu",
+    coordination: "gossip",
+    policies: { api: { limits, regions: { eu: 1, us: 9 } } },
+  });
+  assert.equal(await send("a", 20), 16);
+  await override({ key: "b", limits: [(await explain("a")).recent!.raised!].flat() });
+  assert.equal(await send("b", 20), 0);
+});
+
+test("explain looks at the last 15 minutes by the clock of the service", async (context) => {
+  const { run, send, jump } = await start(context, YEARLY);
+  await send("a", 1, 13);
+  jump(at("03:14"));
+  assert.match(await run("explain api a"), /^Since /);
+  jump(at("03:16"));
+  assert.match(await run("explain api a"), /^Admitted/);
+});
+
+test("no control character of a key reaches the terminal, also as JSON", async (context) => {
+  const { run, send } = await start(context, YEARLY);
+  const key = "\u001b\u009b\u202e\u2028\u{e0041}";
+  await send(key, 1, 13);
+  for (const line of [`top ${NIGHT}`, `explain api ${key}`])
+    for (const json of ["", " --json"])
+      assert.ok((await run(line + json)).includes('"\\u001b\\u009b\\u202e\\u2028\\udb40\\udc41"'));
+});
+
 test("a block gets no raised limit, and a stranger's key no place in a command", async (context) => {
   const { run, send, override } = await start(context, YEARLY);
   await override({ key: "bad", blocked: true });
@@ -111,9 +143,9 @@ test("top lists the keys and events of a past range", async (context) => {
   );
   assert.match(
     text,
-    /Most denied +4 {2}"a\\u\{9b\}" by yearly, at a cost of 5, since 2027-02-02T03:00:00Z/,
+    /Most denied +4 {2}"a\\u009b" by yearly, at a cost of 5, since 2027-02-02T03:00:00Z/,
   );
-  assert.match(text, /Most units +10 {2}"a\\u\{9b\}"\n +3 {2}"b"\n\nEvents\n.*blocked/s);
+  assert.match(text, /Most units +10 {2}"a\\u009b"\n +3 {2}"b"\n\nEvents\n.*blocked/s);
   assert.match(await run(`top api --from ${at("08:00")}`), /to now\nNo requests/);
   assert.match(await run(`top apo ${NIGHT}`), /did you mean "api"/);
   assert.match(await run("top --from yesterday"), /must be a time such as 03:00/);

@@ -1,6 +1,6 @@
 // Formats the answers of the admin API for a terminal.
 
-import { sayDuration, sayNumber } from "../../base/words.ts";
+import { printable, sayDuration, sayNumber } from "../../base/words.ts";
 import type {
   ChangeEntry,
   ChangeList,
@@ -160,8 +160,4 @@ export function sayTime(time: string): string {
 /** Keys come from strangers, so control characters must not reach the terminal. */
 export function quote(key: string): string {
   return printable(JSON.stringify(key));
-}
-
-export function printable(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
 }

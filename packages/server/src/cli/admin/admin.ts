@@ -6,6 +6,7 @@ import type { Cost, Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
 import { parse } from "yaml";
 import { systemTimers } from "../../base/timers.ts";
+import { printable } from "../../base/words.ts";
 import type { History } from "../../node/history-resources.ts";
 import type {
   ChangeEntry,
@@ -280,7 +281,7 @@ export class AdminActions {
   }
 
   #show<Body>(body: Body, write: (body: Body) => string): string {
-    return this.#options.json === true ? `${JSON.stringify(body)}\n` : write(body);
+    return this.#options.json === true ? `${printable(JSON.stringify(body))}\n` : write(body);
   }
 }
 

@@ -1,10 +1,10 @@
 // Formats the traffic and the nodes of a service for a terminal.
 
-import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import type { History, HistoryKey, PolicyHistory } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
-import { printable, quote, sayTime } from "./admin-report.ts";
+import { quote, sayTime } from "./admin-report.ts";
 
 /** The parts of a history that `top` shows. */
 export interface TopTraffic extends Pick<History, "events" | "gaps"> {

@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import type { Limit } from "tidegate";
 import { messageOf, parseDuration, show, validateName } from "tidegate/validation";
 import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
-import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import { quote } from "../admin/admin-report.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { callersOf, type Rung, replayLadder, stepsOf } from "./ladder.ts";
@@ -27,7 +27,8 @@ export async function recommend(file: string, flags: RecommendFlags, context: Co
   const result = await evaluate(file, flags, context).catch((error: unknown) => {
     throw new CommandError(messageOf(error));
   });
-  context.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : writeLadder(result, flags));
+  const json = `${printable(JSON.stringify(result))}\n`;
+  context.stdout.write(flags.json ? json : writeLadder(result, flags));
   return EXIT.ok;
 }
 
@@ -36,9 +37,9 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
   const windowMs = parseDuration("--window", window);
   validateName("--policy", policy);
   const log = loadLog(() => readFileSync(resolve(directory, file)), flags);
-  if ("wrong" in log) throw new Error(`the log ${show(file)} ${log.wrong}`);
+  if ("wrong" in log) throw new Error(`the log ${show(file)} ${printable(log.wrong)}`);
   const durationMs = log.requests.at(-1)!.atMs;
-  for (const remark of remarksOn(log, show(file))) stderr.write(`warning: ${remark}\n`);
+  for (const remark of remarksOn(log, show(file))) stderr.write(`warning: ${printable(remark)}\n`);
   if (durationMs < windowMs)
     stderr.write(
       `warning: the log is shorter than --window ${window}, so the limits are too low\n`,

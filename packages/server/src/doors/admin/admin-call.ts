@@ -4,7 +4,7 @@ import { unknownName } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { ClusterStatus } from "../../node/resources.ts";
+import type { StatusView } from "../../node/insight/status.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
 
 export interface AdminCall {
@@ -17,7 +17,7 @@ export interface AdminCall {
   readonly query: string;
   readonly body: unknown;
   /** Collects the status of all nodes. */
-  readonly status: () => Promise<ClusterStatus>;
+  readonly status: () => Promise<StatusView>;
 }
 
 export function requireRight({ caller, right }: AdminCall, policy: string): string {

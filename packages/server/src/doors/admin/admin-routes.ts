@@ -182,22 +182,17 @@ async function getStatus(call: AdminCall): Promise<ServiceStatus> {
   const { caller, status } = call;
   const mayChange = policyNames(call).filter((name) => caller.may("admin", name));
   const mayChangeAll = caller.may("admin");
-  const all = { ...(await status()), caller: caller.name, mayChange, mayChangeAll };
+  const isShown = (name: string) => caller.may("read", name);
+  const all = { ...(await status())(isShown), caller: caller.name, mayChange, mayChangeAll };
   if (mayChangeAll) return all;
   // A problem can quote any part of the file.
   const hidden = "the configuration has a problem; an admin of all policies can read it";
   const nodes = all.nodes.map((node) => ({
     ...node,
-    leases: Object.fromEntries(
-      Object.entries(node.leases).filter(([name]) => caller.may("read", name)),
-    ),
+    leases: Object.fromEntries(Object.entries(node.leases).filter(([name]) => isShown(name))),
     problems: node.problems.length === 0 ? [] : [hidden],
   }));
-  return {
-    ...all,
-    nodes,
-    traffic: all.traffic.filter(({ policy }) => caller.may("read", policy)),
-  };
+  return { ...all, nodes };
 }
 
 async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {

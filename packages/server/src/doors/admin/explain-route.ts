@@ -31,7 +31,11 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
     findPolicy(call, policy);
     const range =
       (times.from ?? times.to) === undefined ? undefined : readRange(call, times, RECENT_MS);
-    return explain(node, { policy, key, cost, plan }, range && (await historyOf(policy, key, range)));
+    return explain(
+      node,
+      { policy, key, cost, plan },
+      range && (await historyOf(policy, key, range)),
+    );
   }
   if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
   const denied = readDenialId(node.control.changes.log.secret, id);

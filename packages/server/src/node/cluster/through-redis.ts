@@ -99,9 +99,9 @@ for i = 1, #found, 2 do
 end
 return page`;
 
-/** Arguments: the expected version or "", the new text, and its time to live. */
+/** Arguments: the expected version or "", the new text, and its time to live. Only hex digits count as a version. */
 const SWAP = `
-if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}) ~= ARGV[1] then return 0 end
+if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}):match('^%x*') ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
 return 1`;
 
@@ -213,7 +213,8 @@ export class ThroughRedis implements Cluster, LogReplica {
   readonly steps: StepStore = {
     get: (names) => this.#get(...names.map((name) => `history:${name}`)),
     swap: async (name, { before, after, ttlMs }) => {
-      const [key, version] = [this.#key(`history:${name}`), before?.slice(0, VERSION_LENGTH) ?? ""];
+      const key = this.#key(`history:${name}`);
+      const version = before?.slice(0, VERSION_LENGTH).replace(/[^\da-f].*/is, "") ?? "";
       if (before === null) await this.#requireRoom(key);
       return (await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
     },

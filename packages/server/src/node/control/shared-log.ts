@@ -93,7 +93,7 @@ export class SharedLog implements LogReplica {
   /** Resolves when the file is written. */
   async stop(): Promise<void> {
     for (const stop of this.#stops) stop();
-    await this.#writes(async () => undefined);
+    await this.#saveOrReport();
   }
 
   /**

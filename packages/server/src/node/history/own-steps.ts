@@ -19,7 +19,7 @@ export function stepsInMemory(isExpired: IsExpired): StepStore {
   };
 }
 
-/** Meant for one node. Nodes that share the directory may lose a write, but never mix up steps. */
+/** Nodes that share the directory may lose a write if they rename at the same moment, but never mix up steps. */
 export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore {
   const writer = drawBytes(4).toString("hex");
   const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
@@ -34,6 +34,7 @@ export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore
       // A draft that a crash leaves expires with its step.
       const draft = join(directory, `${name}.${writer}`);
       await writeFile(draft, after, { mode: 0o600 });
+      if ((await read(name)) !== before) return false;
       await rename(draft, join(directory, name));
       // With each new step of ten minutes.
       if (before === null && name.startsWith("10-"))

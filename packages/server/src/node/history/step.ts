@@ -1,9 +1,9 @@
 // A step of the history: the traffic of all policies and the events in a minute, ten minutes or an hour. It is stored
 // as one compressed text of a bounded size.
 
+import { hash } from "node:crypto";
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
-import { drawBytes } from "../../base/random.ts";
 import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
 import { addTallies, groupBy, type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
@@ -105,13 +105,16 @@ function* trim(step: Step, level: number): Steps<Step> {
   return { ...step, tallies, spans, level, isCut: isCut || step.isCut };
 }
 
-/** Returns at most MAX_STEP_BYTES of ASCII that start with a random version. Compresses on another thread. */
+/** Also a checksum, because Brotli has none. */
+const versionOf = (bytes: Buffer) => hash("sha256", bytes).slice(0, VERSION_LENGTH);
+
+/** Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread. */
 export async function pack(step: Step, timers: Timers): Promise<string> {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
   for (let { level } = step; ; level += 1) {
     const json = JSON.stringify(await inSlices(trim(step, level), timers));
     const bytes = await promisify(brotliCompress)(json, { params });
-    const text = drawBytes(VERSION_LENGTH / 2).toString("hex") + bytes.toString("base64");
+    const text = versionOf(bytes) + bytes.toString("base64");
     if (text.length <= MAX_STEP_BYTES) return text;
   }
 }
@@ -121,6 +124,7 @@ export async function unpack(text: string | null): Promise<Step> {
   if (text === null) return EMPTY;
   try {
     const bytes = Buffer.from(text.slice(VERSION_LENGTH), "base64");
+    if (!text.startsWith(versionOf(bytes))) return { ...EMPTY, isCut: true };
     const json = await promisify(brotliDecompress)(bytes, { maxOutputLength: MAX_JSON_BYTES });
     return { ...EMPTY, ...JSON.parse(json.toString()) };
   } catch {

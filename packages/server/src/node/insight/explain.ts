@@ -51,8 +51,10 @@ export async function explain(
       request.key,
       applied?.plan === undefined ? { plan, limits: ownLimits } : {},
     )
-    .limits.slice(0, limits.length).map(({ name, algorithm, unit, windowMs }, index) => ({
+    .limits.slice(0, limits.length)
+    .map(({ name, limit, algorithm, unit, windowMs }, index) => ({
       name,
+      limit,
       windowMs: unit !== undefined || WITHOUT_WINDOW.includes(algorithm) ? undefined : windowMs,
       definition: limits[index]!,
     }));
@@ -77,7 +79,10 @@ export async function explain(
     override,
     candidate:
       candidate && isCounted(candidate)
-        ? outlookOf(candidate, options.candidate!.flatMap(validateLimit).map((definition) => ({ definition })))
+        ? outlookOf(
+            candidate,
+            options.candidate!.flatMap(validateLimit).map((definition) => ({ definition })),
+          )
         : undefined,
     revision,
     fileHash,
@@ -87,7 +92,10 @@ export async function explain(
   };
 }
 
-function outlookOf(decision: KeyStatus, limits: readonly Pick<PresentLimit, "definition" | "windowMs">[]): Outlook {
+function outlookOf(
+  decision: KeyStatus,
+  limits: readonly Pick<PresentLimit, "definition" | "windowMs">[],
+): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];

@@ -119,7 +119,12 @@ async function collect(
     for (const [name, texts] of peers) if (texts === undefined) silent.add(name);
     for (const [index, step] of own.steps.entries()) {
       const all = [step];
-      for (const texts of peers.values()) all.push(await unpack(texts?.[index] ?? null));
+      for (const texts of peers.values()) {
+        const other = await unpack(texts?.[index] ?? null);
+        // Peers that share a directory have the same steps.
+        const writers = new Map(all.flatMap((one) => one.writers));
+        if (!other.writers.some(([writer]) => writers.has(writer))) all.push(other);
+      }
       const shown = all.map((one) => ({
         ...one,
         tallies: one.tallies.filter(({ policy }) => isShown(policy)),

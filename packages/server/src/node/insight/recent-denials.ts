@@ -1,6 +1,6 @@
 // The denials that a key has really had, and the change that would admit such requests.
 
-import type { Limit, LimitStatus } from "tidegate";
+import type { Limit, LimitDescription } from "tidegate";
 import { describeLimit } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import { sayNumber } from "../../base/words.ts";
@@ -9,9 +9,8 @@ import type { RecentDenials } from "../resources.ts";
 
 type KeyPoints = NonNullable<History["key"]>;
 
-/** A limit of the key as it is now. */
-export interface PresentLimit {
-  readonly name: LimitStatus["name"];
+/** A limit of the key as it is now. With regions, `limit` is the part of this region. */
+export interface PresentLimit extends Pick<LimitDescription, "name" | "limit"> {
   /** Absent for permits, shares and named units. */
   readonly windowMs?: number | undefined;
   readonly definition: Limit;
@@ -60,7 +59,7 @@ export function recentDenials(
 
 /** Returns by how much a limit was too small, in the step with the most denials. */
 function factorOf(
-  { definition, windowMs }: PresentLimit,
+  { definition, limit, windowMs }: PresentLimit,
   { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
   { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
 ): number {
@@ -73,16 +72,9 @@ function factorOf(
     return point.denied / Math.max(spanMs, LEAST_SPAN_MS);
   });
   const inWindow = Math.min(Math.max(Math.max(...rates) * windowMs, 1), denied);
-  return 1 + (cost * inWindow) / Math.max(sizeOf(definition), 1);
-}
-
-function sizeOf(limit: Limit): number {
-  const {
-    capacity,
-    limit: count,
-    queue,
-  } = limit as { capacity?: number; limit?: number; queue?: number };
-  return Number(capacity ?? count ?? queue);
+  // The limit of a leaky bucket is its queue plus one.
+  const size = definition.algorithm === "leaky-bucket" ? limit - 1 : limit;
+  return 1 + (cost * inWindow) / Math.max(size, 1);
 }
 
 /** Multiplies the amounts and rates of a limit; of a fair share, only the weight. */

@@ -7,7 +7,12 @@ import type { ClusterStatus, NodeStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { addTraffic } from "../traffic/traffic.ts";
 
-export async function collectStatus(node: ServiceNode): Promise<ClusterStatus> {
+type IsShown = (policy: string) => boolean;
+
+/** Returns the status as a caller may see it. */
+export type StatusView = (isShown: IsShown) => ClusterStatus;
+
+export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   const degraded: string[] = [];
   const reports: NodeReport[] = [];
   const unknownNodes: string[] = [];
@@ -33,14 +38,6 @@ export async function collectStatus(node: ServiceNode): Promise<ClusterStatus> {
     degraded.push(
       `The state and traffic of ${sayFirst(unknownNodes)} are unknown: no report arrives.`,
     );
-  const outage = describeOutage(node, nodes);
-  degraded.unshift(...outage);
-  const affected = traffic.filter((one) => one.degraded > 0).map(({ policy }) => `\`${policy}\``);
-  if (outage.length === 0 && affected.length > 0) {
-    degraded.push(
-      `In the last minute, ${sayFirst(affected)} answered some requests without Redis, by onStoreFailure.`,
-    );
-  }
   for (const { status } of reports.filter(({ isOverloaded }) => isOverloaded)) {
     degraded.push(
       `Node ${status.name} is overloaded: in the last minute, it denied calls without a count.`,
@@ -49,7 +46,23 @@ export async function collectStatus(node: ServiceNode): Promise<ClusterStatus> {
   if (new Set(nodes.map(({ fileHash }) => fileHash)).size > 1) {
     degraded.push("The nodes have different policies in their files.");
   }
-  return { node: node.name, degraded, nodes, unknownNodes, traffic };
+  return (isShown) => {
+    const shown = traffic.filter(({ policy }) => isShown(policy));
+    const outage = describeOutage(node, nodes, isShown);
+    const affected = shown.filter((one) => one.degraded > 0).map(({ policy }) => `\`${policy}\``);
+    if (outage.length === 0 && affected.length > 0) {
+      outage.push(
+        `In the last minute, ${sayFirst(affected)} answered some requests without Redis, by onStoreFailure.`,
+      );
+    }
+    return {
+      node: node.name,
+      degraded: [...outage, ...degraded],
+      nodes,
+      unknownNodes,
+      traffic: shown,
+    };
+  };
 }
 
 /** The effect of each onStoreFailure, for one policy and for several. */
@@ -60,7 +73,11 @@ const EFFECTS = {
 } as const;
 
 /** Returns the effect of an outage of Redis, and then its causes. Empty if there is no outage. */
-function describeOutage(node: ServiceNode, nodes: readonly NodeStatus[]): string[] {
+function describeOutage(
+  node: ServiceNode,
+  nodes: readonly NodeStatus[],
+  isShown: IsShown,
+): string[] {
   const openOf = ({ readiness }: NodeStatus) =>
     readiness.circuits.filter(({ state }) => state !== "closed");
   const cut = nodes.filter(
@@ -75,8 +92,9 @@ function describeOutage(node: ServiceNode, nodes: readonly NodeStatus[]): string
   const where = cut.length < nodes.length ? ` for ${sayFirst(cut.map(({ name }) => name))}` : "";
   const what = isPart ? `Redis at ${sayFirst(shards)}` : "Redis";
   const { policies } = node.control;
-  const stored = [...policies.byName].filter(([, { options }]) =>
-    ["central", "hybrid"].includes(policies.coordinationOf(options)),
+  const stored = [...policies.byName].filter(
+    ([name, { options }]) =>
+      isShown(name) && ["central", "hybrid"].includes(policies.coordinationOf(options)),
   );
   const effects = Object.entries(EFFECTS).flatMap(([mode, [one, several]]) => {
     const names = stored

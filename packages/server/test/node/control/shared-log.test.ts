@@ -267,3 +267,19 @@ test("the file gets a line for a change, and survives a cut line and its deletio
   await second.catchUp();
   assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
 });
+
+test("a node that stops saves the changes that it has just received", async (context) => {
+  const path = join(temporaryDirectory(context), "changes.jsonl");
+  const [primary, follower] = [createLog(), createLog(new ChangeFile(path))];
+  const cluster = singleNode({
+    name: "",
+    replica: primary,
+    claims: async () => [],
+    report: async () => "",
+  });
+  for (const log of [primary, follower]) log.follow(cluster);
+  await primary.update(edit("a"));
+  await follower.update(edit(""));
+  await follower.stop();
+  assert.equal(keysOf((await new ChangeFile(path).read())!), "a");
+});

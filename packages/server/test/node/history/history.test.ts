@@ -196,6 +196,7 @@ test("nodes that share a directory do not mix up their steps", async (context) =
   await Promise.all(
     names.map((name) => open().swap(name, { before: null, after: name, ttlMs: 1 })),
   );
+  assert.equal(await open().swap("1-0", { before: null, after: "late", ttlMs: 1 }), false);
   assert.deepEqual(await open().get(names), names);
 });
 
@@ -205,7 +206,7 @@ test("a changed key reaches no terminal, and no history without plain keys", asy
     await node.override({ key: "eve\u001b[2J\n", blocked: true });
     const text = writeTop({ title: "", ...(await node.history()) }, 5);
     assert.ok(
-      text.includes(keys === "off" ? "changed a key in" : "changed eve\\u{1b}[2J\\u{a} in"),
+      text.includes(keys === "off" ? "changed a key in" : "changed eve\\u001b[2J\\u000a in"),
     );
   }
 });
