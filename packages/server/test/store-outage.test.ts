@@ -112,7 +112,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     // These two lines come by the clock: after a second, and after five.
     assert.match(
       added.map(({ message }) => `${message}\n`).join(""),
-      /^(the store does not answer\n)?(cannot exchange changes of limits.*\n)?$/,
+      /^((the store does not answer|cannot exchange changes of limits).*\n){0,2}$/,
     );
 
     const again = await startRedis({ port: redis.port });

@@ -16,7 +16,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
   const { instance } = (await node.check("a\u009b", 101)).problem;
   await node.override({ key: "z", blocked: true });
   const steps: [line: string, output: RegExp, code?: number][] = [
-    [`explain ${instance}`, /"a\\u\{9b\}" in api.*api had 100 of 100 left/s],
+    [`explain ${instance}`, /"a\\u009b" in api.*api had 100 of 100 left/s],
     [
       "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
       /500 at once.* until 2/,

@@ -51,6 +51,7 @@ test("a denial at each door is once in the log, and once in a hashed history", a
     await door.reserve?.(next(long), { id: door.name, ttl: 1_000 });
     await door.peek?.({ policy: "web", key: "look", cost: 3 });
   }
+  close();
   const headers = { authorization: `Bearer ${TOKEN}` };
   await http("POST", "/v1/check-all", { requests: [next("k"), next(long)] }, { headers });
   const admin = adminOf(service.addresses.admin.port, TOKEN);
@@ -104,7 +105,11 @@ test("peers that share a directory count its steps once", async (context) => {
   const { timers } = createClock(at("03:00"));
   const policies = { api: POLICIES.api! };
   const start = (members: string[]) =>
-    startRecording(context, { policies, coordination: "gossip", ...gossipWith({ members }), changes }, timers);
+    startRecording(
+      context,
+      { policies, coordination: "gossip", ...gossipWith({ members }), changes },
+      timers,
+    );
   const old = await start([]);
   await old.check("a");
   await old.service.drain();
