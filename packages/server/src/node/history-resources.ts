@@ -27,6 +27,7 @@ const keyHistory = resource(
     key: text("With history.keys: hashed, a hash, except for the key of the request"),
     ...keyTotals,
     limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
+    isMixed: v.optional(about(v.boolean(), "True if some denials had another limit or reason")),
     cost: v.optional(about(v.number(), "The cost of the last denied request")),
     since: v.optional(time("The first denial in the range")),
   },

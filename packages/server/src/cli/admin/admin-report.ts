@@ -1,7 +1,7 @@
 // Formats the answers of the admin API for a terminal.
 
 import type { Limit } from "tidegate";
-import { sayDuration, sayNumber } from "../../base/words.ts";
+import { printable, sayDuration, sayNumber } from "../../base/words.ts";
 import type {
   ChangeEntry,
   ChangeList,
@@ -165,8 +165,4 @@ export function sayTime(time: string): string {
 /** Keys come from strangers, so control characters must not reach the terminal. */
 export function quote(key: string): string {
   return printable(JSON.stringify(key));
-}
-
-export function printable(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
 }

@@ -56,10 +56,10 @@ export function* changesIn(
 ): Steps<HistoryEvent[]> {
   const events: HistoryEvent[] = [];
   for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
-    const { at, policy, key, summary, author } = changes[index]!;
+    const { at, policy, key, summary, author, revision } = changes[index]!;
     if (at >= from && at < to && isShown(policy)) {
       const part = key === undefined ? "" : `${namesKeys ? key : "a key"} in `;
-      const text = `${author} changed ${part}${policy}: ${summary}.`;
+      const text = `User ${author} changed ${part}${policy}: ${summary} (#${revision}).`;
       events.push({ at, kind: "change", policy, text });
     }
     yield;

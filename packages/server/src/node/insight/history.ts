@@ -119,7 +119,12 @@ async function collect(
     for (const [name, texts] of peers) if (texts === undefined) silent.add(name);
     for (const [index, step] of own.steps.entries()) {
       const all = [step];
-      for (const texts of peers.values()) all.push(await unpack(texts?.[index] ?? null));
+      for (const texts of peers.values()) {
+        const other = await unpack(texts?.[index] ?? null);
+        // Peers that share a directory have the same steps.
+        const writers = new Map(all.flatMap((one) => one.writers));
+        if (!other.writers.some(([writer]) => writers.has(writer))) all.push(other);
+      }
       const shown = all.map((one) => ({
         ...one,
         tallies: one.tallies.filter(({ policy }) => isShown(policy)),
@@ -167,7 +172,8 @@ function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistor
 
 function showKey({ key, units, allowed, denied, denials }: KeyTally): HistoryKey {
   const since = denials && toIso(denials.sinceMs);
-  return { key, units, allowed, denied, limitName: denials?.limitName, cost: denials?.cost, since };
+  const { limitName, cost, lead = denied } = denials ?? {};
+  return { key, units, allowed, denied, limitName, isMixed: lead < denied || undefined, cost, since };
 }
 
 function findKey(series: TallyByStep, times: readonly string[], key: string): History["key"] {

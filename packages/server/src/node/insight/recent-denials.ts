@@ -1,6 +1,6 @@
 // The denials that a key has really had, and the change that would admit such requests.
 
-import type { Limit, LimitStatus } from "tidegate";
+import type { Limit, LimitDescription } from "tidegate";
 import { describeLimit } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import { sayNumber } from "../../base/words.ts";
@@ -9,10 +9,10 @@ import type { RecentDenials } from "../resources.ts";
 
 type KeyPoints = NonNullable<History["key"]>;
 
-/** A limit of the key as it is now. */
-export interface PresentLimit {
-  readonly name: LimitStatus["name"];
-  readonly windowMs: number;
+/** A limit of the key as it is now. With regions, `limit` is the part of this region. */
+export interface PresentLimit extends Pick<LimitDescription, "name" | "limit"> {
+  /** Absent for permits, shares and named units. */
+  readonly windowMs?: number | undefined;
   readonly definition: Limit;
 }
 
@@ -52,7 +52,7 @@ export function recentDenials(
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
   const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
-  const summary = [`${share} requests were denied ${reason}${costs}.`, ...gaps].join(" ");
+  const summary = [`${share} requests were denied${key.isMixed ? ", mostly" : ""} ${reason}${costs}.`, ...gaps].join(" ");
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (known !== undefined) return { ...facts, remedy: known[1] };
   if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
@@ -93,13 +93,12 @@ function demandOf(
 
 /** Returns by how much a limit was too small, in the step with the most denials. */
 function factorOf(
-  { definition, windowMs }: PresentLimit,
+  { definition, limit, windowMs }: PresentLimit,
   { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
   { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
 ): number {
-  const { algorithm, unit } = definition as Limit & { readonly unit?: string };
   // The history has neither the cost in other units, nor the time that permits are held, nor the rate of a share.
-  if (unit !== undefined || algorithm === "concurrency" || algorithm === "fair-share")
+  if (windowMs === undefined)
     return 1 + Math.max(...points.map((one) => one.denied / Math.max(one.allowed, 1)));
   const rates = points.map((point) => {
     const startMs = toMs(point.at);
@@ -107,16 +106,9 @@ function factorOf(
     return point.denied / Math.max(spanMs, LEAST_SPAN_MS);
   });
   const inWindow = Math.min(Math.max(Math.max(...rates) * windowMs, 1), denied);
-  return 1 + (cost * inWindow) / Math.max(sizeOf(definition), 1);
-}
-
-function sizeOf(limit: Limit): number {
-  const {
-    capacity,
-    limit: count,
-    queue,
-  } = limit as { capacity?: number; limit?: number; queue?: number };
-  return Number(capacity ?? count ?? queue);
+  // The limit of a leaky bucket is its queue plus one.
+  const size = definition.algorithm === "leaky-bucket" ? limit - 1 : limit;
+  return 1 + (cost * inWindow) / Math.max(size, 1);
 }
 
 /** Multiplies the amounts and rates of a limit; of a fair share, only the weight. */

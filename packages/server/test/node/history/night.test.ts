@@ -85,7 +85,7 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
     events.map((one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |:.*/, "")}`),
     [
       ...Array(3).fill("22:00 started."),
-      "03:00 local changed other in api",
+      "03:00 User local changed other in api",
       "04:00 Redis did not answer",
       ...Array(3).fill("09:00 stopped."),
       "09:05 started.",

@@ -121,30 +121,35 @@ function zoom(plot) {
   if (width > 0) location.hash = withRange(between(msAt(left), msAt(left + width)));
 }
 
+/** Many changes or restarts must not hide an outage. @param {{ kind: string }} a @param {{ kind: string }} b */
+export const outagesFirst = (a, b) => Number(b.kind === "outage") - Number(a.kind === "outage");
+
 /** An outage is a band, any other event a line. @param {uPlot} plot @param {History["events"]} events */
 function drawEvents(plot, events) {
   const { ctx, bbox } = plot;
   const end = bbox.left + bbox.width;
   const xOf = (/** @type {string} */ at) =>
     Math.max(bbox.left, Math.min(end, plot.valToPos(secondsOf(at), "x", true)));
-  let free = 0;
+  /** @type {number[][]} */
+  const labels = [];
   ctx.save();
   Object.assign(ctx, {
     font: `${11 * devicePixelRatio}px system-ui`,
     textAlign: "left",
     textBaseline: "bottom",
   });
-  for (const { at, until, kind } of events) {
+  for (const { at, until, kind } of events.toSorted(outagesFirst)) {
     const x = xOf(at);
     const width = kind === "outage" ? (until ? xOf(until) : end) - x : 0;
     const tone = colour(kind === "outage" ? "warn" : "muted");
     ctx.fillStyle = `${tone}${width > 2 ? 20 : 80}`;
     ctx.fillRect(x, bbox.top, Math.max(width, devicePixelRatio), bbox.height);
-    if (x < free) continue;
     const textWidth = ctx.measureText(`${kind} `).width;
+    const left = Math.min(x, ctx.canvas.width - textWidth);
+    if (labels.some(([from = 0, to = 0]) => left < to && left + textWidth > from)) continue;
     ctx.fillStyle = tone;
-    ctx.fillText(kind, Math.min(x, ctx.canvas.width - textWidth), bbox.top - 1);
-    free = x + textWidth;
+    ctx.fillText(kind, left, bbox.top - 1);
+    labels.push([left, left + textWidth]);
   }
   ctx.restore();
 }

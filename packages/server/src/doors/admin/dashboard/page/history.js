@@ -1,6 +1,7 @@
 // The traffic and the events of a page's time range.
 
 import { useResource } from "./api.js";
+import { outagesFirst } from "./chart.js";
 import { Card, PolicyLink, ProblemNotice, Rows } from "./components.js";
 import { duration, localTime, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
@@ -72,10 +73,7 @@ export function Events({ past: { history, isLive } }) {
     </div>
     <p>${withLocalTimes(text)}</p>
   </li>`;
-  // Many changes or restarts must not hide an outage.
-  const events = (history?.events ?? [])
-    .toReversed()
-    .sort((first, second) => Number(second.kind === "outage") - Number(first.kind === "outage"));
+  const events = (history?.events ?? []).toReversed().sort(outagesFirst);
   return html`<${Card} title="Events" aside=${isLive ? "last hour" : "outages first"}>
     <${Rows} items=${events} row=${row} size=${5} empty=${history ? "No events in this range." : "Unknown."} />
   <//>`;

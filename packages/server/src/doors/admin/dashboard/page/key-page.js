@@ -67,7 +67,7 @@ export function KeyPage({ query }) {
 }
 
 /** @param {{ explanation: Explanation }} props */
-function Answer({ explanation: { policy, key, allowed, summary, admittedAt, recent } }) {
+function Answer({ explanation: { policy, key, allowed, summary, admittedAt, recent, source } }) {
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
@@ -78,7 +78,7 @@ function Answer({ explanation: { policy, key, allowed, summary, admittedAt, rece
     ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
     <p>
       ${lead && html`Now · <span>${summary} </span>`}
-      ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}.`}
+      ${!allowed && admittedAt && source !== "fail-closed" && `The wait ends on ${localTime(admittedAt)}.`}
     </p>
   </section>`;
 }

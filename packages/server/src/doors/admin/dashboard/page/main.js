@@ -145,7 +145,7 @@ function Linked({ sentence, since }) {
   });
   if (parts.some((part) => typeof part !== "string")) return parts;
   const isOverload = sentence.includes(" is overloaded: ");
-  return html`${parts} ${isOverload ? link("", "See the traffic") : link("nodes", "See the nodes")}`;
+  return html`${parts} · ${isOverload ? link("", "See the traffic") : link("nodes", "See the nodes")}`;
 }
 
 /** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */
