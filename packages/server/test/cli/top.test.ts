@@ -90,8 +90,9 @@ test("the proposed command raises each limit that the requests exceed, and only 
   const log = (name: string, limit: number, window: "1d" | "2d" | "3d") =>
     ({ algorithm: "sliding-log", name, limit, window }) as const;
   const limits = [log("first", 10, "1d"), log("next", 20, "2d"), log("wide", 99, "3d")];
+  const soft = { ...log("soft", 1, "3d"), soft: true };
   const { run, send, explain, override, jump } = await start(context, YEARLY, {
-    policies: { api: { limits } },
+    policies: { api: { limits: [...limits, soft] } },
   });
   await send("a", 6, 5);
   jump(at("03:02"));

@@ -173,7 +173,16 @@ function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistor
 function showKey({ key, units, allowed, denied, denials }: KeyTally): HistoryKey {
   const since = denials && toIso(denials.sinceMs);
   const { limitName, cost, lead = denied } = denials ?? {};
-  return { key, units, allowed, denied, limitName, isMixed: lead < denied || undefined, cost, since };
+  return {
+    key,
+    units,
+    allowed,
+    denied,
+    limitName,
+    isMixed: lead < denied || undefined,
+    cost,
+    since,
+  };
 }
 
 function findKey(series: TallyByStep, times: readonly string[], key: string): History["key"] {

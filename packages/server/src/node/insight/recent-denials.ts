@@ -21,7 +21,7 @@ const HEADROOM = 1.25;
 /** A shorter time would turn one burst into a high rate. */
 const LEAST_SPAN_MS = 20_000;
 const MAX_WEIGHT = 1_000;
-const OVERRIDDEN = "The key has got an override since. No later step of the history has a denial.";
+const OVERRIDDEN = "The key has got an override since. No later step of this range has a denial.";
 const OPEN_WINDOW = "More requests in the same window need more.";
 
 /** By the name that stands for a denial without a limit. */
@@ -52,7 +52,8 @@ export function recentDenials(
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
   const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
-  const summary = [`${share} requests were denied${key.isMixed ? ", mostly" : ""} ${reason}${costs}.`, ...gaps].join(" ");
+  const denial = key.isMixed ? "denied, mostly" : "denied";
+  const summary = [`${share} requests were ${denial} ${reason}${costs}.`, ...gaps].join(" ");
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (known !== undefined) return { ...facts, remedy: known[1] };
   if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
@@ -61,14 +62,13 @@ export function recentDenials(
   const points = key.points.filter(({ at }) => overriddenAt < since || at >= overriddenAt);
   const later = points.reduce((sum, point) => sum + point.denied, 0);
   if (later === 0) return { ...facts, remedy: OVERRIDDEN };
-  const [own, times] = [
-    { ...key, points, denied: later, cost, since },
-    { stepMs, nowMs },
-  ];
+  const own = { ...key, points, denied: later, cost, since };
   // The next limit may deny the requests that a raised one admits.
   const raised = limits.flatMap((one) => {
-    const factor = (one === limit ? factorOf : demandOf)(one, own, times);
-    return one === limit || factor > 1 ? raise(one, factor) : [];
+    const factor = (one === limit ? factorOf : demandOf)(one, own, { stepMs, nowMs });
+    return one === limit || (factor > 1 && !("soft" in one.definition && one.definition.soft))
+      ? raise(one, factor)
+      : [];
   });
   const these = raised.length > 1 ? "these limits" : "this limit";
   const remedy = `If they come evenly, ${these} would admit them: ${raised.map(describeLimit).join("; ")}.`;
@@ -81,14 +81,14 @@ export function recentDenials(
 
 /** Returns the most units that the key requested in a window of a limit, as a multiple of that limit. */
 function demandOf(
-  ...[{ definition, windowMs }, key, { stepMs, nowMs }]: Parameters<typeof factorOf>
+  ...[{ limit, windowMs = 0 }, key, { stepMs, nowMs }]: Parameters<typeof factorOf>
 ): number {
   const units = key.points.map((point) => point.units + key.cost * point.denied);
   const rates = key.points.map(({ at }, index) => {
     return units[index]! / Math.max(Math.min(stepMs, nowMs - toMs(at)), LEAST_SPAN_MS);
   });
   const total = units.reduce((sum, one) => sum + one);
-  return Math.min(Math.max(...rates) * (windowMs ?? 0), total) / Math.max(sizeOf(definition), 1);
+  return Math.min(Math.max(...rates) * windowMs, total) / Math.max(limit, 1);
 }
 
 /** Returns by how much a limit was too small, in the step with the most denials. */

@@ -49,7 +49,7 @@ export function Byline({ origin }) {
   if (origin === undefined) return html`<p class="muted">From the configuration file</p>`;
   const { reason, author, caller, at } = origin;
   const by = author === caller ? author : `${author} (as ${caller})`;
-  return html`<p class="muted">“${reason}” · user ${by} · ${localTime(at)}</p>`;
+  return html`<p class="muted">“${reason}” · ${by === "local" ? "a local user" : by} · ${localTime(at)}</p>`;
 }
 
 /** @param {{ problem: import("./api.js").Problem | undefined }} props */
