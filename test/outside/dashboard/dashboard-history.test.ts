@@ -127,6 +127,25 @@ test("a key whose costly requests are denied is not green, and its override admi
   assert.ok((await check(node, "costly", 0)).limit > 3);
 });
 
+test("a past range shows who shadow mode would deny, and the denials without a key", async (t) => {
+  const node = await startNode(t);
+  for (let key = 0; key < 22; key += 1) await check(node, `user:${key}`, 9);
+  const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
+  await admin(node, "policies/api", { definition: { limits, shadow: true } });
+  await check(node, "greedy", 9);
+  const page = await openDashboard(t, node, "policy?name=api&last=1h");
+  await see(card(page, "Shadow would deny"), "greedy");
+  await see(card(page, "Most denied"), "2 more, of keys that are not listed or were not kept.");
+  await assertUsable(page);
+  await page.screenshot({ path: "/tmp/hist/p.png", fullPage: true });
+  await page.getByRole("link", { name: "greedy" }).click();
+  await see(
+    page.locator(".verdict"),
+    "Without shadow mode, 1 of its requests would have been denied.",
+  );
+  await page.screenshot({ path: "/tmp/hist/k.png", fullPage: true });
+});
+
 for (const [history, text] of [
   ["{ keys: hashed, secret: the-secret-of-this-test }", "keeps hashes instead of keys"],
   ["{ keys: off }", "keeps no keys"],

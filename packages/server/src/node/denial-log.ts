@@ -4,7 +4,7 @@
 import { constants, write } from "node:fs";
 import { appendFile } from "node:fs/promises";
 import { promisify } from "node:util";
-import type { Decision } from "tidegate";
+import type { Cost, Decision } from "tidegate";
 import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, type Timers, within } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
@@ -16,7 +16,7 @@ interface DenialLogOptions {
   readonly timers: Timers;
   /** Receives the result of each write: no problem, or one. */
   readonly report: (problems: readonly string[]) => void;
-  readonly describe: (decision: Decision, cost: number) => DeniedRequest;
+  readonly describe: (decision: Decision, cost: Cost) => DeniedRequest;
   readonly idOf: (denial: DeniedRequest) => string;
   /** Replaces the file, for tests. */
   readonly append?: (text: string) => Promise<void>;
@@ -56,7 +56,7 @@ export class DenialLog {
     this.#append("");
   }
 
-  add(decision: Decision, cost: number): void {
+  add(decision: Decision, cost: Cost): void {
     const lines = this.#makeRoom(decision, 1);
     if (lines !== undefined) this.#keep(lines, this.#options.describe(decision, cost));
   }

@@ -3,11 +3,14 @@
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text, time } from "../base/json-schemas.ts";
 
+const shadowDenied = count("Admitted only by shadow mode; they also count as allowed");
+
 const totals = {
   allowed: count("Admitted requests"),
   denied: count("Denied requests"),
   degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
   candidateDenied: count("Requests that the candidate would have denied"),
+  shadowDenied,
   deniedBy: about(
     v.record(text(), v.number()),
     'Denied requests by the name of the limit. Without a limit, the reason: "(fail-closed)"',
@@ -16,9 +19,13 @@ const totals = {
 };
 
 const keyTotals = {
-  units: about(v.number(), "Units that the key took"),
+  units: about(
+    v.number(),
+    "Units that the key took. Of a cost by unit, the first unit of the limits",
+  ),
   allowed: count("Admitted requests"),
   denied: count("Denied requests"),
+  shadowDenied,
 };
 
 const keyHistory = resource(
@@ -27,7 +34,9 @@ const keyHistory = resource(
     key: text("With history.keys: hashed, a hash, except for the key of the request"),
     ...keyTotals,
     limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
-    cost: v.optional(about(v.number(), "The cost of the last denied request")),
+    cost: v.optional(
+      about(v.number(), "The cost of the last request that this limit denied, in its unit"),
+    ),
     since: v.optional(time("The first denial in the range")),
   },
   "A key, while it was among the top ones. Its counts may be too low, never too high",
@@ -37,6 +46,8 @@ const policyHistory = resource("PolicyHistory", {
   policy: text(),
   ...totals,
   mostDenied: listOf(keyHistory, "Up to 20 keys, by denied requests"),
+  mostShadowDenied: listOf(keyHistory, "By requests that only shadow mode admitted"),
+  deniedWithoutKey: count("Denials, also those of shadow mode, whose keys were not kept"),
   mostUsed: listOf(keyHistory, "By units taken"),
   points: listOf(
     resource("HistoryPoint", { at: time("The start of the step"), ...totals }),

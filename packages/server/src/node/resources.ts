@@ -149,6 +149,7 @@ const outcomes = v.strictObject({
   denied: v.number(),
   degraded: about(v.number(), "Answered by onStoreFailure; they also count as allowed or denied"),
   candidateDenied: v.number(),
+  shadowDenied: about(v.number(), "Admitted only by shadow mode; they also count as allowed"),
 });
 
 const keyCount = resource("KeyCount", {
@@ -165,6 +166,7 @@ const policyTraffic = resource(
     mostDenied: listOf(keyCount, "Up to 20 keys, by denied requests"),
     mostUsed: listOf(keyCount, "By units taken"),
     mostCandidateDenied: listOf(keyCount, "By requests that the candidate would deny"),
+    mostShadowDenied: listOf(keyCount, "By requests that only shadow mode admitted"),
   },
   "The traffic of a policy on all nodes: of the last 60 to 70 seconds",
 );
@@ -207,7 +209,7 @@ const outlook = resource(
         windowMs: v.optional(
           about(
             v.number(),
-            "The time in which a key gets all units back. Absent for permits, shares and named units",
+            "The time in which a key gets all units back. Absent for permits, shares, and all units but the first",
           ),
         ),
         fairShare: v.optional(
@@ -243,7 +245,7 @@ const recentDenials = resource(
     denied: count("Denied requests"),
     allowed: count("Admitted requests"),
     limitName: text("The limit that denied most"),
-    cost: about(v.number(), "The cost of the last denied request"),
+    cost: about(v.number(), "The cost of the last request that this limit denied, in its unit"),
     since: time("The first denial in the range"),
     summary: text("These facts in words, without the time, and any gaps of the history"),
     remedy: text("The change that would admit such requests, in one sentence"),
@@ -260,6 +262,7 @@ export const explanation = resource("Explanation", {
   cost,
   plan: v.optional(text("The plan of these limits")),
   recent: v.optional(recentDenials),
+  historyNote: v.optional(text("Denials that `recent` lacks: of shadow mode, or without a key")),
   summary: text("The decision that a request would get now, in one sentence"),
   ...outlook.entries,
   admittedAt: v.nullable(time("When the request is admitted; null if no wait helps")),

@@ -101,8 +101,7 @@ function createNode(options: NodeParts): ServiceNode {
         steps: (page) => recorder?.readPacked(page),
       });
       const peerPort = options.configuration.peers?.port;
-      if (options.configuration.history.enabled)
-        recorder = openHistory({ ...options, node: name, shared: cluster.steps, peerPort });
+      recorder = openHistory({ ...options, node: name, shared: cluster.steps, peerPort });
       control.changes.follow(cluster);
       joined.resolve(cluster);
     },

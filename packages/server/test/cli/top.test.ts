@@ -119,6 +119,79 @@ test("top lists the keys and events of a past range", async (context) => {
   assert.match(await run("top --from yesterday"), /must be a time such as 03:00/);
 });
 
+const BY_UNIT: Limit[] = [
+  { algorithm: "sliding-log", limit: 5, window: "1d", name: "requests" },
+  { algorithm: "calendar-window", limit: 1_200, per: "year", name: "budget", unit: "tokens" },
+];
+
+test("a cost by unit is that of the limit that denied, and use is counted in one unit", async (context) => {
+  const policies = { api: { limits: BY_UNIT } };
+  const { run, http, explain, jump } = await start(context, YEARLY, { policies });
+  const send = async (key: string, amounts: number[]) => {
+    for (const tokens of amounts)
+      await http("POST", "/v1/check", { policy: "api", key, cost: { tokens } });
+  };
+  await send("large", [500, 500, 500, 500, 500]);
+  await send("often", [10, 10, 10, 10, 10, 10]);
+  // The last denial of these keys is by the limit that denied less.
+  for (const key of ["mixed", "later"]) await send(key, [2_000, 2_000, 2_000, 1, 1, 1, 1, 1]);
+  await send("mixed", [1]);
+  jump(10_000);
+  await send("later", [1]);
+  const large = await explain("large");
+  assert.equal(
+    large.recent!.summary,
+    '3 of 5 requests were denied by the limit "budget", at a cost of 500 tokens.',
+  );
+  // 2,500 tokens were wanted.
+  assert.partialDeepStrictEqual(large.recent!.raised, { limit: 3_400, unit: "tokens" });
+  assert.deepEqual([large.cost, large.limitName], [{ tokens: 500 }, "budget"]);
+  assert.deepEqual(
+    large.limits.map(({ windowMs }) => windowMs !== undefined),
+    [false, true],
+  );
+  assert.partialDeepStrictEqual((await explain("often")).recent, {
+    limitName: "requests",
+    cost: 1,
+  });
+  for (const key of ["mixed", "later"]) assert.equal((await explain(key)).recent!.cost, 2_000);
+  assert.match(await run(`top ${NIGHT}`), /Most units +1,000 {2}"large"\n +50 {2}"often"/);
+});
+
+test("a past range has the keys that shadow mode would deny, also from a list", async (context) => {
+  const policies = { api: { limits: [YEARLY], shadow: true }, other: { limits: [YEARLY] } };
+  const { run, send, http, jump, explain } = await start(context, YEARLY, { policies });
+  await send("a", 6, 5);
+  jump(10_000);
+  await send("a", 1, 5);
+  const list = [
+    { policy: "other", key: "c" },
+    { policy: "api", key: "b", cost: 13 },
+  ];
+  await http("POST", "/v1/check", { requests: list });
+  jump(at("09:00"));
+  const text = await run(`top api ${NIGHT}`);
+  assert.match(text, /api: 8 admitted, 0 denied \(0 %\), 6 admitted only by shadow mode/);
+  assert.match(text, /Shadow would deny +5 {2}"a"\n +1 {2}"b"\n/);
+  assert.doesNotMatch(await run(`top other ${NIGHT}`), /shadow/i);
+  assert.partialDeepStrictEqual(await explain("a"), {
+    historyNote: "Without shadow mode, 5 of its requests would have been denied.",
+  });
+});
+
+test("top and explain count the denials whose keys were not kept", async (context) => {
+  const { run, send, jump } = await start(context, YEARLY);
+  for (let key = 0; key < 20; key += 1) await send(`loud-${key}`, 3, 13);
+  assert.doesNotMatch(await run(`explain api quiet ${NIGHT}`), /History/);
+  await send("quiet", 2, 13);
+  jump(at("09:00"));
+  assert.match(await run(`explain api quiet ${NIGHT}`), /History .* kept no key for 2 of the/);
+  assert.match(
+    await run(`top ${NIGHT}`),
+    /\n +47 {2}more, of keys that are not listed or were not/,
+  );
+});
+
 test("without a history, top shows the last minute", async (context) => {
   const history = { enabled: false, keep: 86_400_000, keys: "plain" } as Configuration["history"];
   const { run, send } = await start(context, YEARLY, { history });

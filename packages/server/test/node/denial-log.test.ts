@@ -107,3 +107,18 @@ test("each line has the id that its client got, or one that explain accepts", as
   await node.service.drain();
   assert.equal(parse(readFileSync(file, "utf8")).at(-1).key, "last");
 });
+
+test("a line has the cost by unit, also if its client got no id", async (context) => {
+  const file = join(temporaryDirectory(context), "denials.jsonl");
+  const node = await startNode(context, {
+    policies: {
+      api: { limits: [{ algorithm: "sliding-log", limit: 9, window: "1d", unit: "tokens" }] },
+    },
+    log: { level: "info", denials: { file, perSecond: 9 } },
+  });
+  await node.http("POST", "/v1/check-all", {
+    requests: [{ policy: "api", key: "a", cost: { tokens: 500 } }],
+  });
+  await node.service.drain();
+  assert.partialDeepStrictEqual(parse(readFileSync(file, "utf8")), [{ cost: { tokens: 500 } }]);
+});

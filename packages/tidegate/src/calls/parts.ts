@@ -222,12 +222,18 @@ export class PartList {
     const { decided, alsoCharged } = this.#context;
     if (decided === undefined && alsoCharged === undefined) return decision;
     let ownCost = 0;
-    for (const { entry, key, request } of this.requests) {
-      const cost = unitsOfRequest(request);
-      if (entry.name === decision.policy && key === decision.key) ownCost += cost;
+    let byUnit: Cost | undefined;
+    for (const { entry, key, request, target } of this.requests) {
+      let { cost = 1 } = request;
+      const isOwn = entry.name === decision.policy && key === decision.key;
+      if (typeof cost === "object") {
+        if (isOwn) byUnit = cost;
+        cost = costOf(reportedPolicy(target.limits.policies, decision), cost);
+      }
+      if (isOwn) ownCost += cost;
       else if (decision.allowed) alsoCharged?.(entry.name, key, cost);
     }
-    decided?.(decision, ownCost);
+    decided?.(decision, ownCost, byUnit);
     return decision;
   }
 }
@@ -240,6 +246,13 @@ const PERMIT_RETRY_MS = 1_000;
 /** Returns the cost of a request for limits without a unit. */
 function unitsOfRequest({ cost }: CheckRequest): number {
   return typeof cost === "number" ? cost : 1;
+}
+
+/** Chooses the unit of a reported cost. All admitted requests have the same one, so that their costs can be added. */
+function reportedPolicy(policies: readonly Policy[], { allowed, limitName }: Decision): Policy {
+  for (const one of policies) if (!allowed && one.limitNames.includes(limitName)) return one;
+  for (const one of policies) if (one.unit !== undefined) return one;
+  return policies[0]!;
 }
 
 function decisionOf({ entry, target, parts, others }: Resolved): Decision | undefined {

@@ -1,10 +1,14 @@
 import type { Adaptation } from "../algorithms/adaptive/arithmetic.ts";
 import type { Decision } from "../decision.ts";
+import type { Cost } from "../policy/request.ts";
 
 /** Receives events. All methods are optional, are called synchronously and must not throw. */
 export interface Telemetry {
-  /** A request for `cost` units was decided. Not called for peeks. */
-  decided?(decision: Decision, cost: number): void;
+  /**
+   * A request for `cost` units was decided. Not called for peeks. Of a cost by unit, `cost` is the amount for the limit
+   * that denied, or else for the first limit with a unit; `byUnit` is the whole.
+   */
+  decided?(decision: Decision, cost: number, byUnit?: Cost): void;
   /** A list took units of this key too, besides the key of its decision. */
   alsoCharged?(policy: string, key: string, cost: number): void;
   /** The candidate of a policy decided a request. The caller got the decision of the enforced limits. */

@@ -20,6 +20,7 @@ export function writeExplanation(explanation: Explanation): string {
   return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${writeTable(
     [
       ["Key", [`${quote(key)} in ${policy}`]],
+      ["History", explanation.historyNote ? [explanation.historyNote] : []],
       ["Plan", plan === undefined ? [] : [plan]],
       ["Limits", sayLimits(explanation)],
       [

@@ -9,7 +9,7 @@ import { printable, quote, sayTime } from "./admin-report.ts";
 /** The parts of a history that `top` shows. */
 export interface TopTraffic extends Pick<History, "events" | "gaps"> {
   readonly title: string;
-  readonly policies: readonly Omit<PolicyHistory, "points">[];
+  readonly policies: readonly Omit<PolicyHistory, "points" | "deniedWithoutKey">[];
 }
 
 /** Returns the last minute, for a service without history. */
@@ -17,13 +17,18 @@ export function lastMinute(
   { traffic, degraded }: ServiceStatus,
   policy: string | undefined,
 ): TopTraffic {
-  const none = { units: 0, allowed: 0, denied: 0 };
+  const none = { units: 0, allowed: 0, denied: 0, shadowDenied: 0 };
   const policies = traffic
     .filter((one) => one.policy === (policy ?? one.policy) && one.allowed + one.denied > 0)
     .map((one) => ({
       ...one,
       deniedBy: {},
       mostDenied: one.mostDenied.map(({ key, count }) => ({ ...none, key, denied: count })),
+      mostShadowDenied: one.mostShadowDenied.map(({ key, count }) => ({
+        ...none,
+        key,
+        shadowDenied: count,
+      })),
       mostUsed: one.mostUsed.map(({ key, count }) => ({ ...none, key, units: count })),
     }));
   return { title: "The last minute", policies, events: [], gaps: degraded };
@@ -44,18 +49,29 @@ export function writeTop({ title, policies, events, gaps }: TopTraffic, first: n
 }
 
 function writePolicy(traffic: TopTraffic["policies"][number], first: number): string {
-  const { policy, allowed, denied, degraded, deniedBy, distinctKeys, mostDenied, mostUsed } =
+  const { policy, allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys, mostUsed } =
     traffic;
+  const ranking = (keys: readonly HistoryKey[], count: "denied" | "shadowDenied") => {
+    const rows = keys
+      .slice(0, first)
+      .map((one) => [one[count], count === "denied" ? sayDenied(one) : quote(one.key)] as const);
+    const rest = rows.reduce((left, [listed]) => left - listed, traffic[count]);
+    return align(
+      rest > 0 ? [...rows, [rest, "more, of keys that are not listed or were not kept"]] : rows,
+    );
+  };
   const figures = [
     `${sayNumber(allowed)} admitted`,
     `${sayNumber(denied)} denied (${sayPercent(denied / (allowed + denied || 1))})`,
+    ...(shadowDenied > 0 ? [`${sayNumber(shadowDenied)} admitted only by shadow mode`] : []),
     ...(degraded > 0 ? [`${sayNumber(degraded)} answered without the store`] : []),
     distinctKeys === 1 ? "one key" : `about ${sayNumber(distinctKeys)} keys`,
   ];
   const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
   return `${policy}: ${figures.join(", ")}\n${writeTable([
     ["Denied by", align(limits.map(([name, count]) => [count, name]))],
-    ["Most denied", align(mostDenied.slice(0, first).map((one) => [one.denied, sayDenied(one)]))],
+    ["Most denied", ranking(traffic.mostDenied, "denied")],
+    ["Shadow would deny", ranking(traffic.mostShadowDenied, "shadowDenied")],
     ["Most units", align(mostUsed.slice(0, first).map(({ units, key }) => [units, quote(key)]))],
   ])}`;
 }

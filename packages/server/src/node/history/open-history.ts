@@ -1,10 +1,11 @@
 // Chooses where a node keeps its history, and starts to record it.
 
+import { messageOf } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import type { StepStore } from "../cluster/cluster.ts";
 import type { ChangesSettings } from "../control/changes-settings.ts";
 import type { HistorySettings } from "./history-settings.ts";
-import { stepsInFiles, stepsInMemory } from "./own-steps.ts";
+import { removeExpired, stepsInFiles, stepsInMemory } from "./own-steps.ts";
 import { Recorder, type RecorderOptions } from "./recorder.ts";
 import { expiryOf } from "./step.ts";
 
@@ -16,12 +17,21 @@ interface HistoryOptions extends Omit<RecorderOptions, "settings" | "store"> {
   readonly peerPort: number | undefined;
 }
 
-export function openHistory(options: HistoryOptions): Recorder {
-  const { configuration, shared, peerPort, timers } = options;
+/**
+ * Returns undefined if the history is off. Deletes the files that the settings no longer allow. Steps in Redis only
+ * expire: other nodes may have other settings.
+ */
+export function openHistory(options: HistoryOptions): Recorder | undefined {
+  const { configuration, shared, peerPort, timers, logger } = options;
   const settings = configuration.history;
-  const isExpired = (name: string) => expiryOf(name, settings.keep) <= toMs(timers.timestamp());
+  const keepMs = settings.enabled ? settings.keep : Number.NEGATIVE_INFINITY;
+  const isExpired = (name: string) => expiryOf(name, keepMs) <= toMs(timers.timestamp());
   const base = configuration.changes?.file?.replace(/(\.changes)?\.jsonl$/, "");
   const directory = `${base}${peerPort === undefined ? "" : `.${peerPort}`}.history`;
+  const warn = (error: unknown) =>
+    logger.warn({ reason: messageOf(error) }, "cannot delete old history");
+  if (base) removeExpired(directory, isExpired).catch(warn);
+  if (!settings.enabled) return undefined;
   const store = shared ?? (base ? stepsInFiles(directory, isExpired) : stepsInMemory(isExpired));
   return new Recorder({ ...options, settings, store });
 }

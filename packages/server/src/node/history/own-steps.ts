@@ -7,6 +7,16 @@ import type { StepStore } from "../cluster/cluster.ts";
 
 type IsExpired = (name: string) => boolean;
 
+const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
+  if (error.code !== code) throw error;
+  return null;
+};
+
+export async function removeExpired(directory: string, isExpired: IsExpired): Promise<void> {
+  for (const name of (await readdir(directory).catch(ignoring("ENOENT"))) ?? [])
+    if (isExpired(name)) await rm(join(directory, name), { force: true });
+}
+
 export function stepsInMemory(isExpired: IsExpired): StepStore {
   const texts = new Map<string, string>();
   return {
@@ -22,10 +32,6 @@ export function stepsInMemory(isExpired: IsExpired): StepStore {
 /** Meant for one node. Nodes that share the directory may lose a write, but never mix up steps. */
 export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore {
   const writer = drawBytes(4).toString("hex");
-  const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
-    if (error.code !== code) throw error;
-    return null;
-  };
   const read = (name: string) => readFile(join(directory, name), "utf8").catch(ignoring("ENOENT"));
   return {
     get: (names) => Promise.all(names.map(read)),
@@ -36,9 +42,7 @@ export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore
       await writeFile(draft, after, { mode: 0o600 });
       await rename(draft, join(directory, name));
       // With each new step of ten minutes.
-      if (before === null && name.startsWith("10-"))
-        for (const old of await readdir(directory))
-          if (isExpired(old)) await rm(join(directory, old), { force: true });
+      if (before === null && name.startsWith("10-")) await removeExpired(directory, isExpired);
       return true;
     },
   };

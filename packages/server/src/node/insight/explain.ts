@@ -20,7 +20,7 @@ import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
-import { recentDenials } from "./recent-denials.ts";
+import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
 
@@ -39,7 +39,10 @@ export async function explain(
     (await (
       await import("./history.ts")
     ).readHistory(node, { ...range, key: asked.key, isShown: (name) => name === asked.policy }));
-  const request = { ...asked, cost: asked.cost ?? history?.key?.cost ?? 1 };
+  const request = { ...asked, cost: asked.cost ?? 1 };
+  // Only a peek has the units of the plan that the key has used.
+  if (asked.cost === undefined && history?.key?.denied)
+    request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const { options, overrides } = policies.byName.get(request.policy)!;
@@ -77,6 +80,7 @@ export async function explain(
     ...request,
     plan,
     recent,
+    historyNote: history && historyNoteOf(history),
     summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
     ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
@@ -105,14 +109,15 @@ function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
     limits: states.map((one, index) => ({
       ...one,
       summary: describeLimit(limits[index]!),
-      windowMs: windowOf(limits[index]!),
+      windowMs: windowOf(limits[index]!, limits),
       ...(limits[index]!.algorithm === "fair-share" && { fairShare: true }),
     })),
   };
 }
 
-function windowOf(limit: Limit): number | undefined {
-  if (limit.algorithm === "fair-share" || limit.unit !== undefined) return undefined;
+function windowOf(limit: Limit, all: readonly Limit[]): number | undefined {
+  if (limit.algorithm === "fair-share" || limit.unit !== all.find(({ unit }) => unit)?.unit)
+    return undefined;
   const compiled = compileLimits([limit]);
   return hasTrait(compiled, "holdsPermits") ? undefined : compiled[0]!.windowUs / 1_000;
 }

@@ -13,6 +13,7 @@ import {
   distinctKeysOf,
   type KeyTally,
   type PolicyTally,
+  sumOf,
 } from "../traffic/tally.ts";
 
 const MAX_STEPS = 180;
@@ -134,13 +135,14 @@ async function collect(
 }
 
 function totalsOf(tally: Omit<PolicyTally, "policy" | "keys"> = NO_TRAFFIC) {
-  const { allowed, denied, degraded, candidateDenied } = tally;
+  const { allowed, denied, degraded, candidateDenied, shadowDenied = 0 } = tally;
   const deniedBy = Object.fromEntries(tally.deniedBy);
   return {
     allowed,
     denied,
     degraded,
     candidateDenied,
+    shadowDenied,
     deniedBy,
     distinctKeys: distinctKeysOf(tally),
   };
@@ -150,24 +152,28 @@ type TallyByStep = readonly (PolicyTally | undefined)[];
 
 function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistory {
   const total = addTallies(series.filter((one) => one !== undefined));
-  const highest = (count: "denied" | "units") =>
+  const denialsOf = ({ denied, shadowDenied = 0 }: KeyTally | PolicyTally) => denied + shadowDenied;
+  const highest = (count: "denied" | "shadowDenied" | "units") =>
     total.keys
-      .filter((one) => one[count] > 0)
-      .sort((a, b) => b[count] - a[count] || (a.key < b.key ? -1 : 1))
+      .filter((one) => one[count])
+      .sort((a, b) => b[count]! - a[count]! || (a.key < b.key ? -1 : 1))
       .slice(0, SHOWN_KEYS)
       .map(showKey);
   return {
     policy: total.policy,
     ...totalsOf(total),
     mostDenied: highest("denied"),
+    mostShadowDenied: highest("shadowDenied"),
+    deniedWithoutKey: denialsOf(total) - sumOf(total.keys, denialsOf),
     mostUsed: highest("units"),
     points: times.map((at, index) => ({ at, ...totalsOf(series[index]) })),
   };
 }
 
-function showKey({ key, units, allowed, denied, denials }: KeyTally): HistoryKey {
+function showKey({ key, units, allowed, denied, shadowDenied = 0, denials }: KeyTally): HistoryKey {
+  const { limitName, cost } = denials ?? {};
   const since = denials && toIso(denials.sinceMs);
-  return { key, units, allowed, denied, limitName: denials?.limitName, cost: denials?.cost, since };
+  return { key, units, allowed, denied, shadowDenied, limitName, cost, since };
 }
 
 function findKey(series: TallyByStep, times: readonly string[], key: string): History["key"] {
@@ -175,8 +181,8 @@ function findKey(series: TallyByStep, times: readonly string[], key: string): Hi
   const found = own.filter((one) => one !== undefined);
   if (found.length === 0) return undefined;
   const points = times.map((at, index) => {
-    const { units = 0, allowed = 0, denied = 0 } = own[index] ?? {};
-    return { at, units, allowed, denied };
+    const { units = 0, allowed = 0, denied = 0, shadowDenied = 0 } = own[index] ?? {};
+    return { at, units, allowed, denied, shadowDenied };
   });
   return { ...showKey(found.reduce(addKeys)), points };
 }

@@ -1,9 +1,9 @@
 // The denials that a key has really had, and the change that would admit such requests.
 
-import type { Limit, LimitStatus } from "tidegate";
+import type { Cost, Limit, LimitStatus } from "tidegate";
 import { describeLimit } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
-import { sayNumber } from "../../base/words.ts";
+import { sayCost, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
 import type { RecentDenials } from "../resources.ts";
 
@@ -31,7 +31,33 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
   ],
   "(other)": ["one of many limits was exceeded", "The history does not name that limit."],
   "(overload)": ["a node was overloaded", "No limit would have admitted them: add nodes."],
+  "(quota)": [
+    "an Envoy had no quota left for the key",
+    "Raise the limit of the key by an override, or lift its block.",
+  ],
 };
+
+/** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.decided`. */
+export function deniedCost(
+  { limitName, cost = 1 }: Pick<KeyPoints, "limitName" | "cost">,
+  limits: readonly { readonly name: string; readonly unit?: string | undefined }[],
+): Cost {
+  const { unit } =
+    limits.find(({ name }) => name === limitName) ?? limits.find((one) => one.unit) ?? {};
+  return unit === undefined ? cost : { [unit]: cost };
+}
+
+/** Describes the denials that recentDenials() lacks. Returns undefined if there are none. */
+export function historyNoteOf({ key, policies }: History): string | undefined {
+  const [shadowed = 0, lost = 0] = [key?.shadowDenied, policies[0]?.deniedWithoutKey];
+  const notes = [
+    shadowed > 0 &&
+      `Without shadow mode, ${sayNumber(shadowed)} of its requests would have been denied.`,
+    lost > 0 &&
+      `The history kept no key for ${sayNumber(lost)} of the policy's denials; some may be of this key.`,
+  ];
+  return notes.filter(Boolean).join(" ") || undefined;
+}
 
 /** Returns undefined if the history has no denial of the key. */
 export function recentDenials(
@@ -44,7 +70,7 @@ export function recentDenials(
   const known = Object.hasOwn(REASONS, limitName) ? REASONS[limitName] : undefined;
   const limit = limits.find(({ name }) => name === limitName);
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
-  const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
+  const costs = cost === 1 ? "" : `, at a cost of ${sayCost(deniedCost(key, limits))}`;
   const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
   const summary = [`${share} requests were denied ${reason}${costs}.`, ...gaps].join(" ");
   const facts = { denied, allowed, limitName, cost, since, summary };
@@ -63,9 +89,9 @@ function factorOf(
   { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
   { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
 ): number {
-  const { algorithm, unit } = definition as Limit & { readonly unit?: string };
-  // The history has neither the cost in other units, nor the time that permits are held, nor the rate of a share.
-  if (unit !== undefined || algorithm === "concurrency" || algorithm === "fair-share")
+  const { algorithm } = definition;
+  // The history has neither the time that permits are held, nor the rate of a share.
+  if (algorithm === "concurrency" || algorithm === "fair-share")
     return 1 + Math.max(...points.map((one) => one.denied / Math.max(one.allowed, 1)));
   const rates = points.map((point) => {
     const startMs = toMs(point.at);

@@ -5,6 +5,7 @@ import type {
   Adaptation,
   CircuitChange,
   CoordinationName,
+  Cost,
   Decision,
   GossipMessage,
   GossipStatus,
@@ -244,7 +245,7 @@ export class ServiceTelemetry implements Telemetry {
     return this.#others === undefined ? series : series.set(OTHER_POLICIES, this.#others);
   }
 
-  decided(decision: Decision, cost = 1): void {
+  decided(decision: Decision, cost = 1, byUnit?: Cost): void {
     const policy = this.#find(decision.policy);
     const { counts } = policy;
     policy.requests += 1;
@@ -253,7 +254,7 @@ export class ServiceTelemetry implements Telemetry {
     bySource[index] = bySource[index]! + 1;
     if (decision.soft) counts.softLimited += 1;
     if (decision.nearLimit) counts.nearLimit += 1;
-    if (decision.shadow) counts.shadowDenied += 1;
+    if (decision.shadow) this.#shadowed(decision);
     counts.remaining.observe(decision.remaining);
     const { key } = decision;
     const hash = hashOf(key);
@@ -267,7 +268,16 @@ export class ServiceTelemetry implements Telemetry {
       top?.mostUsed.add(key, hash, cost);
     } else {
       traffic.deny(key, hash, REASONS[index] ?? decision.limitName, cost);
-      this.denialLog?.add(decision, cost);
+      this.denialLog?.add(decision, byUnit ?? cost);
+    }
+  }
+
+  /** The decision of a list may name another policy than the one in shadow mode. */
+  #shadowed(decision: Decision): void {
+    for (const part of decision.parts ?? [decision]) {
+      if (!part?.shadow) continue;
+      this.#countsOf(part.policy).shadowDenied += 1;
+      trafficOf(this.#find(part.policy)).wouldDeny("shadowDenied", part.key);
     }
   }
 
@@ -279,20 +289,19 @@ export class ServiceTelemetry implements Telemetry {
     top?.mostUsed.add(key, hash, cost);
   }
 
-  quotaReported(name: string, { allowed, denied }: PolicyCounts["quota"]): void {
+  quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
     const policy = this.#find(name);
     policy.requests += allowed + denied;
     policy.counts.quota.allowed += allowed;
     policy.counts.quota.denied += denied;
+    trafficOf(policy).addQuota(key, { allowed, denied });
   }
 
   candidateDecided(decision: Decision): void {
     const { policy, key, allowed } = decision;
     if (allowed || !isCounted(decision)) return;
-    const { outcomes, top } = trafficOf(this.#find(policy));
     this.#countsOf(policy).candidateDenied += 1;
-    outcomes.candidateDenied += 1;
-    top?.mostCandidateDenied.add(key, hashOf(key), 1);
+    trafficOf(this.#find(policy)).wouldDeny("candidateDenied", key);
   }
 
   adapted(policy: string, _key: string, adaptation: Adaptation): void {

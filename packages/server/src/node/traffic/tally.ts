@@ -14,7 +14,9 @@ export interface KeyTally {
   readonly units: number;
   readonly allowed: number;
   readonly denied: number;
-  /** The units and the denials, less what `trimKeys` has subtracted. */
+  /** Absent if 0, to save bytes. */
+  readonly shadowDenied?: number | undefined;
+  /** The units and the denials of both kinds, less what `trimKeys` has subtracted. */
   readonly useScore: number;
   readonly denialScore: number;
   /** The recorder sets `sinceMs`. */
@@ -27,6 +29,7 @@ export interface PolicyTally {
   readonly denied: number;
   readonly degraded: number;
   readonly candidateDenied: number;
+  readonly shadowDenied?: number;
   readonly deniedBy: readonly (readonly [limitName: string, count: number])[];
   /** See DistinctKeys.smallSketch(). Empty for a policy without details. */
   readonly sketch: string;
@@ -37,7 +40,7 @@ export function groupBy<Item>(items: readonly Item[], nameOf: (item: Item) => st
   return [...Map.groupBy(items, nameOf).values()];
 }
 
-function sumOf<Item>(items: readonly Item[], count: (item: Item) => number): number {
+export function sumOf<Item>(items: readonly Item[], count: (item: Item) => number): number {
   return items.reduce((sum, item) => sum + count(item), 0);
 }
 
@@ -61,6 +64,7 @@ export function addTallies(all: readonly PolicyTally[]): PolicyTally {
     denied: sumOf(all, (one) => one.denied),
     degraded: sumOf(all, (one) => one.degraded),
     candidateDenied: sumOf(all, (one) => one.candidateDenied),
+    shadowDenied: sumOf(all, (one) => one.shadowDenied ?? 0),
     deniedBy: [...deniedBy],
     sketch: String.fromCharCode(...registers),
     keys: groupBy(keys, (one) => one.key).map((same) => same.reduce(addKeys)),
@@ -74,13 +78,15 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
     const { limitName, lead } = most.denials!;
     const sign = limitName === least.denials!.limitName ? 1 : -1;
     const sinceMs = Math.min(a.denials.sinceMs, b.denials.sinceMs);
-    denials = { limitName, lead: lead + sign * least.denials!.lead, cost: b.denials.cost, sinceMs };
+    const { cost } = b.denials.limitName === limitName ? b.denials : a.denials;
+    denials = { limitName, lead: lead + sign * least.denials!.lead, cost, sinceMs };
   }
   return {
     key: a.key,
     units: a.units + b.units,
     allowed: a.allowed + b.allowed,
     denied: a.denied + b.denied,
+    shadowDenied: (a.shadowDenied ?? 0) + (b.shadowDenied ?? 0) || undefined,
     useScore: a.useScore + b.useScore,
     denialScore: a.denialScore + b.denialScore,
     denials,
@@ -93,7 +99,7 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
  */
 export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTally {
   const denied = tally.keys
-    .filter((one) => one.denied > 0)
+    .filter((one) => one.denied > 0 || one.shadowDenied)
     .sort((a, b) => b.denialScore - a.denialScore || b.denied - a.denied);
   const used = tally.keys.toSorted((a, b) => b.useScore - a.useScore || b.units - a.units);
   const kept = new Set([...denied.slice(0, most.denied), ...used.slice(0, most.used)]);

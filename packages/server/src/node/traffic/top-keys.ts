@@ -11,6 +11,7 @@ const WAYS = 8;
 export interface KeyDenials {
   readonly limitName: string;
   readonly lead: number;
+  /** Of the last denial by that limit, in its unit. */
   readonly cost: number;
 }
 
@@ -47,15 +48,23 @@ export class TopKeys {
     return least;
   }
 
-  /** Like add(), for a denied request. */
-  deny(key: string, hash: number, limitName: string, cost: number): void {
-    const place = this.add(key, hash, 1);
+  /** Like add(), for several requests that count 1 each. */
+  addRequests(key: string, hash: number, requests: number): number {
+    const place = this.add(key, hash, requests);
+    this.#requests[place]! += requests - 1;
+    return place;
+  }
+
+  /** Like add(), for denied requests. */
+  deny(key: string, hash: number, limitName: string, cost: number, requests: number): void {
+    const place = this.addRequests(key, hash, requests);
     this.#denials[place] ??= { limitName, lead: 0, cost };
     const denials = this.#denials[place];
-    if (this.#requests[place] === 1) denials.lead = 0;
-    if (denials.lead === 0) denials.limitName = limitName;
-    denials.lead += denials.limitName === limitName ? 1 : -1;
-    denials.cost = cost;
+    if (this.#requests[place] === requests) denials.lead = 0;
+    const lead = denials.lead + (denials.limitName === limitName ? requests : -requests);
+    if (lead < 0) denials.limitName = limitName;
+    denials.lead = Math.abs(lead);
+    if (denials.limitName === limitName) denials.cost = cost;
   }
 
   /** Returns the counts that are certainly those of a key. */

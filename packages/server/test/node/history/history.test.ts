@@ -12,7 +12,14 @@ import type { StepStore } from "../../../src/node/cluster/cluster.ts";
 import { eventsOf } from "../../../src/node/history/events.ts";
 import { stepsInFiles, stepsInMemory } from "../../../src/node/history/own-steps.ts";
 import { Recorder } from "../../../src/node/history/recorder.ts";
-import { EMPTY, MAX_STEP_BYTES, pack, TIERS, unpack } from "../../../src/node/history/step.ts";
+import {
+  EMPTY,
+  MAX_STEP_BYTES,
+  nameOf,
+  pack,
+  TIERS,
+  unpack,
+} from "../../../src/node/history/step.ts";
 import type { History } from "../../../src/node/history-resources.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { distinctKeysOf } from "../../../src/node/traffic/tally.ts";
@@ -27,13 +34,14 @@ async function withFile(context: TestContext, own: object = {}) {
   const clock = createClock(at("03:00"));
   const { history } = await createConfiguration({ policies: POLICIES, history: own });
   const settings = { history, changes: { file: join(parent, "tidegate.changes.jsonl") } };
-  const start = () => startRecording(context, settings, clock.timers);
+  const start = (changed: object = {}) =>
+    startRecording(context, { ...settings, history: { ...history, ...changed } }, clock.timers);
   const node = await start();
   for (let count = 0; count < 3; count += 1) await node.check("ann@example.com", 1, "login");
   const directory = join(parent, "tidegate.history");
   const read = (name: string) => unpack(readFileSync(join(directory, name), "utf8"));
   const stored = async () => JSON.stringify(await Promise.all(readdirSync(directory).map(read)));
-  return { ...clock, node, start, parent, stored };
+  return { ...clock, node, start, parent, directory, stored };
 }
 
 const ANN = { policy: "login", key: "ann@example.com" };
@@ -98,6 +106,22 @@ test("the history can be without keys, shorter, or off", async (context) => {
   assert.equal((await off.node.history()).isOn, false);
   await off.node.service.drain();
   assert.deepEqual(readdirSync(off.parent), []);
+});
+
+test("a start deletes the files that are too old now, or all if the history is off", async (context) => {
+  const { node, start, jump, directory } = await withFile(context);
+  jump(at("06:00"));
+  await node.check("bob");
+  await node.service.drain();
+  writeFileSync(join(directory, "notes.txt"), "");
+  const namesAt = (time: string) => TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at(time))));
+  const hasOnly = (names: string[]) =>
+    eventually(() => assert.deepEqual(readdirSync(directory).sort(), [...names, "notes.txt"]));
+  const shorter = await start({ keep: 3_600_000 });
+  await hasOnly(namesAt("06:00"));
+  await shorter.service.drain();
+  await start({ enabled: false });
+  await hasOnly([]);
 });
 
 test("a reader sees only its policies, with the denials of their candidates", async (context) => {

@@ -98,7 +98,7 @@ test("held units and quota requests of the other policies are summed", async () 
   const { telemetry, scrape } = createNode();
   const names = ["p0", ...NAMES.slice(-2)];
   telemetry.leasesHeld(() => [new Map(names.map((name) => [name, 5]))]);
-  for (const name of names) telemetry.quotaReported(name, { allowed: 2, denied: 1 });
+  for (const name of names) telemetry.quotaReported(name, "ann", { allowed: 2, denied: 1 });
   const series = await scrape();
   assert.equal(series.get('rate_limiter_lease_held_units{policy="p0"}'), 5);
   assert.equal(series.get('rate_limiter_lease_held_units{policy="(other)"}'), 10);

@@ -124,9 +124,9 @@ export class QuotaService implements GrpcService {
         );
       } else {
         access.require(caller, CALLS.check.right, match.policy);
-        node.telemetry.quotaReported(match.policy, counts);
-        if (counts.denied > 0)
-          node.telemetry.denialLog?.addQuota(match.policy, countedKey(match.key), counts.denied);
+        const key = countedKey(match.key);
+        node.telemetry.quotaReported(match.policy, key, counts);
+        if (counts.denied > 0) node.telemetry.denialLog?.addQuota(match.policy, key, counts.denied);
       }
       yield { ...counts, bucket: nameOf(id), key: match && this.#keyOf(match.policy, match.key) };
     }

@@ -14,12 +14,13 @@ import {
 import { hashToken } from "../../../../src/access/token.ts";
 import type { Configuration } from "../../../../src/configuration.ts";
 import { loadDescriptors } from "../../../../src/doors/grpc/descriptors.ts";
+import type { History } from "../../../../src/node/history-resources.ts";
 import type { Service } from "../../../../src/service.ts";
 import { runHere } from "../../../cli/support.ts";
 import { accepted, inDirectory, load, problemsOf } from "../../../config/support.ts";
 import { gossipWith } from "../../../node/peers/support.ts";
 import { createHttpClient, protobuf, startTestService } from "../../../service-support.ts";
-import { temporaryDirectory } from "../../admin/support.ts";
+import { startNode, temporaryDirectory } from "../../admin/support.ts";
 
 const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
@@ -94,6 +95,27 @@ function connect(context: TestContext, service: Service, token = "") {
       }),
   };
 }
+
+test("reported requests are in the traffic, the history and the denials of a key", async (context) => {
+  const node = await startNode(context, await configure());
+  const bucketId = { bucket: { name: "api", user: "ann" } };
+  const bucketQuotaUsages = [{ bucketId, numRequestsAllowed: 70, numRequestsDenied: 30 }];
+  const { stream } = connect(context, node.service);
+  for (const _ of [0, 1])
+    stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+  const totals = { allowed: 140, denied: 60, distinctKeys: 1 };
+  await eventually(async () =>
+    assert.partialDeepStrictEqual((await node.status()).traffic, [totals]),
+  );
+  const { policies } = await node.call<History>("GET", "/history");
+  assert.partialDeepStrictEqual(policies, [{ ...totals, deniedBy: { "(quota)": 60 } }]);
+  const { key } = policies[0]!.mostDenied[0]!;
+  const { recent } = await node.explain({ policy: "api", key, from: "2020-01-01T00:00Z" });
+  assert.match(
+    recent!.summary,
+    /^60 of 200 requests were denied because an Envoy had no quota left/,
+  );
+});
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   test(`${kind}: Envoys on two nodes get half the limit each`, {

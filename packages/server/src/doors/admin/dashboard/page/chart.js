@@ -22,6 +22,7 @@ const OUTCOMES = /** @type {const} */ ([
   ["denied", "Denied", "bad"],
   ["degraded", "Degraded", "warn"],
   ["candidateDenied", "Candidate would deny", "candidate"],
+  ["shadowDenied", "Shadow would deny", "muted"],
 ]);
 
 /**

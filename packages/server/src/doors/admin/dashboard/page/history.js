@@ -24,6 +24,11 @@ export function useHistory(filter = {}) {
   const past = (history?.policies ?? []).map((one) => ({
     ...one,
     mostDenied: one.mostDenied.map((entry) => ({ ...entry, count: entry.denied, isHashed })),
+    mostShadowDenied: one.mostShadowDenied.map((entry) => ({
+      key: entry.key,
+      count: entry.shadowDenied,
+      isHashed,
+    })),
     mostUsed: one.mostUsed.map((entry) => ({ ...entry, count: entry.units, isHashed })),
   }));
   const span = history ? `from ${localTime(history.from)} to ${localTime(history.to)}` : "…";

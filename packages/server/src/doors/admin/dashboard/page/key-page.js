@@ -66,7 +66,9 @@ export function KeyPage({ query }) {
 }
 
 /** @param {{ explanation: Explanation }} props */
-function Answer({ explanation: { policy, key, allowed, summary, admittedAt, recent } }) {
+function Answer({
+  explanation: { policy, key, allowed, summary, admittedAt, recent, historyNote },
+}) {
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
@@ -79,6 +81,7 @@ function Answer({ explanation: { policy, key, allowed, summary, admittedAt, rece
       ${lead && html`Now · <span>${summary} </span>`}
       ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}.`}
     </p>
+    ${historyNote && html`<p>${historyNote}</p>`}
   </section>`;
 }
 
@@ -90,7 +93,7 @@ function KeyHistory({ explanation: { policy, key, limits } }) {
   if (!history?.key) {
     const isKept = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
     const text =
-      "This key has no history in this range: it was never among the most denied or most used.";
+      "This key has no history in this range: it was never a top key. It may still have been denied.";
     return html`${range}${isKept && html`<p class="notice accent">${text}</p>`}`;
   }
   // A key may take a whole daily quota in one step, so a limit is never spread over its window.

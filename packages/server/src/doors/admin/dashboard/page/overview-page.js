@@ -50,7 +50,8 @@ export function OverviewPage() {
     <//>
     <div class="split mirrored">
       <div class="stack">
-        <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied} />
+        <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
+          total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} />
         <${Events} past=${past} />
       </div>
       <div class="cards">

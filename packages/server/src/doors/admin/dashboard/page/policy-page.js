@@ -33,13 +33,17 @@ export function PolicyPage({ query }) {
   }
   const candidateKeys = html`<${TopKeys} title="Candidate would deny" unit="last minute" tone="candidate"
     policy=${name} keys=${live?.mostCandidateDenied} />`;
+  const shadowKeys = html`<${TopKeys} title="Shadow would deny" unit="requests" tone="warn"
+    policy=${name} keys=${traffic?.mostShadowDenied} total=${traffic?.shadowDenied} />`;
   return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · ${past.note}" />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts([traffic], past.isPartial)} />
     <div class="columns"><${Limits} policy=${policy} /><${Candidate} policy=${policy} /></div>
     <div class="columns"><${Charts} past=${past} /></div>
     <div class="columns">
-      <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied} />
+      <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied}
+        total=${traffic?.denied} />
+      ${traffic?.shadowDenied ? shadowKeys : undefined}
       <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed} />
       ${policy.definition.candidate && past.isLive && candidateKeys}
     </div>

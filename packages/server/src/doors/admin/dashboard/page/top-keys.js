@@ -8,14 +8,16 @@ import { html } from "./html.js";
 /** @typedef {{ key: string, count: number, policy?: string, limitName?: string, isHashed?: boolean }} Ranked */
 
 /**
- * Either the ranking has a policy, or each key has one.
- * @param {{ title: string, unit: string, tone: string, policy?: string, keys?: readonly Ranked[] }} props
+ * Either the ranking has a policy, or each key has one. `total` includes the keys that the ranking lacks.
+ * @param {{ title: string, unit: string, tone: string, policy?: string, keys?: readonly Ranked[],
+ *   total?: number }} props
  */
-export function TopKeys({ title, unit, tone, policy, keys = [] }) {
+export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
   const element = useRef(/** @type {HTMLElement | null} */ (null));
   const shown = useRef(keys);
   const isPaused = element.current?.querySelector("li:hover, li:focus-within");
   if (!isPaused) shown.current = keys;
+  const rest = keys.reduce((left, { count }) => left - count, total);
   const most = shown.current[0]?.count ?? 1;
   /** @param {Ranked} entry */
   const row = (entry) => html`<li key=${`${entry.policy} ${entry.key}`}>
@@ -35,5 +37,6 @@ export function TopKeys({ title, unit, tone, policy, keys = [] }) {
     <div class="ranking" ref=${element}>
       <${Rows} items=${shown.current} row=${row} size=${10} empty="No keys in this range." />
     </div>
+    ${rest > 0 && html`<p class="muted">${exact(rest)} more, of keys that are not listed or were not kept.</p>`}
   <//>`;
 }
