@@ -135,15 +135,13 @@ test("a past range shows who shadow mode would deny, and the denials without a k
   await check(node, "greedy", 9);
   const page = await openDashboard(t, node, "policy?name=api&last=1h");
   await see(card(page, "Shadow would deny"), "greedy");
-  await see(card(page, "Most denied"), "2 more, of keys that are not listed or were not kept.");
+  await see(card(page, "Most denied"), "2 more denials, of keys not listed or not kept.");
   await assertUsable(page);
-  await page.screenshot({ path: "/tmp/hist/p.png", fullPage: true });
-  await page.getByRole("link", { name: "greedy" }).click();
+  await card(page, "Shadow would deny").getByRole("link", { name: "greedy" }).click();
   await see(
     page.locator(".verdict"),
     "Without shadow mode, 1 of its requests would have been denied.",
   );
-  await page.screenshot({ path: "/tmp/hist/k.png", fullPage: true });
 });
 
 for (const [history, text] of [

@@ -79,7 +79,15 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
   assert.deepEqual([allowed, denied, deniedBy, distinctKeys], [29, 10, { api: 10 }, 2]);
   // A slow first connection is an outage that takes no time on this clock.
   const events = day.events.filter((one) => one.until !== one.at);
-  const greedy = { key: "greedy", units: 100, allowed: 20, denied: 10, limitName: "api", cost: 5 };
+  const greedy = {
+    key: "greedy",
+    units: 100,
+    allowed: 20,
+    denied: 10,
+    shadowDenied: 0,
+    limitName: "api",
+    cost: 5,
+  };
   assert.deepEqual(mostDenied, [{ ...greedy, since: at("03:00") }]);
   assert.deepEqual(
     events.map((one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |:.*/, "")}`),

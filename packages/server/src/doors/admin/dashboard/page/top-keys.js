@@ -2,7 +2,7 @@
 
 import { useRef } from "preact/hooks";
 import { Bar, Card, Key, KeyLink, Rows } from "./components.js";
-import { exact } from "./format.js";
+import { exact, plural } from "./format.js";
 import { html } from "./html.js";
 
 /** @typedef {{ key: string, count: number, policy?: string, limitName?: string, isHashed?: boolean }} Ranked */
@@ -37,6 +37,6 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
     <div class="ranking" ref=${element}>
       <${Rows} items=${shown.current} row=${row} size=${10} empty="No keys in this range." />
     </div>
-    ${rest > 0 && html`<p class="muted">${exact(rest)} more, of keys that are not listed or were not kept.</p>`}
+    ${rest > 0 && html`<p class="muted">${plural(rest, "more denial")}, of keys not listed or not kept.</p>`}
   <//>`;
 }
