@@ -209,7 +209,7 @@ const outlook = resource(
         windowMs: v.optional(
           about(
             v.number(),
-            "The time in which a key gets all units back. Absent for permits, shares, and all units but the first",
+            "The time in which all units come back. Absent for permits, shares, candidates and all but the first unit",
           ),
         ),
         fairShare: v.optional(

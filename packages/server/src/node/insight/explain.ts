@@ -6,39 +6,28 @@ import {
   type Decision,
   isCounted,
   type KeyStatus,
-  type Limit,
 } from "tidegate";
-import {
-  compileLimits,
-  describeLimit,
-  hasTrait,
-  validateLimit,
-  writtenLimits,
-} from "tidegate/validation";
+import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
+import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
-import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
+import { deniedCost, historyNoteOf, type PresentLimit, recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
+const WITHOUT_WINDOW = ["concurrency", "adaptive", "fair-share"];
 
 /**
  * @param asked names a policy that exists. Its default cost is that of the key's denials.
- * @param range of the denials. Without it, the history is not read.
+ * @param history of the key, for its denials.
  */
 export async function explain(
   node: ServiceNode,
   asked: Pick<Explanation, "policy" | "key" | "plan"> & { readonly cost?: Cost | undefined },
-  range?: { readonly fromMs: number; readonly toMs: number },
+  history?: History,
 ): Promise<Explanation> {
-  // Loaded on demand, so that the service starts sooner.
-  const history =
-    range &&
-    (await (
-      await import("./history.ts")
-    ).readHistory(node, { ...range, key: asked.key, isShown: (name) => name === asked.policy }));
   const request = { ...asked, cost: asked.cost ?? 1 };
   // Only a peek has the units of the plan that the key has used.
   if (asked.cost === undefined && history?.key?.denied)
@@ -65,7 +54,14 @@ export async function explain(
       request.key,
       applied?.plan === undefined ? { plan, limits: ownLimits } : {},
     )
-    .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
+    .limits.slice(0, limits.length)
+    .map(({ name, limit, algorithm, unit, windowMs }, index) => ({
+      name,
+      limit,
+      unit,
+      windowMs: WITHOUT_WINDOW.includes(algorithm) ? undefined : windowMs,
+      definition: limits[index]!,
+    }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
   const recent = history && recentDenials(history, present, toMs(node.timers.timestamp()));
   const freshness = isFixed
@@ -74,7 +70,7 @@ export async function explain(
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
-  const outlook = outlookOf(decision, isFixed ? [] : limits);
+  const outlook = outlookOf(decision, present);
   const isShare = outlook.limits.some((one) => one.fairShare && one.name === decision.limitName);
   return {
     ...request,
@@ -88,7 +84,10 @@ export async function explain(
     override,
     candidate:
       candidate && isCounted(candidate)
-        ? outlookOf(candidate, options.candidate!.flatMap(validateLimit))
+        ? outlookOf(
+            candidate,
+            options.candidate!.flatMap(validateLimit).map((definition) => ({ definition })),
+          )
         : undefined,
     revision,
     fileHash,
@@ -98,28 +97,25 @@ export async function explain(
   };
 }
 
-function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
+function outlookOf(
+  decision: KeyStatus,
+  limits: readonly Pick<PresentLimit, "definition" | "windowMs">[],
+): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
+  const usedUnit = states.find(({ unit }) => unit)?.unit;
   return {
     allowed,
     limitName,
     retryAfterMs,
     limits: states.map((one, index) => ({
       ...one,
-      summary: describeLimit(limits[index]!),
-      windowMs: windowOf(limits[index]!, limits),
-      ...(limits[index]!.algorithm === "fair-share" && { fairShare: true }),
+      summary: describeLimit(limits[index]!.definition),
+      windowMs: one.unit === usedUnit ? limits[index]!.windowMs : undefined,
+      ...(limits[index]!.definition.algorithm === "fair-share" && { fairShare: true }),
     })),
   };
-}
-
-function windowOf(limit: Limit, all: readonly Limit[]): number | undefined {
-  if (limit.algorithm === "fair-share" || limit.unit !== all.find(({ unit }) => unit)?.unit)
-    return undefined;
-  const compiled = compileLimits([limit]);
-  return hasTrait(compiled, "holdsPermits") ? undefined : compiled[0]!.windowUs / 1_000;
 }
 
 function summarize(decision: Decision, reason: string): string {

@@ -1,6 +1,6 @@
 // The denials that a key has really had, and the change that would admit such requests.
 
-import type { Cost, Limit, LimitStatus } from "tidegate";
+import type { Cost, Limit, LimitDescription } from "tidegate";
 import { describeLimit } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import { sayCost, sayNumber } from "../../base/words.ts";
@@ -9,10 +9,11 @@ import type { RecentDenials } from "../resources.ts";
 
 type KeyPoints = NonNullable<History["key"]>;
 
-/** A limit of the key as it is now. */
-export interface PresentLimit {
-  readonly name: LimitStatus["name"];
-  readonly windowMs: number;
+/** A limit of the key as it is now. With regions, `limit` is the part of this region. */
+export interface PresentLimit extends Pick<LimitDescription, "name" | "limit"> {
+  readonly unit?: string | undefined;
+  /** Absent for permits and shares. */
+  readonly windowMs?: number | undefined;
   readonly definition: Limit;
 }
 
@@ -40,7 +41,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
 /** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.decided`. */
 export function deniedCost(
   { limitName, cost = 1 }: Pick<KeyPoints, "limitName" | "cost">,
-  limits: readonly { readonly name: string; readonly unit?: string | undefined }[],
+  limits: readonly Pick<PresentLimit, "name" | "unit">[],
 ): Cost {
   const { unit } =
     limits.find(({ name }) => name === limitName) ?? limits.find((one) => one.unit) ?? {};
@@ -85,13 +86,12 @@ export function recentDenials(
 
 /** Returns by how much a limit was too small, in the step with the most denials. */
 function factorOf(
-  { definition, windowMs }: PresentLimit,
+  { definition, limit, windowMs }: PresentLimit,
   { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
   { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
 ): number {
-  const { algorithm } = definition;
   // The history has neither the time that permits are held, nor the rate of a share.
-  if (algorithm === "concurrency" || algorithm === "fair-share")
+  if (windowMs === undefined)
     return 1 + Math.max(...points.map((one) => one.denied / Math.max(one.allowed, 1)));
   const rates = points.map((point) => {
     const startMs = toMs(point.at);
@@ -99,16 +99,9 @@ function factorOf(
     return point.denied / Math.max(spanMs, LEAST_SPAN_MS);
   });
   const inWindow = Math.min(Math.max(Math.max(...rates) * windowMs, 1), denied);
-  return 1 + (cost * inWindow) / Math.max(sizeOf(definition), 1);
-}
-
-function sizeOf(limit: Limit): number {
-  const {
-    capacity,
-    limit: count,
-    queue,
-  } = limit as { capacity?: number; limit?: number; queue?: number };
-  return Number(capacity ?? count ?? queue);
+  // The limit of a leaky bucket is its queue plus one.
+  const size = definition.algorithm === "leaky-bucket" ? limit - 1 : limit;
+  return 1 + (cost * inWindow) / Math.max(size, 1);
 }
 
 /** Multiplies the amounts and rates of a limit; of a fair share, only the weight. */
