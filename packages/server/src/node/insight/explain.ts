@@ -14,7 +14,7 @@ import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
-import { type PresentLimit, recentDenials } from "./recent-denials.ts";
+import { deniedCost, historyNoteOf, type PresentLimit, recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
 const WITHOUT_WINDOW = ["concurrency", "adaptive", "fair-share"];
@@ -28,7 +28,10 @@ export async function explain(
   asked: Pick<Explanation, "policy" | "key" | "plan"> & { readonly cost?: Cost | undefined },
   history?: History,
 ): Promise<Explanation> {
-  const request = { ...asked, cost: asked.cost ?? history?.key?.cost ?? 1 };
+  const request = { ...asked, cost: asked.cost ?? 1 };
+  // Only a peek has the units of the plan that the key has used.
+  if (asked.cost === undefined && history?.key?.denied)
+    request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const { options, overrides } = policies.byName.get(request.policy)!;
@@ -55,7 +58,8 @@ export async function explain(
     .map(({ name, limit, algorithm, unit, windowMs }, index) => ({
       name,
       limit,
-      windowMs: unit !== undefined || WITHOUT_WINDOW.includes(algorithm) ? undefined : windowMs,
+      unit,
+      windowMs: WITHOUT_WINDOW.includes(algorithm) ? undefined : windowMs,
       definition: limits[index]!,
     }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
@@ -73,6 +77,7 @@ export async function explain(
     ...request,
     plan,
     recent,
+    historyNote: history && historyNoteOf(history),
     summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
     ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
@@ -100,6 +105,7 @@ function outlookOf(
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
+  const usedUnit = states.find(({ unit }) => unit)?.unit;
   return {
     allowed,
     limitName,
@@ -107,7 +113,7 @@ function outlookOf(
     limits: states.map((one, index) => ({
       ...one,
       summary: describeLimit(limits[index]!.definition),
-      windowMs: limits[index]!.windowMs,
+      windowMs: one.unit === usedUnit ? limits[index]!.windowMs : undefined,
       ...(limits[index]!.definition.algorithm === "fair-share" && { fairShare: true }),
     })),
   };

@@ -1,9 +1,9 @@
 // The denials that a key has really had, and the change that would admit such requests.
 
-import type { Limit, LimitDescription } from "tidegate";
+import type { Cost, Limit, LimitDescription } from "tidegate";
 import { describeLimit } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
-import { sayNumber } from "../../base/words.ts";
+import { sayCost, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
 import type { RecentDenials } from "../resources.ts";
 
@@ -11,7 +11,8 @@ type KeyPoints = NonNullable<History["key"]>;
 
 /** A limit of the key as it is now. With regions, `limit` is the part of this region. */
 export interface PresentLimit extends Pick<LimitDescription, "name" | "limit"> {
-  /** Absent for permits, shares and named units. */
+  readonly unit?: string | undefined;
+  /** Absent for permits and shares. */
   readonly windowMs?: number | undefined;
   readonly definition: Limit;
 }
@@ -33,7 +34,33 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
   ],
   "(other)": ["one of many limits was exceeded", "The history does not name that limit."],
   "(overload)": ["a node was overloaded", "No limit would have admitted them: add nodes."],
+  "(quota)": [
+    "an Envoy had no quota left for the key",
+    "Raise the limit of the key by an override, or lift its block.",
+  ],
 };
+
+/** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.decided`. */
+export function deniedCost(
+  { limitName, cost = 1 }: Pick<KeyPoints, "limitName" | "cost">,
+  limits: readonly Pick<PresentLimit, "name" | "unit">[],
+): Cost {
+  const { unit } =
+    limits.find(({ name }) => name === limitName) ?? limits.find((one) => one.unit) ?? {};
+  return unit === undefined ? cost : { [unit]: cost };
+}
+
+/** Describes the denials that recentDenials() lacks. Returns undefined if there are none. */
+export function historyNoteOf({ key, policies }: History): string | undefined {
+  const [shadowed = 0, lost = 0] = [key?.shadowDenied, policies[0]?.deniedWithoutKey];
+  const notes = [
+    shadowed > 0 &&
+      `Without shadow mode, ${sayNumber(shadowed)} of its requests would have been denied.`,
+    lost > 0 &&
+      `The history kept no key for ${sayNumber(lost)} of the policy's denials; some may be of this key.`,
+  ];
+  return notes.filter(Boolean).join(" ") || undefined;
+}
 
 /**
  * Returns undefined if the history has no denial of the key.
@@ -50,7 +77,7 @@ export function recentDenials(
   const known = Object.hasOwn(REASONS, limitName) ? REASONS[limitName] : undefined;
   const limit = limits.find(({ name }) => name === limitName);
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
-  const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
+  const costs = cost === 1 ? "" : `, at a cost of ${sayCost(deniedCost(key, limits))}`;
   const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
   const denial = key.isMixed ? "denied, mostly" : "denied";
   const summary = [`${share} requests were ${denial} ${reason}${costs}.`, ...gaps].join(" ");
@@ -63,12 +90,13 @@ export function recentDenials(
   const later = points.reduce((sum, point) => sum + point.denied, 0);
   if (later === 0) return { ...facts, remedy: OVERRIDDEN };
   const own = { ...key, points, denied: later, cost, since };
-  // The next limit may deny the requests that a raised one admits.
+  // Another limit may deny the requests next. With several units, the history cannot tell.
+  const hasOneUnit = limits.every(({ unit }) => unit === limit.unit);
   const raised = limits.flatMap((one) => {
-    const factor = (one === limit ? factorOf : demandOf)(one, own, { stepMs, nowMs });
-    return one === limit || (factor > 1 && !("soft" in one.definition && one.definition.soft))
-      ? raise(one, factor)
-      : [];
+    if (one === limit) return raise(one, factorOf(one, own, { stepMs, nowMs }));
+    const factor = demandOf(one, own, { stepMs, nowMs });
+    const isSoft = "soft" in one.definition && one.definition.soft;
+    return hasOneUnit && factor > 1 && !isSoft ? raise(one, factor) : [];
   });
   const these = raised.length > 1 ? "these limits" : "this limit";
   const remedy = `If they come evenly, ${these} would admit them: ${raised.map(describeLimit).join("; ")}.`;
@@ -97,7 +125,7 @@ function factorOf(
   { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
   { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
 ): number {
-  // The history has neither the cost in other units, nor the time that permits are held, nor the rate of a share.
+  // The history has neither the time that permits are held, nor the rate of a share.
   if (windowMs === undefined)
     return 1 + Math.max(...points.map((one) => one.denied / Math.max(one.allowed, 1)));
   const rates = points.map((point) => {
