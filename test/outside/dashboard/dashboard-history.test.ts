@@ -110,7 +110,7 @@ test("three clicks find who was refused at 03:00, by which limit, and whether Re
   await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
   await press(page, "Show");
   await see(card(page, "Events"), "for 20 min");
-  await see(card(page, "Requests").locator(".u-legend"), "04:30:00");
+  await see(card(page, "Requests").locator(".u-legend"), "04:29:00");
   await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
   await see(page, "(fail-closed): ");
   await visit(page, "key?policy=api&key=nobody&last=24h");

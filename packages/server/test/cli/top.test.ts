@@ -205,7 +205,7 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
     '3 of 5 requests were denied by the limit "budget", at a cost of 500 tokens.',
   );
   // 2,500 tokens were wanted.
-  assert.partialDeepStrictEqual(large.recent!.raised, { limit: 3_400, unit: "tokens" });
+  assert.partialDeepStrictEqual(large.recent!.raised, [{ limit: 3_400, unit: "tokens" }]);
   assert.deepEqual([large.cost, large.limitName], [{ tokens: 500 }, "budget"]);
   assert.deepEqual(
     large.limits.map(({ windowMs }) => windowMs !== undefined),

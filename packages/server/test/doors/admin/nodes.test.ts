@@ -103,7 +103,9 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       for (const node of nodes) for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");
       await onAll(nodes, async (node) => {
         assert.partialDeepStrictEqual((await node.status()).traffic.at(-1), {
-          ...{ allowed: 6, denied: 3, distinctKeys: 2 },
+          allowed: 6,
+          denied: 3,
+          distinctKeys: 2,
           mostDenied: [{ key: "a", count: 3, limitName: "own" }],
           mostUsed: [
             { key: "a", count: 180 },
