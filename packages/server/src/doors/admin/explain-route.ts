@@ -17,8 +17,6 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
   const { node, query } = call;
   const parameters = new URLSearchParams(query);
   const id = parameters.get("id");
-  const historyOf = (policy: string, key: string, range: ReturnType<typeof readRange>) =>
-    loadHistory(call, { ...range, key, isShown: (name) => name === policy });
   if (id === null) {
     const {
       policy = node.configuration.defaultPolicy,
@@ -31,11 +29,8 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
     findPolicy(call, policy);
     const range =
       (times.from ?? times.to) === undefined ? undefined : readRange(call, times, RECENT_MS);
-    return explain(
-      node,
-      { policy, key, cost, plan },
-      range && (await historyOf(policy, key, range)),
-    );
+    const history = range && (await loadHistory(call, { policy, key, ...range }));
+    return explain(node, { policy, key, cost, plan }, history);
   }
   if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
   const denied = readDenialId(node.control.changes.log.secret, id);
@@ -49,10 +44,11 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
   const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find(
     (name) => name === chosen,
   );
-  const range = {
+  const history = await loadHistory(call, {
+    policy,
+    key,
     fromMs: toMs(denial.at) - RECENT_MS,
     toMs: Math.min(toMs(denial.at) + RECENT_MS, nowOf(call) + 1),
-  };
-  const history = await historyOf(policy, key, range);
+  });
   return { ...(await explain(node, { policy, key, cost, plan }, history)), denial };
 }

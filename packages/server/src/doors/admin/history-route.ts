@@ -6,7 +6,6 @@ import { toMs } from "../../base/dates.ts";
 import { about } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";
-import type { HistoryQuestion } from "../../node/insight/history.ts";
 import { type AdminCall, nowOf, requireRight } from "./admin-call.ts";
 
 const HOUR_MS = 3_600_000;
@@ -27,14 +26,15 @@ export async function getHistory(call: AdminCall): Promise<History> {
     throw requestError("policy", "the name of the key's policy", policy);
   // A policy that was removed still has its history.
   if (policy !== undefined) requireRight(call, policy);
-  const range = readRange(call, { from, to }, HOUR_MS);
-  const isShown = (name: string) => (policy ? name === policy : call.caller.may("read", name));
-  return loadHistory(call, { ...range, key, isShown });
+  return loadHistory(call, { policy, key, ...readRange(call, { from, to }, HOUR_MS) });
 }
 
-/** Loads its code on demand, so that the service starts sooner. */
-export async function loadHistory({ node }: AdminCall, asked: HistoryQuestion): Promise<History> {
-  return (await import("../../node/insight/history.ts")).readHistory(node, asked);
+type Question = ReturnType<typeof readRange> & Record<"policy" | "key", string | undefined>;
+
+export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: Question) {
+  const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));
+  // Loaded on demand, so that the service starts sooner.
+  return (await import("../../node/insight/history.ts")).readHistory(node, { ...asked, isShown });
 }
 
 /** @param spanMs the length of a range without `from`. */

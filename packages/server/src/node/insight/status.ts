@@ -46,6 +46,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   if (new Set(nodes.map(({ fileHash }) => fileHash)).size > 1) {
     degraded.push("The nodes have different policies in their files.");
   }
+  const common = { node: node.name, nodes, unknownNodes };
   return (isShown) => {
     const shown = traffic.filter(({ policy }) => isShown(policy));
     const outage = describeOutage(node, nodes, isShown);
@@ -55,13 +56,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
         `In the last minute, ${sayFirst(affected)} answered some requests without Redis, by onStoreFailure.`,
       );
     }
-    return {
-      node: node.name,
-      degraded: [...outage, ...degraded],
-      nodes,
-      unknownNodes,
-      traffic: shown,
-    };
+    return { ...common, degraded: [...outage, ...degraded], traffic: shown };
   };
 }
 
