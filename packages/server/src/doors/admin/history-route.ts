@@ -29,9 +29,9 @@ export async function getHistory(call: AdminCall): Promise<History> {
   return loadHistory(call, { policy, key, ...readRange(call, { from, to }, HOUR_MS) });
 }
 
-type Question = ReturnType<typeof readRange> & Record<"policy" | "key", string | undefined>;
+type HistoryOf = ReturnType<typeof readRange> & Record<"policy" | "key", string | undefined>;
 
-export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: Question) {
+export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: HistoryOf) {
   const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));
   // Loaded on demand, so that the service starts sooner.
   return (await import("../../node/insight/history.ts")).readHistory(node, { ...asked, isShown });
