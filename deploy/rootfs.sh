@@ -50,6 +50,8 @@ find "$service" -type d -empty -delete
 # The command. The image has no `env` to find Node.
 sed -i '1s|.*|#!/usr/bin/node|' "$service/packages/server/bin/tidegate.js"
 ln -s ../../opt/tidegate/packages/server/bin/tidegate.js "$root/usr/bin/tidegate"
+# The command of envoyproxy/ratelimit's image. The kernel runs it as `tidegate /bin/ratelimit`.
+install -D -m 755 <(echo '#!/usr/bin/node /usr/bin/tidegate') "$root/bin/ratelimit"
 
 # Node has its own time zones and certificate authorities. DNS needs no library but libc.
 strip -o "$root/usr/bin/node" node_modules/node/bin/node

@@ -14,6 +14,7 @@ import {
 import { YamlFile } from "tidegate-schema/yaml";
 import { ADMIN_TOKEN_VARIABLE, accessFeature } from "./access/access-settings.ts";
 import { tlsFeature } from "./access/tls-settings.ts";
+import { merge } from "./base/merge.ts";
 import { CONFIG_VARIABLE, findSlips } from "./config/environment.ts";
 import { findFile, type LoadOptions, MAX_FILE_BYTES } from "./config/find-file.ts";
 import { type Feature, Loading } from "./config/loading.ts";
@@ -139,7 +140,11 @@ export function readSettings(options: LoadOptions, instead?: object) {
       maxValues: Math.max(1_000_000, Math.ceil(found.bytes.length / 2)),
       isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
     });
-  const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
+  const { translated } = options;
+  const data =
+    file || found.problem
+      ? file?.data && merge(file.data, translated)
+      : (translated ?? { policies: EXAMPLE_POLICIES });
   return {
     found,
     load: new Loading(configurationSchema, {

@@ -8,7 +8,7 @@ import { createQueue } from "./base/queue.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
 import { createReload, type Reloaded } from "./configuration-reload.ts";
-import type { DoorContext, OpenDoor } from "./doors/door.ts";
+import type { Door, DoorContext, OpenDoor } from "./doors/door.ts";
 import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
@@ -58,8 +58,19 @@ export interface ServicePorts {
  * Starts a service.
  * @throws TidegateError INVALID_OPTION if the configuration is wrong or a port is not available.
  */
-export async function startService(
+export function startService(
   configuration: Configuration,
+  ports: ServicePorts = {},
+): Promise<Service> {
+  return startWithDoors(configuration, NAMED_DOORS, ports);
+}
+
+/** Doors by name, in the order in which they open. */
+export type DoorList = readonly (readonly [string, Pick<Door<never, Configuration>, "open">])[];
+
+export async function startWithDoors(
+  configuration: Configuration,
+  doorList: DoorList = NAMED_DOORS,
   ports: ServicePorts = {},
 ): Promise<Service> {
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
@@ -95,7 +106,7 @@ export async function startService(
       httpRoutes: {},
       grpcServices: [],
     };
-    for (const [name, door] of NAMED_DOORS) {
+    for (const [name, door] of doorList) {
       const opened = await door.open(context, configuration);
       if (opened !== undefined) doors.set(name, opened);
     }

@@ -13,7 +13,9 @@ export async function main(): Promise<void> {
     stderr: process.stderr,
   };
   const args = process.argv.slice(2);
-  const isService = args[0] === "serve";
+  // /bin/ratelimit of the image passes its name, and so does a Compose file that has it as its command.
+  if (args[0] === "/bin/ratelimit") args[0] = "ratelimit";
+  const isService = args[0] === "serve" || args[0] === "ratelimit";
   // The warnings of a command are lost if they cannot be written. Its result is not.
   process.stderr.on("error", () => undefined);
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {

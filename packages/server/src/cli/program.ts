@@ -98,6 +98,14 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
       const { serve } = await import("./serve/serve.ts");
       done(await serve(options, context));
     });
+  program
+    .command("ratelimit")
+    .description("Run the service in the place of envoyproxy/ratelimit, with its variables.")
+    .option("-c, --config <file>", "more settings (default: tidegate.yaml, if present)")
+    .action(async (options: { config?: string }) => {
+      const { ratelimit } = await import("./ratelimit/ratelimit.ts");
+      done(await ratelimit(options, context));
+    });
 }
 
 function addCheck(program: Command, context: Context, done: (code: number) => void): void {

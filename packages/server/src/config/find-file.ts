@@ -20,6 +20,8 @@ export interface LoadOptions {
   readonly environment: Environment;
   /** The directory for relative file names. */
   readonly directory: string;
+  /** The settings that `tidegate ratelimit` has translated from variables. The file overrides them. */
+  readonly translated?: object | undefined;
 }
 
 /** Has neither `bytes` nor `problem` if no file is named, and there is none. */

@@ -48,6 +48,8 @@ export interface Sources {
   readonly environment: Environment;
   /** The directory for relative file names. */
   readonly directory: string;
+  /** Set by `tidegate ratelimit`. `data` includes these settings. */
+  readonly translated?: object | undefined;
 }
 
 export class Loading<Settings = unknown> {

@@ -27,10 +27,10 @@ export class MetricRegistry {
     return (durationMs) => seconds.observe(durationMs / 1_000);
   }
 
-  /** Writes all metrics. Pauses after each one, so that a scrape does not delay checks. */
-  async write(format: Format, timers: Pick<Timers, "afterTurn">): Promise<string> {
+  /** Writes all metrics, and `more`. Pauses after each one, so that a scrape does not delay checks. */
+  async write(format: Format, timers: Pick<Timers, "afterTurn">, more: Iterable<Metric> = []): Promise<string> {
     let text = "";
-    for (const source of this.#sources) {
+    for (const source of [...this.#sources, () => more]) {
       for await (const metric of source()) {
         text += writeMetric(metric, format);
         await nextTurn(timers);

@@ -7,7 +7,7 @@ import { readVersion } from "../../base/version.ts";
 import { type Configuration, type LoadedConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
 import { withChangesFile } from "../../node/control/changes-settings.ts";
-import type { Service } from "../../service.ts";
+import type { DoorList, Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
@@ -18,6 +18,16 @@ import { loadFirst } from "./load-aside.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
+/** The changes of `tidegate ratelimit`. */
+interface Variant {
+  readonly translated: object;
+  readonly warnings: readonly string[];
+  readonly doors: DoorList;
+}
+
+/** Variables that only envoyproxy/ratelimit has. */
+const OF_RATELIMIT = /^(RUNTIME_(ROOT|SUBDIRECTORY)$|REDIS_SOCKET_TYPE$|CONFIG_GRPC_XDS_|GRPC_SERVER_USE_TLS$)/;
+
 /**
  * Runs the service until a signal. The log is JSON on standard error. A terminal gets the banner, and problems as
  * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
@@ -25,16 +35,20 @@ type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 export async function serve(
   { config: file, banner }: { readonly config?: string; readonly banner?: true },
   context: Context,
+  variant?: Variant,
 ): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
   const log = stderr.isTTY === true ? undefined : logEverything();
   boundHeap(`${process.execArgv} ${environment.NODE_OPTIONS}`);
   let follower: ReturnType<typeof followFile> | undefined;
   const stopped = stopSignal(() => follower?.reload());
-  const [loaded, { startService }] = await Promise.all([
-    loadFirst({ file, environment, directory }),
+  const options = { file, environment, directory, translated: variant?.translated };
+  const [first, { startWithDoors }] = await Promise.all([
+    loadFirst(options),
     import("../../service.ts"),
   ]);
+  const warnings = [...(variant?.warnings ?? findIgnored(context)), ...first.warnings];
+  const loaded = { ...first, warnings };
   for (const warning of loaded.warnings) log?.warn({ warning }, "check the configuration");
   if ("problems" in loaded) {
     if (log === undefined) reportProblems(loaded, context);
@@ -43,11 +57,11 @@ export async function serve(
     return EXIT.unusable;
   }
   if (log === undefined) reportWarnings(loaded.warnings, stderr);
-  const source = { file: loaded.file, environment, directory };
+  const source = { ...options, file: loaded.file };
   const configuration = withChangesFile(loaded.configuration, source);
   let service: Service;
   try {
-    service = await startService(configuration);
+    service = await startWithDoors(configuration, variant?.doors);
   } catch (error) {
     const reason = describeStartError(error);
     if (log === undefined) stderr.write(`tidegate: ${reason}\n`);
@@ -55,7 +69,7 @@ export async function serve(
     return EXIT.failed;
   }
   follower = followFile({ ...source, versions: loaded.versions }, systemTimers, service.reload);
-  if (banner || stdout.isTTY === true) await showBanner(service, loaded, context);
+  if (banner || (stdout.isTTY === true && !variant)) await showBanner(service, loaded, context);
   await stopped;
   follower.stop();
   if (stdout.isTTY === true) {
@@ -63,6 +77,13 @@ export async function serve(
   }
   await service.drain();
   return EXIT.ok;
+}
+
+function findIgnored({ environment }: Context): string[] {
+  const names = Object.keys(environment).filter((name) => OF_RATELIMIT.test(name));
+  const remedy = "to use them, run `tidegate ratelimit`, or /bin/ratelimit in the image";
+  if (names.length === 0) return [];
+  return [`the variables of envoyproxy/ratelimit, such as ${names[0]}, are ignored; ${remedy}`];
 }
 
 /** Returns a log that no level silences. It also takes the warnings and the last error of the process. */
@@ -98,7 +119,7 @@ function describeStartError(error: unknown): string {
   if (!(error instanceof TidegateError)) throw error;
   if (!(error instanceof ListenError)) return error.message;
   return error.describe((setting) => {
-    const { variable } = SETTINGS.find(({ name }) => name === setting)!;
-    return `${variable} or ${setting}`;
+    const variable = SETTINGS.find(({ name }) => name === setting)?.variable;
+    return variable ? `${variable} or ${setting}` : setting;
   });
 }

@@ -55,6 +55,12 @@ const ruleEntries = {
 /** Matches one entry of a descriptor. The rule of the last entry names the policy. */
 export type DescriptorRule = SectionOf<typeof ruleEntries> & {
   readonly descriptors?: readonly DescriptorRule[];
+  /** `detailed_metric`, `value_to_metric` and `metadata` of an imported rule, for `tidegate ratelimit`. */
+  readonly original?: {
+    readonly isDetailed: boolean | undefined;
+    readonly showsValue: boolean | undefined;
+    readonly metadata: unknown;
+  };
 };
 
 const descriptors = optional(

@@ -16,7 +16,7 @@ import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
-import { readRequest } from "./read-request.ts";
+import { type RateLimitRequest, readRequest } from "./read-request.ts";
 import { createRuleTree } from "./rule-tree.ts";
 import { type DescriptorStatus, writeResponse } from "./write-response.ts";
 
@@ -25,7 +25,16 @@ const METHOD = "ShouldRateLimit";
 const ADMITTED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
 
+/** A request with a question for each descriptor that has a limit. */
+export interface Answered {
+  readonly request: RateLimitRequest;
+  readonly domain: IndexedDomain;
+  readonly questions: readonly (DescriptorCall | undefined)[];
+}
+
 export class RateLimitService implements GrpcService {
+  /** Receives each message of a known domain. Its result may change the response, or throw a ProblemError. */
+  extension?: (message: Buffer) => (response: Buffer, answered: Answered) => Buffer;
   readonly name = SERVICE;
   readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
   readonly methods: GrpcService["methods"];
@@ -63,7 +72,7 @@ export class RateLimitService implements GrpcService {
       this.#observe(timers.now() - startedMs);
     };
     try {
-      const response = this.#respond(message, call);
+      const response = this.respond(message, call);
       if (response instanceof Promise) response.then(reply).catch(fail);
       else reply(response);
     } catch (error) {
@@ -76,7 +85,8 @@ export class RateLimitService implements GrpcService {
     return writeResponse([DENIED], false);
   };
 
-  #respond(message: Buffer, call: ServerCall): NowOrLater<Buffer> {
+  /** @throws if the message is invalid, or the caller lacks the right. */
+  respond(message: Buffer, call: Pick<ServerCall, "socket" | "head" | "metadata">): NowOrLater<Buffer> {
     const { access, limiter, tracing } = this.#context;
     const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);
@@ -94,7 +104,11 @@ export class RateLimitService implements GrpcService {
     );
     if (asked.length > MAX_LIST_REQUESTS)
       throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, asked.length);
-    const write = () => writeResponse(questions.map(this.#statusOf), domain.headers !== false);
+    const finish = this.extension?.(message);
+    const write = () => {
+      const response = writeResponse(questions.map(this.#statusOf), domain.headers !== false);
+      return finish ? finish(response, { request, domain, questions }) : response;
+    };
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
     const chargeDenied = domain.chargeDenied === true;

@@ -43,10 +43,14 @@ export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
   return tree;
 }
 
-/** Returns the rule of the last entry, and a key of the values that no rule fixes. Undefined without a match. */
+/**
+ * Returns the rule of the last entry, and a key of the values that no rule fixes. Undefined without a match.
+ * @param trail receives the rule of each entry.
+ */
 export function findRule(
   tree: RuleTree,
   entries: readonly DescriptorEntry[],
+  trail?: DescriptorRule[],
 ): { readonly rule: DescriptorRule; readonly key: string } | undefined {
   const values: string[] = [];
   let branch: Branch | undefined;
@@ -54,6 +58,7 @@ export function findRule(
     const branches: Branches | undefined = (branch?.next ?? tree).get(key);
     branch = branches && findBranch(branches, value);
     if (branch === undefined) return undefined;
+    trail?.push(branch.rule);
     const { shared, ipv6Prefix } = branch.rule;
     if (branch.parts.length === 1 || shared === true) continue;
     values.push(ipv6Prefix === undefined ? value : (addressKey(value, ipv6Prefix) ?? value));

@@ -15,7 +15,7 @@ export function startGrpcServer(context: DoorContext, port: PortSettings): Promi
   const health = createHealthService(own.map(({ name }) => name));
   readiness.watch(health.set);
   const services = [...own, health];
-  const protoFiles = services.map(({ protoFile }) => protoFile);
+  const protoFiles = [...new Set(services.map(({ protoFile }) => protoFile))];
   const methods = new Map(createReflectionMethods(unexpected, protoFiles));
   for (const service of services) {
     for (const [name, method] of Object.entries(service.methods))

@@ -16,8 +16,9 @@ const BODY_LIMIT = 65_536;
 export function receiveJson(
   request: IncomingMessage | PlainRequest,
   maxBytes = BODY_LIMIT,
+  acceptsAnyType = false,
 ): NowOrLater<unknown> {
-  validateHeaders(request.headers);
+  if (!acceptsAnyType) validateHeaders(request.headers);
   if ("body" in request) return parse(request.body);
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];

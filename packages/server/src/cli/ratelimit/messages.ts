@@ -1,0 +1,76 @@
+// Envoy's messages as objects, for /json and for dynamic metadata. Other calls do not pay for these codecs.
+
+import { fileURLToPath } from "node:url";
+import protobuf from "protobufjs";
+import { merge } from "../../base/merge.ts";
+import type { Answered } from "../../doors/envoy/rate-limit-service.ts";
+import { findRule } from "../../doors/envoy/rule-tree.ts";
+
+const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
+const root = protobuf.loadSync(fileURLToPath(PROTO));
+export const REQUEST = root.lookupType("RateLimitRequest");
+export const RESPONSE = root.lookupType("RateLimitResponse");
+export const AS_OBJECT = { longs: Number, enums: String };
+
+interface SentRequest {
+  readonly domain: string;
+  readonly hitsAddend?: number;
+  readonly descriptors?: readonly {
+    readonly entries?: readonly { key?: string; value?: string }[];
+    readonly limit?: { requestsPerUnit?: number; unit?: string };
+    readonly hitsAddend?: { value?: number };
+  }[];
+}
+
+/** Returns a function that adds the request, and the `metadata` of each rule within its limit, to the response. */
+export function metadataWriter(message: Buffer) {
+  const sent = REQUEST.toObject(REQUEST.decode(message), AS_OBJECT) as SentRequest;
+  const descriptors = (sent.descriptors ?? []).map(({ entries = [], limit, hitsAddend }) => ({
+    entries: entries.map(({ key = "", value = "" }) => `${key}=${value}`),
+    limit: limit && `requests_per_unit:${limit.requestsPerUnit ?? 0} unit:${limit.unit}`,
+    hitsAddend: hitsAddend && (hitsAddend.value ?? 0),
+  }));
+  return (response: Buffer, { request, domain, questions }: Answered): Buffer => {
+    let metadata: unknown;
+    for (const [index, one] of questions.entries()) {
+      if (!one || one.isDenied || one.alternative === "exhausted") continue;
+      const { rule } = findRule(domain.tree, request.descriptors[index]!.entries) ?? {};
+      if (rule?.policy === one.request.policy) metadata = merge(metadata, rule.original?.metadata);
+    }
+    const hitsAddend = sent.hitsAddend || undefined;
+    const dynamicMetadata = toStruct({ domain: sent.domain, descriptors, hitsAddend, metadata });
+    // Two messages in a row are read as one.
+    return Buffer.concat([response, RESPONSE.encode({ dynamicMetadata }).finish()]);
+  };
+}
+
+function toStruct(map: object): object {
+  const entries = Object.entries(map).filter(([, value]) => value !== undefined);
+  return { fields: Object.fromEntries(entries.map(([key, value]) => [key, toValue(value)])) };
+}
+
+function toValue(value: unknown): object {
+  if (value === null) return { nullValue: 0 };
+  if (Array.isArray(value)) return { listValue: { values: value.map(toValue) } };
+  if (typeof value === "object") return { structValue: toStruct(value) };
+  return { [typeof value === "boolean" ? "boolValue" : `${typeof value}Value`]: value };
+}
+
+interface Struct {
+  readonly fields?: Record<string, Value>;
+}
+
+interface Value {
+  readonly structValue?: Struct;
+  readonly listValue?: { readonly values?: Value[] };
+}
+
+export function fromStruct({ fields = {} }: Struct): object {
+  return Object.fromEntries(Object.entries(fields).map(([key, one]) => [key, fromValue(one)]));
+}
+
+function fromValue(value: Value): unknown {
+  if (value.listValue) return (value.listValue.values ?? []).map(fromValue);
+  if (value.structValue) return fromStruct(value.structValue);
+  return "nullValue" in value ? null : Object.values(value)[0];
+}

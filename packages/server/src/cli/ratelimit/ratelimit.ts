@@ -1,0 +1,54 @@
+// `tidegate ratelimit`, which is /bin/ratelimit in the image: the service in the place of envoyproxy/ratelimit. See
+// docs/decisions/0062-in-the-place-of-ratelimit.md.
+
+import type { TLSSocket } from "node:tls";
+import type { Configuration } from "../../configuration.ts";
+import type { DoorContext } from "../../doors/door.ts";
+import { NAMED_DOORS } from "../../doors/doors.ts";
+import type { Secure } from "../../net/tcp-server.ts";
+import type { DoorList } from "../../service.ts";
+import { CommandError, type Context } from "../context.ts";
+import { serve } from "../serve/serve.ts";
+import { openRatelimit } from "./ratelimit-door.ts";
+import { type RatelimitOptions, translateVariables } from "./variables.ts";
+
+export function ratelimit(given: { readonly config?: string }, context: Context): Promise<number> {
+  const { settings, options, problems, warnings } = translateVariables(context.environment);
+  if (problems.length > 0) throw new CommandError(problems.join("\n"));
+  return serve(given, context, { translated: settings, warnings, doors: doorsOf(options) });
+}
+
+/** Returns the usual doors, each with its own host and TLS, and one more after Envoy's. */
+function doorsOf(options: RatelimitOptions): DoorList {
+  const { hosts, tls } = options;
+  const secureOf = (name: string, { secure }: DoorContext, settings: Configuration) => {
+    if (!tls?.isOn) return secure;
+    if (name !== "grpc") return undefined;
+    return settings.tls.clientCa ? demandCertificate(secure!, tls.name) : secure;
+  };
+  const own: DoorList[number] = [
+    "prometheus",
+    { open: (context) => openRatelimit(context, options) },
+  ];
+  return NAMED_DOORS.flatMap(([name, door]): DoorList => {
+    const open = (context: DoorContext, settings: Configuration) =>
+      door.open(
+        { ...context, secure: secureOf(name, context, settings) },
+        { ...settings, host: hosts?.[name] ?? settings.host },
+      );
+    return name === "envoy" ? [[name, { open }], own] : [[name, { open }]];
+  });
+}
+
+/** Closes each connection without a valid client certificate, or without `name` among its DNS names. */
+function demandCertificate(secure: Secure, name: string | undefined): Secure {
+  const checkName = (socket: TLSSocket) => {
+    if (name && !socket.getPeerX509Certificate()?.checkHost(name, { subject: "never" }))
+      socket.destroy();
+  };
+  return (create) =>
+    secure((options) => create({ ...options, rejectUnauthorized: true })).on(
+      "secureConnection",
+      checkName,
+    );
+}

@@ -1,0 +1,94 @@
+// The counters ratelimit_service_rate_limit_*. envoyproxy/ratelimit joins the domain and the entries with dots, and its
+// labels are the first three parts of that name, also if a dot stood within an entry.
+
+import type { DescriptorRule } from "../../doors/envoy/envoy-settings.ts";
+import { toBytes } from "../../doors/envoy/descriptor-key.ts";
+import type { Answered } from "../../doors/envoy/rate-limit-service.ts";
+import type { DescriptorEntry } from "../../doors/envoy/read-request.ts";
+import { findRule } from "../../doors/envoy/rule-tree.ts";
+import type { Metric } from "../../telemetry/exposition.ts";
+
+const COUNTERS = {
+  total_hits: "Hits of a rule.",
+  within_limit: "Hits within the limit.",
+  near_limit: "Hits within the limit that brought its use to nearLimit or more.",
+  over_limit: "Hits over the limit.",
+  shadow_mode: "Hits over the limit that shadow mode admitted.",
+};
+
+type Series = Record<keyof typeof COUNTERS, number> & { labels: Record<string, string> };
+
+/** Most names with callers' values. Further values are counted under the name of their rule. */
+export const MAX_DETAILED = 2_000;
+/** Most names of all kinds. Further ones are counted as "other". */
+const MAX_NAMES = 10_000;
+const MAX_NAME_LENGTH = 1_024;
+
+export class RuleMetrics {
+  readonly #series = new Map<string, Series>();
+  #detailed = 0;
+
+  count({ request, domain, questions }: Answered, hasFailed: boolean): void {
+    for (const [index, question] of questions.entries()) {
+      if (question === undefined || question.kind === "refund") continue;
+      const { entries, cost: hits = 0 } = request.descriptors[index]!;
+      const rules: DescriptorRule[] = [];
+      if (question.request.policy !== domain.overridePolicy) findRule(domain.tree, entries, rules);
+      const series = this.#find(request.domain, entries, rules);
+      const { decision, isDenied, alternative } = question;
+      series.total_hits += hits;
+      if (hasFailed) continue;
+      if (decision?.shadow) series.shadow_mode += hits;
+      if (isDenied || decision?.shadow || alternative === "exhausted") series.over_limit += hits;
+      else {
+        series.within_limit += hits;
+        if (decision?.nearLimit) series.near_limit += hits;
+      }
+    }
+  }
+
+  *read(): Generator<Metric> {
+    for (const [name, help] of Object.entries(COUNTERS) as [keyof typeof COUNTERS, string][]) {
+      const used = [...this.#series.values()].filter((one) => one[name] > 0);
+      const samples = used.map((one) => ({ labels: one.labels, value: one[name] }));
+      yield { name: `ratelimit_service_rate_limit_${name}`, help, type: "counter", samples };
+    }
+  }
+
+  /** @param rules the rule of each entry; none if Envoy has sent the limit. */
+  #find(domain: string, entries: DescriptorEntry[], rules: DescriptorRule[]): Series {
+    const isDetailed = rules.length === 0 || rules.at(-1)!.original?.isDetailed;
+    const nameOf = (withValues: boolean) => {
+      const parts = entries.slice(0, 2).map(({ key, value }, index) => {
+        const { value: fixed = "", shared, original } = rules[index] ?? {};
+        const isShown = withValues && !shared && (isDetailed || original?.showsValue);
+        const shown = isShown ? value : toBytes(fixed);
+        return shown === "" ? key : `${key}_${shown}`;
+      });
+      const whole = [domain, ...parts].join(".").slice(0, MAX_NAME_LENGTH);
+      return Buffer.from(whole, "latin1")
+        .toString()
+        .replace(/\d{1,3}(\.\d{1,3}){3}|[:|]/g, (text) => text.replace(/\D/g, "_"))
+        .split(".", 3)
+        .join(".")
+        .replace(/\.+$/, "");
+    };
+    const name = nameOf(true);
+    const known = this.#series.get(name);
+    if (known !== undefined) return known;
+    const plain = nameOf(false);
+    if (name === plain || this.#detailed === MAX_DETAILED) return this.#add(plain);
+    this.#detailed += 1;
+    return this.#add(name);
+  }
+
+  #add(wanted: string): Series {
+    const name = this.#series.has(wanted) || this.#series.size < MAX_NAMES ? wanted : "other.other";
+    if (this.#series.has(name)) return this.#series.get(name)!;
+    const [domain, key1, key2] = name.split(".");
+    const labels = { domain: domain!, key1: key1 ?? "", ...(key2 && { key2 }) };
+    const counts = { total_hits: 0, within_limit: 0, near_limit: 0, over_limit: 0, shadow_mode: 0 };
+    this.#series.set(name, { labels, ...counts });
+    return this.#series.get(name)!;
+  }
+}
