@@ -1,0 +1,60 @@
+// Runs `tidegate ratelimit` on a folder of files, with free ports.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { writeFiles } from "../doors/envoy/support.ts";
+import { readSeries } from "../telemetry/read-series.ts";
+import { start } from "./support.ts";
+
+const PREFIX = "ratelimit_service_rate_limit_";
+
+/** A limit whose window does not end during a test. */
+export const limit = (count: number) =>
+  `rate_limit: { unit: year, unit_multiplier: 100, requests_per_unit: ${count} }`;
+
+/** Resolves when /healthcheck answers 200. Without REDIS_URL, the counts are in memory. */
+export async function startRatelimit(
+  context: TestContext,
+  rules: string,
+  variables: Record<string, string> = {},
+) {
+  const directory = writeFiles(context, {
+    "ratelimit/config/config.yaml": rules,
+    ...(variables.REDIS_URL && { "tidegate.yaml": "envoy: { fileDefaults: { deadline: 1s } }" }),
+  });
+  const environment = {
+    RUNTIME_ROOT: directory,
+    RUNTIME_SUBDIRECTORY: "ratelimit",
+    PORT: "0",
+    GRPC_PORT: "0",
+    DEBUG_PORT: "0",
+    USE_PROMETHEUS: "true",
+    PROMETHEUS_ADDR: "127.0.0.1:0",
+    ...(!variables.REDIS_URL && { TIDEGATE_STORE: "memory" }),
+    ...variables,
+  };
+  const running = start(["ratelimit"], { directory, environment });
+  context.after(() => running.child.kill("SIGKILL"));
+  const addresses: Record<"http" | "grpc" | "admin" | "prometheus", { host: string; port: number }> =
+    await eventually(() => {
+      const started = /^.*"started".*$/m.exec(running.stderr());
+      assert.ok(started, running.stderr());
+      return JSON.parse(started[0]).addresses;
+    });
+  const url = (door: keyof typeof addresses) => `http://127.0.0.1:${addresses[door].port}`;
+  const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
+  await eventually(async () => assert.equal(await health(), 200));
+  /** Sends text/plain, as `fetch` does by default. */
+  const post = (body: object) =>
+    fetch(`${url("http")}/json`, { method: "POST", body: JSON.stringify(body) });
+  /** Returns the series of the rules, without the prefix of their names. */
+  const counts = async () => {
+    const text = await (await fetch(`${url("prometheus")}/metrics`)).text();
+    const own = [...readSeries(text)].filter(([name]) => name.startsWith(PREFIX));
+    return Object.fromEntries(own.map(([name, value]) => [name.slice(PREFIX.length), value]));
+  };
+  const file = join(directory, "ratelimit/config/config.yaml");
+  return { ...running, addresses, url, health, post, counts, file };
+}
