@@ -28,7 +28,11 @@ export class MetricRegistry {
   }
 
   /** Writes all metrics, and `more`. Pauses after each one, so that a scrape does not delay checks. */
-  async write(format: Format, timers: Pick<Timers, "afterTurn">, more: Iterable<Metric> = []): Promise<string> {
+  async write(
+    format: Format,
+    timers: Pick<Timers, "afterTurn">,
+    more: Iterable<Metric> = [],
+  ): Promise<string> {
     let text = "";
     for (const source of [...this.#sources, () => more]) {
       for await (const metric of source()) {

@@ -37,12 +37,14 @@ export async function startRatelimit(
   };
   const running = start(["ratelimit"], { directory, environment });
   context.after(() => running.child.kill("SIGKILL"));
-  const addresses: Record<"http" | "grpc" | "admin" | "prometheus", { host: string; port: number }> =
-    await eventually(() => {
-      const started = /^.*"started".*$/m.exec(running.stderr());
-      assert.ok(started, running.stderr());
-      return JSON.parse(started[0]).addresses;
-    });
+  const addresses: Record<
+    "http" | "grpc" | "admin" | "prometheus",
+    { host: string; port: number }
+  > = await eventually(() => {
+    const started = /^.*"started".*$/m.exec(running.stderr());
+    assert.ok(started, running.stderr());
+    return JSON.parse(started[0]).addresses;
+  });
   const url = (door: keyof typeof addresses) => `http://127.0.0.1:${addresses[door].port}`;
   const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
   await eventually(async () => assert.equal(await health(), 200));

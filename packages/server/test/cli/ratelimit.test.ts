@@ -114,39 +114,36 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
   assert.equal((await service.ended).code, 0);
 });
 
-test(
-  "a failure of Redis is a gRPC error, but a denial stands and the probe passes",
-  { skip: withoutRedis },
-  async (t) => {
-    const redis = await startRedis({ args: ["--user", "ann", "on", ">p@ss:/", "~*", "&*", "+@all"] });
-    t.after(redis.stop);
-    const variables = {
-      REDIS_SOCKET_TYPE: "tcp",
-      REDIS_URL: `127.0.0.1:${redis.port}`,
-      REDIS_AUTH: "ann:p@ss:/",
-      CACHE_KEY_PREFIX: "shop_",
-    };
-    const [service, strict] = await Promise.all([
-      startRatelimit(t, RULES, variables),
-      startRatelimit(t, RULES, { ...variables, REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: "true" }),
-    ]);
-    const grpc = createGrpcClient(service.addresses.grpc.port);
-    t.after(() => grpc.close());
-    const ask = async (request: object) =>
-      (await shouldRateLimit(grpc.channel, request)).overallCode;
-    await eventually(async () => assert.equal(await ask(requestOf("user=ann")), "OK"));
-    assert.match((await redis.client.keys("*ann*")).join(), /^shop_/);
-    assert.match(String(await redis.client.client("LIST")), /user=ann/);
-    await redis.stop();
-    await assert.rejects(ask(requestOf("user=bob")), { code: 14 });
-    await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: 14 });
-    assert.equal((await service.post(requestOf("user=bob"))).status, 400);
-    assert.equal(await ask(requestOf("user=bob", "user=bot")), "OVER_LIMIT");
-    assert.equal(await ask(Buffer.from([0x0a, 0x7f])), "OVER_LIMIT");
-    await eventually(async () => assert.equal(await strict.health(), 500));
-    assert.equal(await service.health(), 200);
-  },
-);
+test("a failure of Redis is a gRPC error, but a denial stands and the probe passes", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis({ args: ["--user", "ann", "on", ">p@ss:/", "~*", "&*", "+@all"] });
+  t.after(redis.stop);
+  const variables = {
+    REDIS_SOCKET_TYPE: "tcp",
+    REDIS_URL: `127.0.0.1:${redis.port}`,
+    REDIS_AUTH: "ann:p@ss:/",
+    CACHE_KEY_PREFIX: "shop_",
+  };
+  const [service, strict] = await Promise.all([
+    startRatelimit(t, RULES, variables),
+    startRatelimit(t, RULES, { ...variables, REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: "true" }),
+  ]);
+  const grpc = createGrpcClient(service.addresses.grpc.port);
+  t.after(() => grpc.close());
+  const ask = async (request: object) => (await shouldRateLimit(grpc.channel, request)).overallCode;
+  await eventually(async () => assert.equal(await ask(requestOf("user=ann")), "OK"));
+  assert.match((await redis.client.keys("*ann*")).join(), /^shop_/);
+  assert.match(String(await redis.client.client("LIST")), /user=ann/);
+  await redis.stop();
+  await assert.rejects(ask(requestOf("user=bob")), { code: 14 });
+  await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: 14 });
+  assert.equal((await service.post(requestOf("user=bob"))).status, 400);
+  assert.equal(await ask(requestOf("user=bob", "user=bot")), "OVER_LIMIT");
+  assert.equal(await ask(Buffer.from([0x0a, 0x7f])), "OVER_LIMIT");
+  await eventually(async () => assert.equal(await strict.health(), 500));
+  assert.equal(await service.health(), 200);
+});
 
 for (const [name, accepted] of [
   ["", ["shop", "ops"]],
@@ -182,7 +179,9 @@ for (const [name, accepted] of [
   });
 }
 
-test("SHADOW_MODE admits, and an unsupported variable is reported", { skip: onlyLong }, async (t) => {
+test("SHADOW_MODE admits, and an unsupported variable is reported", {
+  skip: onlyLong,
+}, async (t) => {
   const variables = { SHADOW_MODE: "true", USE_STATSD: "true" };
   const { post, counts, stderr } = await startRatelimit(t, RULES, variables);
   const response = await post(requestOf("user=bot"));

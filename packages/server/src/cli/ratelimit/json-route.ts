@@ -2,7 +2,18 @@
 // 429, or 400 for every error.
 
 import { describeProblem } from "tidegate/validation";
-import { convert, flag, list, optional, parse, section, text, whole, word } from "tidegate-schema";
+import {
+  convert,
+  flag,
+  list,
+  optional,
+  parse,
+  refine,
+  section,
+  text,
+  whole,
+  word,
+} from "tidegate-schema";
 import { ProblemError, problemOf } from "../../base/problem.ts";
 import type { DoorContext } from "../../doors/door.ts";
 import type { RateLimitService } from "../../doors/envoy/rate-limit-service.ts";
@@ -26,7 +37,9 @@ const descriptor = section(
 const schema = section(
   {
     domain: text("a domain", /./),
-    descriptors: list(descriptor, "a list of descriptors"),
+    descriptors: refine(list(descriptor, "a list of descriptors"), (all, report) => {
+      if (all.length === 0) report({ path: [], wrong: "must not be empty" });
+    }),
     hitsAddend: optional(count),
   },
   '{ "domain": "edge", "descriptors": [] }',
@@ -58,7 +71,8 @@ export function createJsonRoute(service: RateLimitService, context: DoorContext)
       const { dynamicMetadata, ...response } = RESPONSE.toObject(decoded, AS_OBJECT);
       for (const status of response.statuses ?? []) {
         status.durationUntilReset &&= `${status.durationUntilReset.seconds ?? 0}s`;
-        if (status.currentLimit) status.currentLimit.unitMultiplier &&= status.currentLimit.unitMultiplier.value;
+        if (status.currentLimit)
+          status.currentLimit.unitMultiplier &&= status.currentLimit.unitMultiplier.value;
       }
       response.dynamicMetadata = dynamicMetadata && fromStruct(dynamicMetadata);
       return { status: response.overallCode === "OK" ? 200 : 429, body: JSON.stringify(response) };

@@ -1,6 +1,7 @@
 // Adds to Envoy's door the behaviour of envoyproxy/ratelimit: its errors, metadata and metrics, /json and /healthcheck.
 
 import { ProblemError } from "../../base/problem.ts";
+import type { Configuration } from "../../configuration.ts";
 import type { DoorContext, OpenDoor } from "../../doors/door.ts";
 import { RateLimitService } from "../../doors/envoy/rate-limit-service.ts";
 import { createServer } from "../../doors/http/http-server.ts";
@@ -19,11 +20,12 @@ const NO_REDIS = new ProblemError("store-unavailable", "Redis does not answer.")
 /** Its own port is that of Prometheus. */
 export async function openRatelimit(
   context: DoorContext,
+  { envoy }: Configuration,
   { health, prometheus, sendsMetadata }: RatelimitOptions,
 ): Promise<OpenDoor | undefined> {
   const { grpcServices, httpRoutes, readiness, node } = context;
   const service = grpcServices.find((one) => one instanceof RateLimitService)!;
-  const metrics = prometheus && new RuleMetrics();
+  const metrics = prometheus && new RuleMetrics(envoy?.fileDefaults?.nearLimit);
   service.extension = (message) => {
     const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
     return (response, answered) => {

@@ -28,7 +28,7 @@ function doorsOf(options: RatelimitOptions): DoorList {
   };
   const own: DoorList[number] = [
     "prometheus",
-    { open: (context) => openRatelimit(context, options) },
+    { open: (context, settings) => openRatelimit(context, settings, options) },
   ];
   return NAMED_DOORS.flatMap(([name, door]): DoorList => {
     const open = (context: DoorContext, settings: Configuration) =>

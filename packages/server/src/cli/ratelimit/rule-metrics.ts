@@ -1,8 +1,8 @@
 // The counters ratelimit_service_rate_limit_*. envoyproxy/ratelimit joins the domain and the entries with dots, and its
 // labels are the first three parts of that name, also if a dot stood within an entry.
 
-import type { DescriptorRule } from "../../doors/envoy/envoy-settings.ts";
 import { toBytes } from "../../doors/envoy/descriptor-key.ts";
+import type { DescriptorRule } from "../../doors/envoy/envoy-settings.ts";
 import type { Answered } from "../../doors/envoy/rate-limit-service.ts";
 import type { DescriptorEntry } from "../../doors/envoy/read-request.ts";
 import { findRule } from "../../doors/envoy/rule-tree.ts";
@@ -11,7 +11,7 @@ import type { Metric } from "../../telemetry/exposition.ts";
 const COUNTERS = {
   total_hits: "Hits of a rule.",
   within_limit: "Hits within the limit.",
-  near_limit: "Hits within the limit that brought its use to nearLimit or more.",
+  near_limit: "Hits within the limit, but above NEAR_LIMIT_RATIO of it.",
   over_limit: "Hits over the limit.",
   shadow_mode: "Hits over the limit that shadow mode admitted.",
 };
@@ -26,7 +26,13 @@ const MAX_NAME_LENGTH = 1_024;
 
 export class RuleMetrics {
   readonly #series = new Map<string, Series>();
+  readonly #nearRatio: number;
   #detailed = 0;
+
+  /** @param nearLimit such as 0.8 or "80%". */
+  constructor(nearLimit: number | string = 0.8) {
+    this.#nearRatio = typeof nearLimit === "string" ? Number.parseFloat(nearLimit) / 100 : nearLimit;
+  }
 
   count({ request, domain, questions }: Answered, hasFailed: boolean): void {
     for (const [index, question] of questions.entries()) {
@@ -42,7 +48,9 @@ export class RuleMetrics {
       if (isDenied || decision?.shadow || alternative === "exhausted") series.over_limit += hits;
       else {
         series.within_limit += hits;
-        if (decision?.nearLimit) series.near_limit += hits;
+        const { limit = 0, remaining = 0 } = decision ?? {};
+        const above = limit - remaining - Math.floor(limit * this.#nearRatio);
+        if (above > 0) series.near_limit += Math.min(hits, above);
       }
     }
   }

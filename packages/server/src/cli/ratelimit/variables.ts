@@ -93,7 +93,8 @@ const needs = (other: string) => (text: string, read: Read) =>
   read(other) ? text : fail(`needs ${other}`);
 const ifOn = (name: string, remedy: string) => ({ [name]: { if: isOn(name), remedy } });
 const USE_PROMETHEUS = "set USE_PROMETHEUS=true";
-const TRACES = "Tidegate sends the spans of sampled requests, by OTLP/HTTP, as the service tidegate";
+const TRACES =
+  "Tidegate sends the spans of sampled requests, by OTLP/HTTP, as the service tidegate";
 
 /** The variables that are not here need nothing: they tune pools, caches and retries that Tidegate does not have. */
 export const VARIABLES: Readonly<Record<string, Row>> = {
@@ -129,7 +130,11 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
     if: (read) => !usesXds(read),
     default: "/srv/runtime_data/current",
     as: (root, read) =>
-      posix.join(root, read("RUNTIME_SUBDIRECTORY") ?? "", read("RUNTIME_APPDIRECTORY") ?? "config"),
+      posix.join(
+        root,
+        read("RUNTIME_SUBDIRECTORY") ?? "",
+        read("RUNTIME_APPDIRECTORY") ?? "config",
+      ),
   },
   CONFIG_GRPC_XDS_SERVER_URL: {
     to: "envoy.xds.url",
@@ -139,7 +144,11 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   },
   CONFIG_GRPC_XDS_NODE_ID: { to: "envoy.xds.nodeId", if: usesXds, default: "default" },
   CONFIG_GRPC_XDS_NODE_METADATA: { to: "envoy.xds.nodeMetadata", if: usesXds, as: pairs("=") },
-  CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS: { to: "envoy.xds.headers", if: usesXds, as: pairs(":") },
+  CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS: {
+    to: "envoy.xds.headers",
+    if: usesXds,
+    as: pairs(":"),
+  },
   CONFIG_GRPC_XDS_SERVER_USE_TLS: { as: flag },
   CONFIG_GRPC_XDS_CLIENT_TLS_CERT: { to: "envoy.xds.cert", if: xdsTls },
   CONFIG_GRPC_XDS_CLIENT_TLS_KEY: { to: "envoy.xds.key", if: xdsTls },

@@ -26,7 +26,8 @@ interface Variant {
 }
 
 /** Variables that only envoyproxy/ratelimit has. */
-const OF_RATELIMIT = /^(RUNTIME_(ROOT|SUBDIRECTORY)$|REDIS_SOCKET_TYPE$|CONFIG_GRPC_XDS_|GRPC_SERVER_USE_TLS$)/;
+const OF_RATELIMIT =
+  /^(RUNTIME_(ROOT|SUBDIRECTORY)$|REDIS_SOCKET_TYPE$|CONFIG_GRPC_XDS_|GRPC_SERVER_USE_TLS$)/;
 
 /**
  * Runs the service until a signal. The log is JSON on standard error. A terminal gets the banner, and problems as

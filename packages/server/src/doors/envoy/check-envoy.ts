@@ -40,7 +40,8 @@ export async function importFiles(
   const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
   if (files === undefined) return {};
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
-  const imported = readRatelimitFiles(files, (name) => loading.watch(name));
+  const keepsExtras = loading.sources.translated !== undefined;
+  const imported = readRatelimitFiles(files, (name) => loading.watch(name), keepsExtras);
   const place = loading.sources.file?.placeOf(["envoy", "files"]);
   for (const problem of imported.problems) loading.problems.push({ place, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);

@@ -86,7 +86,10 @@ export class RateLimitService implements GrpcService {
   };
 
   /** @throws if the message is invalid, or the caller lacks the right. */
-  respond(message: Buffer, call: Pick<ServerCall, "socket" | "head" | "metadata">): NowOrLater<Buffer> {
+  respond(
+    message: Buffer,
+    call: Pick<ServerCall, "socket" | "head" | "metadata">,
+  ): NowOrLater<Buffer> {
     const { access, limiter, tracing } = this.#context;
     const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);

@@ -19,8 +19,9 @@ export interface RatelimitFiles {
 export function readRatelimitFiles(
   names: readonly string[],
   resolve: (name: string) => string,
+  keepsExtras = false,
 ): RatelimitFiles {
-  const imported = new RatelimitImport();
+  const imported = new RatelimitImport(keepsExtras);
   const problems: FileProblem[] = [];
   const skipped: string[] = [];
   const list = (name: string, isNamed: boolean): string[] => {

@@ -18,13 +18,8 @@ import { reportRepeats } from "../rule-schema.ts";
 import { windowOf } from "../units.ts";
 import { CENTURY_SECONDS, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
 
-const BY_POLICY = "metrics are by policy, and the dashboard shows the top keys";
-/** Keys that change no decision, and the reason why they have no effect here. */
-const WITHOUT_EFFECT = [
-  ["detailed_metric", BY_POLICY],
-  ["value_to_metric", BY_POLICY],
-  ["metadata", "Tidegate sends no dynamic metadata"],
-] as const;
+/** Keys that change no decision. Only `tidegate ratelimit` uses them. */
+const EXTRAS = ["detailed_metric", "value_to_metric", "metadata"] as const;
 
 /** A domain while its files are read. */
 interface Draft {
@@ -39,6 +34,12 @@ export class RatelimitImport {
   readonly #policies = new Map<string, PolicyOptions>();
   /** One warning for each key without effect. */
   readonly #warnings = new Map<string, string>();
+  readonly #keepsExtras: boolean;
+
+  /** @param keepsExtras whether rules get their EXTRAS. If not, these give a warning. */
+  constructor(keepsExtras = true) {
+    this.#keepsExtras = keepsExtras;
+  }
 
   /** Adds a file, and returns its problems. Files with the same domain are merged. */
   add(name: string, bytes: Uint8Array): FileProblem[] {
@@ -75,8 +76,9 @@ export class RatelimitImport {
         const { key, value, share_threshold: shared } = rule;
         const path = [...start, "descriptors", index];
         const text = `${above}.${value ? `${key}_${value}` : key}`;
-        this.#warnAbout(rule, path, file);
-        const limit = this.#convertLimit(rule, text, draft);
+        if (!this.#keepsExtras) this.#warnAbout(rule, path, file);
+        const extras = this.#keepsExtras && extrasOf(rule);
+        const limit = { ...this.#convertLimit(rule, text, draft), ...extras };
         const descriptors = convert(rule.descriptors, text, path);
         return { key, ...(value && { value }), ...limit, ...(shared && { shared }), descriptors };
       });
@@ -104,10 +106,11 @@ export class RatelimitImport {
   }
 
   #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile): void {
-    for (const [key, reason] of WITHOUT_EFFECT) {
+    for (const key of EXTRAS) {
       if ((rule[key] ?? false) === false || this.#warnings.has(key)) continue;
       const place = file.placeOf([...path, key], true);
-      this.#warnings.set(key, formatProblem({ message: `${key} has no effect: ${reason}`, place }));
+      const message = `${key} has no effect: only \`tidegate ratelimit\` uses it`;
+      this.#warnings.set(key, formatProblem({ message, place }));
     }
   }
 
@@ -135,6 +138,13 @@ export class RatelimitImport {
     this.#policies.set(name, options);
     return name;
   }
+}
+
+function extrasOf(rule: RatelimitRule): Pick<DescriptorRule, "original"> {
+  const { detailed_metric: isDetailed, value_to_metric: showsValue, metadata } = rule;
+  return isDetailed || showsValue || metadata
+    ? { original: { isDetailed, showsValue, metadata } }
+    : {};
 }
 
 /** Turns the names of limits in `replaces` into those of their policies. */

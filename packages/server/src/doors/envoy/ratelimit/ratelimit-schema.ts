@@ -6,7 +6,9 @@ import {
   checked,
   checkedText,
   list,
+  named,
   optional,
+  parse,
   recursive,
   refine,
   type Schema,
@@ -62,7 +64,13 @@ const rateLimit = refine(
   },
 );
 
-const ignored = optional(checked((_, value) => value, {}));
+/** Any value, without the spelling that YAML keeps of its numbers. */
+const plain: Schema<unknown> = checked((_, value) => {
+  const inner = (one: unknown) => parse(plain, one).value ?? null;
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(inner);
+  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, inner(one)]));
+}, {});
 
 const ruleEntries = {
   ...matchEntries,
@@ -70,9 +78,9 @@ const ruleEntries = {
   shadow_mode: optional(looseFlag),
   share_threshold: optional(looseFlag),
   quota_mode: optional(looseFlag),
-  detailed_metric: ignored,
-  value_to_metric: ignored,
-  metadata: ignored,
+  detailed_metric: optional(looseFlag),
+  value_to_metric: optional(looseFlag),
+  metadata: optional(named(text(), plain, "{ name: basic }")),
 };
 
 export type RatelimitRule = SectionOf<typeof ruleEntries> & {
