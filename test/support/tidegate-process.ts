@@ -56,15 +56,22 @@ export async function startTidegate(
   }
 }
 
+/** Starts a service in the place of one that has ended: on the same HTTP port. */
+export function restartTidegate(yaml: string, httpPort: number): Promise<TidegateProcess> {
+  return startOnce(yaml, 20, [TIDEGATE_COMMAND], httpPort);
+}
+
 async function startOnce(
   yaml: string,
   pollMs: number,
   command: readonly string[],
+  port?: number,
 ): Promise<TidegateProcess> {
   const directory = mkdtempSync(join(tmpdir(), "tidegate-service-"));
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, yaml);
-  const [httpPort, grpcPort, adminPort] = [await freePort(), await freePort(), await freePort()];
+  const httpPort = port ?? (await freePort());
+  const [grpcPort, adminPort] = [await freePort(), await freePort()];
   const startedMs = performance.now();
   const child = spawn(process.execPath, [...command, "serve", "--config", file], {
     stdio: ["ignore", "ignore", "pipe"],

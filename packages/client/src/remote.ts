@@ -23,7 +23,7 @@ import {
   Resender,
   withDegraded,
 } from "tidegate/internal";
-import { countedKey } from "tidegate/validation";
+import { countedKey, messageOf } from "tidegate/validation";
 import { Batches, UnavailableError } from "./batches.ts";
 import type { ClientSettings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
@@ -130,6 +130,9 @@ export class Remote {
       if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
+      // Without policies, the fallback would admit everybody for ever.
+      if (this.mirror.version === undefined && messageOf(error).includes(": HTTP 401: "))
+        throw new TidegateError("INVALID_REQUEST", messageOf(error), { field: "token" });
       this.#hasFallenBack = true;
       return fallback(await Promise.all(requests.map((one) => this.#findDenial(one, error))));
     }

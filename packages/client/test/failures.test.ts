@@ -285,11 +285,12 @@ test("the permit of an aborted call is released", async (t) => {
   await eventually(async () => assert.ok((await client.reserve(JOB)).allowed));
 });
 
-test("trap 24: a wrong token causes a warning at the first call", async (t) => {
+test("trap 24: a wrong token causes an error and a warning at the first call", async (t) => {
   const { url } = await serve(t, { access: { callers: {} } });
   const client = createClient({ url, token: "revoked", deadline: "1m" });
   t.after(() => client.close());
-  const [[warning]] = await Promise.all([once(process, "warning"), client.check(API)]);
+  const rejected = assert.rejects(client.check(API), { code: "INVALID_REQUEST", field: "token" });
+  const [[warning]] = await Promise.all([once(process, "warning"), rejected]);
   assert.match(
     warning.message,
     /service at http.* is unavailable \(HTTP 401: The token is unknown/,

@@ -1,24 +1,28 @@
-// POST /v1/batch, the route of tidegate-client: several calls of the limiter in one request, each with its own result
+// POST /v1/batch, the route of the clients: several calls of the limiter in one request, each with its own result
 // or problem. The response also has the policies, which a client needs for headers and for its fallback.
 
-import { joinWords, requestError } from "tidegate/validation";
+import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
+import { hasTrait, joinWords, requestError } from "tidegate/validation";
 import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
-import { about, listOf, resource } from "../../base/json-schemas.ts";
+import { about, flag, listOf, resource, text } from "../../base/json-schemas.ts";
 import { problemDetails, problemOf } from "../../base/problem.ts";
 import { CALLS, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
-import { catalog, catalogOf } from "./catalog.ts";
-import type { LimiterRoute } from "./limiter-routes.ts";
+import { catalog, catalogOf, withLimits } from "./catalog.ts";
+import { headersOf, isDecision, type LimiterRoute } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
 
 const METHODS = new Map<string, ServiceCall<CallInput, Promise<unknown>>>(Object.entries(CALLS));
 
 const batchItem = v.strictObject({
-  method: about(v.string("the name of a method"), { enum: [...METHODS.keys()] }),
+  method: about(v.string("the name of a method"), {
+    enum: [...METHODS.keys(), "admit"],
+    description: "admit is reserve if the limits of the key have permits, and otherwise check",
+  }),
   body: about(
     v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
     {
@@ -31,6 +35,7 @@ const batchItem = v.strictObject({
 const body = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
+  ready: v.optional(flag("Adds `headers` and `denial` to decisions, and `limits` to the catalog")),
 });
 
 const batchAnswer = v.strictObject({
@@ -48,12 +53,14 @@ const batchAnswer = v.strictObject({
     ),
   ),
   problem: v.optional(problemDetails),
+  headers: v.optional(about(v.record(text(), text()), "The rate-limit headers of the decision")),
+  denial: v.optional(about(v.unknown(), "The problem details that a middleware sends")),
 });
 
 export const BATCH_ROUTE: LimiterRoute = {
   summary: "Make several calls in one request",
   description:
-    "The route of tidegate-client. The calls begin in order. Each needs the right of its own route, and succeeds or " +
+    "The route of the clients. The calls begin in order. Each needs the right of its own route, and succeeds or " +
     `fails alone. The body may have ${MAX_CALL_BYTES} bytes and ${MAX_BATCH} requests in total.`,
   body,
   maxBytes: MAX_CALL_BYTES,
@@ -62,19 +69,18 @@ export const BATCH_ROUTE: LimiterRoute = {
     catalog: v.optional(catalog),
   }),
   async answer(input, caller, context) {
-    const { calls, catalogVersion } = readJson(body, input);
+    const { calls, catalogVersion, ready } = readJson(body, input);
     let total = 0;
     for (const requests of calls.map((call) => call.body?.requests))
       total += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
     if (total > MAX_BATCH)
       throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
-    const answers = await Promise.all(calls.map((call) => run(context, caller, call)));
+    const answers = await Promise.all(calls.map((call) => run(context, caller, call, ready)));
     const current = catalogOf(context.node.control.policies.inForce, caller);
-    const isKnown = current.version === catalogVersion;
-    return {
-      status: 200,
-      body: JSON.stringify({ answers, catalog: isKnown ? undefined : current }),
-    };
+    if (current.version === catalogVersion)
+      return { status: 200, body: JSON.stringify({ answers }) };
+    const catalog = ready ? withLimits(current, context.limiter) : current;
+    return { status: 200, body: JSON.stringify({ answers, catalog }) };
   },
 };
 
@@ -82,13 +88,18 @@ async function run(
   context: DoorContext,
   caller: Caller,
   { method, body }: v.InferOutput<typeof batchItem>,
+  ready = false,
 ): Promise<v.InferOutput<typeof batchAnswer>> {
   const { limiter, unexpected } = context;
   try {
-    const call = METHODS.get(method);
+    const call = METHODS.get(method === "admit" ? admission(limiter, body) : method);
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
+    if (ready && isDecision(result)) {
+      const denial = result.allowed ? undefined : denialProblem(result);
+      return { result, headers: { ...headersOf(limiter, result, input) }, denial };
+    }
     const overrides = requestsOf(input).map((request) => {
       try {
         const own = limiter.describe(request.policy ?? "", request.key, request);
@@ -101,5 +112,16 @@ async function run(
     return overrides.some((own) => own !== null) ? { result, overrides } : { result };
   } catch (error) {
     return { problem: problemOf(error, unexpected).details };
+  }
+}
+
+function admission(limiter: Limiter, body: unknown): "check" | "reserve" {
+  try {
+    const request = body as CheckRequest;
+    const { limits } = limiter.describe(request.policy ?? "", request.key, request);
+    return hasTrait(limits, "holdsPermits") ? "reserve" : "check";
+  } catch {
+    // The check reports the mistake, after it has tested the rights.
+    return "check";
   }
 }

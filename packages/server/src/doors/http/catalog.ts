@@ -1,7 +1,7 @@
 // The policies as a client receives them. The catalog has no overrides, because their keys may be secret or personal.
 
 import { hash } from "node:crypto";
-import type { PolicyOptions } from "tidegate";
+import type { Limiter, PolicyOptions } from "tidegate";
 import * as v from "valibot";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
 import { about, flag, resource, text } from "../../base/json-schemas.ts";
@@ -15,6 +15,7 @@ export const catalog = resource(
       v.record(text(), v.unknown()),
       "By name, in the form of the configuration file",
     ),
+    limits: v.optional(about(v.unknown(), 'By policy and plan, "" for none: as in describe()')),
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
     hasCandidates: v.optional(
@@ -35,6 +36,22 @@ export function catalogOf(set: PolicySet, caller: Caller): Catalog {
   const created = createCatalog(set, caller);
   catalogs.set(caller, { set, catalog: created });
   return created;
+}
+
+/** Adds the limits as plain numbers, for clients that cannot read the form of the configuration file. */
+export function withLimits(known: Catalog, limiter: Limiter): Catalog {
+  const limits = Object.entries(known.policies).map(([name, policy]) => {
+    const plans = Object.keys((policy as PolicyOptions).plans ?? {}).flatMap((plan) => {
+      try {
+        return [[plan, limiter.describe(name, undefined, { plan }).limits]];
+      } catch {
+        // Under gossip, only an override can choose a plan.
+        return [];
+      }
+    });
+    return [name, { ...Object.fromEntries(plans), "": limiter.describe(name).limits }];
+  });
+  return { ...known, limits: Object.fromEntries(limits) };
 }
 
 function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller) {

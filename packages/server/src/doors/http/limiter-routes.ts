@@ -1,6 +1,6 @@
 // The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
 
-import { type CheckRequest, type Decision, rateLimitHeaders } from "tidegate";
+import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
 import { countedKey } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Caller, Right } from "../../access/caller.ts";
@@ -112,20 +112,21 @@ function route<Input extends CallInput, Result>(
       return andThen(runCall(context, caller, call, input), (result): HttpAnswer => {
         let body = write(result);
         if (!isDecision(result)) return { status: 200, body, headers: undefined, result };
-        const request = requestOf(result, input);
-        const headers = rateLimitHeaders(
-          result,
-          describeDecision(context.limiter, result, request),
-        );
+        const headers = headersOf(context.limiter, result, input);
         if (takes && !result.allowed)
-          body = withProblem(body, result, context.node.denialId(result, request));
+          body = withProblem(body, result, context.node.denialId(result, requestOf(result, input)));
         return { status: 200, body, headers, result };
       });
     },
   };
 }
 
-function isDecision(result: unknown): result is Decision {
+export function headersOf(limiter: Limiter, decision: Decision, input: CallInput) {
+  const description = describeDecision(limiter, decision, requestOf(decision, input));
+  return rateLimitHeaders(decision, description);
+}
+
+export function isDecision(result: unknown): result is Decision {
   return typeof result === "object" && "allowed" in result!;
 }
 

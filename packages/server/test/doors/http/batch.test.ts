@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { memoryStore, type Store } from "tidegate";
-import { API, connect, serve, socketPath } from "../../../../client/test/support.ts";
+import { API, connect, JOB, serve, socketPath } from "../../../../client/test/support.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { until } from "../../service-support.ts";
 
@@ -84,4 +84,18 @@ test("the service never replaces another file, and needs a short absolute path",
   assert.equal(readFileSync(socket, "utf8"), "data");
   for (const path of ["a.sock", 8080, "/".padEnd(104, "a")])
     await assert.rejects(createConfiguration({ socket: path }), /absolute path/);
+});
+
+test("a thin client gets headers, denials and plain limits, and admit holds only permits", async (t) => {
+  const { http } = await serve(t);
+  const job = { method: "admit", body: JOB };
+  const calls = [job, job, { method: "admit", body: API }, { method: "admit", body: null }];
+  const { text } = await http("POST", "/v1/batch", { calls, ready: true });
+  const { answers, catalog } = JSON.parse(text);
+  assert.ok(answers[0].result.ttlMs > 0);
+  assert.deepEqual([answers[0].denial, answers[1].denial.status], [undefined, 429]);
+  assert.equal(answers[1].headers["Retry-After"], "1");
+  assert.deepEqual([answers[2].result.remaining, answers[2].result.id], [3, undefined]);
+  assert.equal(answers[3].problem.status, 400);
+  assert.deepEqual([catalog.limits.ai[""][0].limit, catalog.limits.ai.pro[0].limit], [100, 1_000]);
 });

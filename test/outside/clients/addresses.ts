@@ -1,0 +1,112 @@
+// The addresses that clients/cases.yaml names: real services, and programs that stand in their way.
+
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type RequestListener, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { startService } from "tidegate-server";
+import { loadConfiguration } from "../../../packages/server/src/configuration.ts";
+import { accepted } from "../../../packages/server/test/config/support.ts";
+import { freePort } from "../../support/free-port.ts";
+import { restartTidegate, startTidegate } from "../../support/tidegate-process.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+
+export const TLS_FILES = `${ROOT}test/fixtures/tls/`;
+
+/** @param settings of the service, as in its file. */
+export async function startAddresses(settings: { policies: object; access: object }) {
+  const yaml = JSON.stringify(settings);
+  const starting = startTidegate(yaml);
+  const secure = await startSecure(settings.policies);
+  let service = await starting;
+  const url = `http://127.0.0.1:${service.httpPort}`;
+  const { listeners, proxy } = createObstacles(url);
+  const servers: Server[] = [];
+  const urls: Record<string, string> = {
+    service: url,
+    secure: `https://127.0.0.1:${secure.addresses.http.port}`,
+    dead: `http://127.0.0.1:${await freePort()}`,
+  };
+  for (const [name, listener] of Object.entries(listeners)) {
+    const server = createServer(listener).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    servers.push(server);
+    urls[name] = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+  const actions: Record<string, () => unknown> = {
+    freeze: () => process.kill(service.pid, "SIGSTOP"),
+    thaw: () => process.kill(service.pid, "SIGCONT"),
+    kill: () => service.stop(),
+    start: async () => (service = await restartTidegate(yaml, service.httpPort)),
+    disconnect: () => (proxy.isConnected = false),
+  };
+  return {
+    urls,
+    actions,
+    proxy,
+    async close() {
+      for (const server of servers) server.close().closeAllConnections();
+      await Promise.all([service.stop(), secure.drain()]);
+    },
+  };
+}
+
+/** A service that requires a client certificate. */
+async function startSecure(policies: object) {
+  const tls = {
+    cert: `${TLS_FILES}certificate.pem`,
+    key: `${TLS_FILES}key.pem`,
+    clientCa: `${TLS_FILES}callers/ca.pem`,
+  };
+  const settings = {
+    policies,
+    tls,
+    ports: { http: 0, grpc: 0, admin: 0 },
+    log: { level: "error" },
+  };
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-secure-"));
+  writeFileSync(join(directory, "tidegate.yaml"), JSON.stringify(settings));
+  const configuration = accepted(await loadConfiguration({ environment: {}, directory }));
+  rmSync(directory, { recursive: true });
+  return startService(configuration);
+}
+
+function createObstacles(service: string) {
+  /** The state of the address `counted`. */
+  const proxy = { isConnected: true, bodies: [] as string[] };
+  const forward =
+    (isLossy: boolean): RequestListener =>
+    async (request, response) => {
+      try {
+        const body = await text(request);
+        proxy.bodies.push(body);
+        const { authorization = "" } = request.headers;
+        const headers = { authorization, "content-type": "application/json" };
+        const answer = await fetch(service + request.url, { method: "POST", headers, body });
+        if (isLossy || !proxy.isConnected) response.destroy();
+        else response.writeHead(answer.status).end(await answer.text());
+      } catch {
+        response.destroy();
+      }
+    };
+  const listeners: Record<string, RequestListener> = {
+    counted: forward(false),
+    lossy: forward(true),
+    "stranger-200": (_request, response) => response.end('{"allowed":true}'),
+    "stranger-401": (_request, response) => response.writeHead(401).end(),
+    "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),
+    redirect: (request, response) =>
+      response.writeHead(307, { location: service + request.url }).end(),
+    // A byte arrives before any timeout of a single read.
+    async endless(_request, response) {
+      while (!response.destroyed) {
+        response.write(" ");
+        await once(AbortSignal.timeout(50), "abort");
+      }
+    },
+  };
+  return { listeners, proxy };
+}

@@ -1,0 +1,140 @@
+// Runs clients/cases.yaml with every client. All clients take each step together, so the service fails only once.
+
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { once } from "node:events";
+import { get } from "node:http";
+import { text } from "node:stream/consumers";
+import { after, test } from "node:test";
+import { parse } from "yaml";
+import { eventually } from "../../support/eventually.ts";
+import { read } from "../../tidy/repository-files.ts";
+import { startAddresses, TLS_FILES } from "./addresses.ts";
+import { type Driver, type Fields, startDrivers } from "./drivers.ts";
+
+interface Step extends Fields {
+  readonly expect?: Fields;
+  readonly times?: number;
+  readonly eventually?: boolean;
+  readonly repeatKey?: number;
+}
+
+/** One client in one case. */
+interface Run {
+  readonly driver: Driver;
+  /** The default key: the name of the case. */
+  readonly key: string;
+  readonly startedMs: number;
+  port?: number;
+  failure?: Error;
+}
+
+const table: { policies: Fields; callers: Fields; cases: Record<string, Step[]> } = parse(
+  read("clients/cases.yaml"),
+  { merge: true },
+);
+const drivers = startDrivers();
+after(() => {
+  for (const driver of drivers) driver.stop();
+});
+// Each client has its own copy of each policy.
+const policies = drivers.flatMap((driver) =>
+  Object.entries(table.policies).map(([name, policy]) => [`${driver.name}.${name}`, policy]),
+);
+const callers = Object.entries(table.callers).map(([token, rights]) => [
+  token,
+  { tokenHash: `sha256:${hash("sha256", token)}`, rights },
+]);
+const addresses = await startAddresses({
+  policies: Object.fromEntries(policies),
+  access: { callers: Object.fromEntries(callers) },
+});
+after(() => addresses.close());
+
+for (const [name, steps] of Object.entries(table.cases)) {
+  test(name, async (t) => {
+    Object.assign(addresses.proxy, { isConnected: true, bodies: [] });
+    const startedMs = performance.now();
+    const runs = drivers.map((driver): Run => ({ driver, key: name, startedMs }));
+    for (const step of steps) {
+      if (typeof step.service === "string") await addresses.actions[step.service]!();
+      else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));
+    }
+    for (const { driver, failure } of runs)
+      await t.test(driver.name, () => assert.ifError(failure));
+  });
+}
+
+async function attempt(run: Run, step: Step): Promise<void> {
+  const repeat = async () => {
+    for (let count = 0; count < (step.times ?? 1); count += 1) {
+      const result = await take(run, step);
+      assertHas(result, { error: null, ...step.expect }, JSON.stringify(result).slice(0, 1_000));
+    }
+  };
+  try {
+    await (step.eventually ? eventually(repeat) : repeat());
+  } catch (error) {
+    run.failure = new Error(`${JSON.stringify(step)}\n${error}`);
+  }
+}
+
+async function take(run: Run, step: Step): Promise<Fields> {
+  const { driver } = run;
+  const [name, given] = Object.entries(step)[0] as [string, Fields];
+  if (name === "open") return driver.ask(name, optionsOf(given));
+  if (name === "get") return request(run, given);
+  if (name === "keys") {
+    for (const [forwardedFor, key] of Object.entries(given))
+      assert.equal((await request(run, { forwardedFor })).body, key, forwardedFor);
+    return {};
+  }
+  if (name === "calls") {
+    const { length } = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
+    const seconds = (performance.now() - run.startedMs) / 1_000;
+    const most = Number(given.atMost) + Number(given.plusEachSecond) * seconds;
+    assert.ok(length > 1 && length <= most, `${length} calls were sent`);
+    return {};
+  }
+  const fields = { ...given };
+  if (given.policy !== undefined) fields.policy = `${driver.name}.${given.policy}`;
+  if (["check", "reserve", "burst"].includes(name))
+    fields.key = String(given.key ?? run.key).repeat(step.repeatKey ?? 1);
+  const result = await driver.ask(name, fields);
+  if (name === "serve") run.port = Number(result.port);
+  return result;
+}
+
+/** By default a client calls the service, has all rights, and has time for a busy machine. */
+function optionsOf({ url = ["service"], token = "all-rights", ...rest }: Fields): Fields {
+  for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
+  const urls = (url as string[]).map((name) => addresses.urls[name]);
+  return { url: urls, token: token ?? undefined, deadlineMs: 20_000, ...rest };
+}
+
+/** Returns the status, headers and body of a response of the application. */
+async function request({ port }: Run, { path = "/", forwardedFor }: Fields): Promise<Fields> {
+  const headers = forwardedFor ? { "x-forwarded-for": forwardedFor as string } : {};
+  const sent = get(`http://127.0.0.1:${port}${path}`, { headers, agent: false });
+  const [response] = await once(sent, "response");
+  const body = path === "/hold" ? void response.resume() : await text(response);
+  const isJson = response.headers["content-type"]?.includes("json");
+  return {
+    ...response.headers,
+    status: response.statusCode,
+    body: isJson ? JSON.parse(body!) : body,
+  };
+}
+
+/** Null stands for an absent field too. An object within the result has no further fields. */
+function assertHas(actual: Fields, expected: Fields, message: string): void {
+  for (const [field, wanted] of Object.entries(expected)) {
+    const value = actual[field] ?? null;
+    if (typeof wanted === "string" && /^\/.*\/$/.test(wanted)) {
+      assert.match(String(value), new RegExp(wanted.slice(1, -1)), `${field} in ${message}`);
+    } else if (wanted instanceof Object) {
+      assert.deepEqual(Object.keys(value ?? {}).sort(), Object.keys(wanted).sort(), message);
+      assertHas(value as Fields, wanted as Fields, message);
+    } else assert.equal(value, wanted, `${field} in ${message}`);
+  }
+}

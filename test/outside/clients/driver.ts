@@ -1,0 +1,74 @@
+// The driver of tidegate-client for clients/cases.yaml. clients/README.md describes its steps.
+
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import type { ServerResponse } from "node:http";
+import { request } from "node:https";
+import type { AddressInfo } from "node:net";
+import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
+import express from "express";
+import type { Limiter, Reservation } from "tidegate";
+import { rateLimit } from "tidegate/express";
+import { createClient } from "tidegate-client";
+
+let client: Limiter;
+let reservation: Reservation;
+let held: ServerResponse;
+let warnings = 0;
+process.on("warning", (warning) => {
+  if (Object(warning).code === "TIDEGATE_STORE_UNAVAILABLE") warnings += 1;
+});
+
+/** A `fetch` with these PEM files. */
+function fetchWith(files: Record<string, string | undefined>) {
+  const pems = Object.entries(files).map(([name, file]) => [name, file && readFileSync(file)]);
+  return async (url: string, { method, headers, body }: RequestInit) => {
+    const sent = request(url, { method, headers, ...Object.fromEntries(pems) }).end(body);
+    const [response] = await once(sent, "response");
+    return new Response(await text(response), { status: response.statusCode });
+  };
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the table gives the fields.
+const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
+  async open({ deadlineMs, ca, cert, key, ...options }) {
+    await client?.close();
+    warnings = 0;
+    const fetch = ca && fetchWith({ ca, cert, key });
+    client = createClient({ ...options, deadline: deadlineMs, fetch });
+  },
+  ping: () => client.ping(),
+  check: ({ id, ...request }) => client.check(request, { id }),
+  async reserve({ ttlMs, ...request }) {
+    reservation = await client.reserve(request, { ttl: ttlMs });
+    return reservation;
+  },
+  settle: ({ used }) => client.settle(reservation, used),
+  async burst({ count, ...request }) {
+    const all = await Promise.all(Array.from({ length: count }, () => client.check(request)));
+    return { admitted: all.filter(({ allowed }) => allowed).length };
+  },
+  warnings: async () => ({ count: warnings }),
+  async serve({ trustProxy = 0, ...options }) {
+    const app = express().set("env", "test").set("trust proxy", trustProxy);
+    app.use(rateLimit({ limiter: client, ...options }));
+    app.get("/", (req, res) => void res.send(req.rateLimit?.key));
+    app.get("/fail", () => Promise.reject(new Error("failed")));
+    app.get("/hold", (_req, res) => {
+      held = res;
+      res.write("begun");
+    });
+    const server = app.listen(0, "127.0.0.1");
+    await once(server, "listening");
+    return { port: (server.address() as AddressInfo).port };
+  },
+  release: async () => void held.end(),
+};
+
+for await (const line of createInterface(process.stdin)) {
+  const { do: step, ...fields } = JSON.parse(line);
+  const result = await STEPS[step]!(fields).catch((error) => ({ error: error.message }));
+  console.log(JSON.stringify(result ?? {}));
+}
+process.exit();

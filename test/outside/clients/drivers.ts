@@ -1,0 +1,45 @@
+// The programs through which clients/cases.yaml drives each client.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+
+const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
+
+/** By name: returns the command of a driver. It may build the program first. */
+const COMMANDS: Record<string, () => readonly string[]> = {
+  typescript: () => [process.execPath, "--conditions=@tidegate/source", here("driver.ts")],
+};
+
+export type Fields = Record<string, unknown>;
+
+export interface Driver {
+  readonly name: string;
+  ask(step: string, fields: Fields): Promise<Fields>;
+  stop(): void;
+}
+
+/** Starts the drivers whose names begin with the variable CLIENTS. */
+export function startDrivers(): Driver[] {
+  const names = Object.keys(COMMANDS).filter((name) => name.startsWith(process.env.CLIENTS ?? ""));
+  assert.ok(names.length > 0, `CLIENTS must be one of ${Object.keys(COMMANDS).join(", ")}`);
+  return names.map((name) => {
+    const [program, ...rest] = COMMANDS[name]!();
+    const child = spawn(program!, rest);
+    let log = "";
+    child.stderr.on("data", (text) => (log += text));
+    child.stdin.on("error", () => undefined);
+    const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+    return {
+      name,
+      async ask(step, fields) {
+        child.stdin.write(`${JSON.stringify({ do: step, ...fields })}\n`);
+        const { done, value } = await lines.next();
+        assert.ok(!done, `the driver has ended: ${log}`);
+        return JSON.parse(value);
+      },
+      stop: () => child.kill("SIGKILL"),
+    };
+  });
+}
