@@ -6,6 +6,8 @@
 # It serves /etc/tidegate/tidegate.yaml if that is mounted, else example policies. Other commands work too:
 # docker run --rm tidegate:0.1.0 --help
 #
+# With the command /bin/ratelimit, it runs in the place of envoyproxy/ratelimit: docs/coming-from/envoy-ratelimit.md.
+#
 # For the dashboard, add -p 127.0.0.1:8082:8082 -e TIDEGATE_ADMIN_TOKEN, with a token in that variable. To keep its
 # changes without a Redis, add -v tidegate:/var/lib/tidegate.
 

@@ -4,11 +4,13 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { parse } from "yaml";
 import { createGrpcClient } from "../../../packages/server/test/service-support.ts";
+import { codeBlocks } from "../../support/code-blocks.ts";
 import { assertServesDashboard } from "../../support/dashboard-files.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis } from "../../support/redis-server.ts";
@@ -32,6 +34,7 @@ const files = execFileSync("find", [image.root, ...find], { encoding: "utf8" })
 /** Every file of the image fits one of these. */
 const EXPECTED = [
   /^usr\/bin\/(node|tidegate)$/,
+  /^bin\/ratelimit$/,
   /^lib(64)?\/.*\.so\.\d+$/,
   /^etc\/(passwd|group)$/,
   /^usr\/share\/doc\/[^/]+\/copyright$/,
@@ -261,4 +264,44 @@ test("two containers share their counts by gossip", async (t) => {
   await eventually(async () => {
     assert.equal((await ask(8090, "/v1/status?policy=api&key=user:42")).remaining, 90);
   });
+});
+
+test("/bin/ratelimit runs the container of the page as user 65534, with nothing writable", async (t) => {
+  const container = parse(codeBlocks("docs/coming-from/envoy-ratelimit.md")[0]!.code);
+  const redis = await startRedis({ port: 6379 });
+  t.after(() => redis.stop());
+  const folder = mkdtempSync(join(directory, "limits-"));
+  const limit = "{ unit: year, requests_per_unit: 1000 }";
+  const rules = `{ domain: edge, descriptors: [{ key: user, rate_limit: ${limit} }] }`;
+  writeFileSync(join(folder, "config.yaml"), rules);
+  writeFileSync(join(directory, "hosts"), "127.0.0.1 localhost\n");
+  const [{ mountPath }] = container.volumeMounts;
+  mkdirSync(join(image.root, mountPath), { recursive: true });
+  const options = {
+    mounts: {
+      [mountPath]: folder,
+      "/etc/hosts": join(directory, "hosts"),
+      "/var/lib/tidegate": mkdtempSync(join(directory, "read-only-")),
+    },
+    environment: Object.fromEntries(container.env.map(Object.values)),
+  };
+  const asNobody = { ...image, process: { ...image.process, user: { uid: 65534, gid: 65534 } } };
+  const { port, path } = container.livenessProbe.httpGet;
+  // Kubernetes replaces the entry point by the command. Compose appends the command to it.
+  for (const command of [container.command, [image.process.args[0], ...container.command]]) {
+    const service = await startContainer(asNobody, command, options);
+    t.after(() => service.stop());
+    await eventually(async () => {
+      assert.equal(await (await fetch(`http://127.0.0.1:${port}${path}`)).text(), "OK");
+      const descriptors = [{ entries: [{ key: "user", value: "ann" }] }];
+      assert.equal((await ask(8080, "/json", { domain: "edge", descriptors })).overallCode, "OK");
+    });
+    const metrics = await (await fetch("http://127.0.0.1:9090/metrics")).text();
+    assert.match(metrics, /^ratelimit_service_rate_limit_within_limit{domain="edge",key1="user"} 1/m);
+    assert.match(metrics, /^process_resident_memory_bytes /m);
+    assert.equal((await run(image.healthCheck)).code, 0);
+    const { code, output } = await service.stop();
+    assert.equal(code, 0);
+    assert.doesNotMatch(output, /"level":"error"|cannot be written|check the configuration/);
+  }
 });

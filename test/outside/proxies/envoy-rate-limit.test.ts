@@ -11,6 +11,7 @@ import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { parse } from "yaml";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
+import { limit as limitOf, startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -93,6 +94,12 @@ function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
       costing("/peek", { number: 0 }),
       costing("/refund", { number: 2, is_negative_hits: true }),
       route("/plan", { rate_limits: [by("user", { limit })] }),
+      {
+        ...route("/payer", { rate_limits: [by("team"), by("user")] }),
+        response_headers_to_add: [
+          { header: { key: "x-payer", value: `%DYNAMIC_METADATA(${FILTER}:metadata:payer:name)%` } },
+        ],
+      },
       route("/", { rate_limits: [by("team"), by("user")] }),
     ],
   });
@@ -239,7 +246,9 @@ test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
   const directory = writeFiles(context, {
     "config/edge.yaml": `{ domain: edge, descriptors: [{ key: user, value: a*, rate_limit: ${limit} }] }`,
   });
-  const { code } = codeBlocks("docs/coming-from/envoy-ratelimit.md")[0]!;
+  const { code } = codeBlocks("docs/coming-from/envoy-ratelimit.md").find((one) =>
+    one.code.includes("files:"),
+  )!;
   const local = code.replace("0.0.0.0", "127.0.0.1").replace(/redis:\S+/, "memory");
   const service = await startTidegate(local.replace("ratelimit/config", join(directory, "config")));
   const envoy = await startProxy(service.grpcPort);
@@ -278,4 +287,29 @@ test("the files and the command of the page give a 429, and requests pass withou
   await once(standIn.listen(service.grpcPort, "127.0.0.1"), "listening");
   await run(block("for i"));
   assert.deepEqual([...timeouts], ["60000"]);
+});
+
+test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redis fails", async (context) => {
+  const redis = await startRedis();
+  context.after(redis.stop);
+  const quota = (key: string, count: number) =>
+    `{ key: ${key}, quota_mode: true, ${limitOf(count)}, metadata: { payer: { name: ${key} } } }`;
+  const { addresses } = await startRatelimit(
+    context,
+    `{ domain: edge, descriptors: [${quota("team", 1)}, ${quota("user", 2)}] }`,
+    { REDIS_URL: `127.0.0.1:${redis.port}`, RESPONSE_DYNAMIC_METADATA: "true" },
+  );
+  const envoy = await startProxy(addresses.grpc.port);
+  context.after(envoy.stop);
+  const next = async (name: string) => {
+    const headers = { "x-user": name, "x-team": name };
+    const response = await fetch(`${envoy.url}/payer`, { headers });
+    return `${response.status} ${response.headers.get("x-payer")}`;
+  };
+  assert.deepEqual(
+    [await next("ann"), await next("ann"), await next("ann")],
+    ["200 team", "200 user", "429 null"],
+  );
+  await redis.stop();
+  assert.equal(await next("bob"), "500 null");
 });

@@ -69,11 +69,15 @@ test(
       const redis = await startRedis();
       t.after(redis.stop);
       terminal.ports[6379] = redis.port;
-      await terminal.write("tidegate.yaml", block("files:").replace("0.0.0.0", "127.0.0.1"));
       await terminal.write(
         "ratelimit/config/edge.yaml",
         "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 2 } }] }",
       );
+      await terminal.start(block("tidegate ratelimit"));
+      const body = '{"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"a"}]}]}';
+      await eventually(() => terminal.run(`curl -sf 127.0.0.1:8080/json -d '${body}'`));
+      await terminal.stop();
+      await terminal.write("tidegate.yaml", block("files:").replace("0.0.0.0", "127.0.0.1"));
       const log = await terminal.start(block("tidegate serve"), "8081");
       await eventually(() => assert.match(log(), /edge\.user/));
       await terminal.run(block("config import"));

@@ -37,6 +37,7 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
     (await post(requestOf(...descriptors))).status;
   const grpc = createGrpcClient(addresses.grpc.port);
   t.after(() => grpc.close());
+  assert.deepEqual([addresses.grpc.host, addresses.admin.host], ["::", "127.0.0.1"]);
   assert.doesNotMatch(service.stderr(), /has no effect|not supported/);
 
   await t.test("/json reads and writes the JSON of protobuf", async () => {

@@ -100,7 +100,12 @@ const TRACES =
 export const VARIABLES: Readonly<Record<string, Row>> = {
   HOST: { to: "own.hosts.http", as: host },
   GRPC_HOST: { to: "own.hosts.grpc", as: host },
-  DEBUG_HOST: { to: "own.hosts.admin", as: host },
+  DEBUG_HOST: {
+    to: "own.hosts.admin",
+    if: (read) => Boolean(read("DEBUG_HOST") || !read("TIDEGATE_ADMIN_TOKEN")),
+    default: "127.0.0.1",
+    as: host,
+  },
   PORT: { to: "ports.http", as: number },
   GRPC_PORT: { to: "ports.grpc", as: number },
   DEBUG_PORT: { to: "ports.admin", as: number },
