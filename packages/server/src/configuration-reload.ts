@@ -10,6 +10,7 @@ import { inSlices, nextTurn, type Steps } from "./base/timers.ts";
 import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
+import type { Amendment } from "./doors/door.ts";
 import { NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import type { ServiceNode } from "./node/service-node.ts";
 import type { Surroundings } from "./telemetry/surroundings.ts";
@@ -29,18 +30,25 @@ const RELOADED = Object.entries(configurationSchema.entries).flatMap(([key, sche
   notesOf(schema).reloads ? key : [],
 );
 
-/**
- * Returns a function that applies the policies of a file, and returns its configuration. A file that is wrong or cut
- * off changes nothing.
- * @param open the doors that have opened at the start. The others need a restart.
- */
-export function createReload(
+/** Both return the configuration that is in force now. Call them one at a time. */
+export interface Reloads {
+  /** Applies the policies of a file. A file that is wrong or cut off changes nothing, and returns undefined. */
+  reload(loaded: Reloaded): Promise<Configuration | undefined>;
+  /** See `Amend`. */
+  amend(amendment: Amendment<Configuration>): Promise<Configuration>;
+}
+
+/** @param open the doors that have opened at the start. The others need a restart. */
+export function createReloads(
   running: Configuration,
   open: ReadonlyMap<string, unknown>,
-  { control: { policies, problems }, recorder }: Pick<ServiceNode, "control" | "recorder">,
-  { logger, timers }: Surroundings,
-): (loaded: Reloaded) => Promise<Configuration | undefined> {
+  node: Pick<ServiceNode, "control" | "recorder">,
+  around: Surroundings,
+): Reloads {
+  const { problems } = node.control;
+  const apply = createApply(running, node, around);
   let applied = running;
+  let amendment: Amendment<Configuration> = () => ({});
   const closed = NAMED_DOORS.flatMap(([name, door]) =>
     open.has(name) ? [] : Object.keys(door.schema),
   );
@@ -58,38 +66,57 @@ export function createReload(
     accepted = undefined;
     return undefined;
   };
-  return async (loaded) => {
+  async function reload(loaded: Reloaded) {
     if ("problems" in loaded)
       return refuse(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
-    const { configuration: next, warnings = [], mayBeCut } = loaded;
+    const { configuration: next, warnings, mayBeCut } = loaded;
     if (next === accepted) return undefined;
-    const refusals = await inSlices(findRefusals(applied, next, mayBeCut), timers);
+    const refusals = await inSlices(findRefusals(applied, next, mayBeCut), around.timers);
     if (refusals.length > 0) return refuse(refusals);
-    const { fileHash } = policies;
-    // Each of these steps takes some milliseconds with thousands of rules.
-    await nextTurn(timers);
-    const isSame = isDeepStrictEqual({ ...applied, policies: {} }, { ...next, policies: {} });
-    await nextTurn(timers);
-    const rules = policyRulesOf(next, running);
-    await nextTurn(timers);
-    try {
-      const names = await policies.setFile(next, rules);
-      const changed = { policies: names.slice(0, MAX_NAMES), count: names.length };
-      if (names.length > 0)
-        logger.info({ ...changed, fileHash: policies.fileHash }, "reloaded the policies");
-    } catch (error) {
-      return refuse([messageOf(error)]);
-    }
-    if (policies.fileHash !== fileHash || !isSame) {
-      for (const warning of warnings) logger.warn({ warning }, "check the configuration");
-      recorder?.reloaded();
-    }
+    const amended = await apply({ ...next, ...amendment(next) }, warnings).catch((error) =>
+      refuse([messageOf(error)]),
+    );
+    if (amended === undefined) return undefined;
     [applied, accepted] = [next, next];
     const restarts = fixed
       .filter((name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)))
       .map((name) => `${name} was changed in the file; restart to apply it`);
     problems.set("file", []);
     problems.set("restart", restarts);
+    return amended;
+  }
+  async function amend(next: Amendment<Configuration>) {
+    const amended = await apply({ ...applied, ...next(applied) });
+    amendment = next;
+    return amended;
+  }
+  return { reload, amend };
+}
+
+/** Returns a function that puts the policies of a configuration in force, or rejects and changes nothing. */
+function createApply(
+  running: Configuration,
+  { control: { policies }, recorder }: Pick<ServiceNode, "control" | "recorder">,
+  { logger, timers }: Surroundings,
+) {
+  let inForce = running;
+  return async (next: Configuration, warnings: readonly string[] = []) => {
+    const { fileHash } = policies;
+    // Each of these steps takes some milliseconds with thousands of rules.
+    await nextTurn(timers);
+    const isSame = isDeepStrictEqual({ ...inForce, policies: {} }, { ...next, policies: {} });
+    await nextTurn(timers);
+    const rules = policyRulesOf(next, running);
+    await nextTurn(timers);
+    const names = await policies.setFile(next, rules);
+    const changed = { policies: names.slice(0, MAX_NAMES), count: names.length };
+    if (names.length > 0)
+      logger.info({ ...changed, fileHash: policies.fileHash }, "reloaded the policies");
+    if (policies.fileHash !== fileHash || !isSame) {
+      for (const warning of warnings) logger.warn({ warning }, "check the configuration");
+      recorder?.reloaded();
+    }
+    inForce = next;
     return next;
   };
 }

@@ -7,7 +7,7 @@ import { watchCertificates } from "./access/certificates.ts";
 import { createQueue } from "./base/queue.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
-import { createReload, type Reloaded } from "./configuration-reload.ts";
+import { createReloads, type Reloaded, type Reloads } from "./configuration-reload.ts";
 import type { DoorContext, OpenDoor } from "./doors/door.ts";
 import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
@@ -116,7 +116,7 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const reload = createReloads(createReload(configuration, doors, node, around), access, doors);
+  const reload = startDoors(createReloads(configuration, doors, node, around), access, doors);
   let drained: Promise<void> | undefined;
   return {
     addresses,
@@ -127,20 +127,23 @@ export async function startService(
   };
 }
 
-/** Applies one file after another: first its policies, and then the callers and doors that use them. */
-function createReloads(
-  applyPolicies: ReturnType<typeof createReload>,
+/** Applies files and amendments one after another: first the policies, and then the callers and doors that use them. */
+function startDoors(
+  reloads: Reloads,
   access: Access,
   doors: ReadonlyMap<string, OpenDoor<Configuration>>,
 ): Service["reload"] {
   const queue = createQueue();
-  return (loaded) =>
+  const apply = (applyPolicies: () => Promise<Configuration | undefined>) =>
     queue(async () => {
-      const next = await applyPolicies(loaded);
+      const next = await applyPolicies();
       if (next === undefined) return;
       access.update(next);
       for (const door of doors.values()) door.reload?.(next);
     });
+  for (const door of doors.values())
+    door.start?.((amendment) => apply(() => reloads.amend(amendment)));
+  return (loaded) => apply(() => reloads.reload(loaded));
 }
 
 /** Loads OpenTelemetry only if it is used. */

@@ -47,6 +47,8 @@ export interface Door<
 export interface OpenDoor<Settings = unknown> {
   /** Set if the door has a port of its own. */
   readonly address?: Address;
+  /** Runs when all doors are open. */
+  start?(amend: Amend<Settings>): void;
   /** Applies a reloaded configuration. Its policies are already in force. */
   reload?(settings: Settings): void;
   /**
@@ -55,6 +57,13 @@ export interface OpenDoor<Settings = unknown> {
    */
   drain?(graceMs: number): void | Promise<void>;
 }
+
+/**
+ * Adds settings to those of the file, now and after each reload. The next call replaces them. It rejects, and changes
+ * nothing, if the result does not fit the running service.
+ */
+export type Amend<Settings> = (amendment: Amendment<Settings>) => Promise<void>;
+export type Amendment<Settings> = (file: Settings) => Partial<Settings>;
 
 /** The parts of the service that doors use. */
 export interface DoorContext extends CallParts, Listening, Surroundings {

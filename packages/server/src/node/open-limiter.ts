@@ -4,6 +4,7 @@ import {
   type Clock,
   type CoordinationName,
   createLimiter,
+  fixedWindow,
   type Limiter,
   type Store,
   type Timer,
@@ -47,6 +48,7 @@ export interface WatchedLimiter {
 }
 
 const CLOSE_TIMEOUT_MS = 1_000;
+const PLACEHOLDER = fixedWindow({ limit: 1, window: "1s" });
 
 /** Does not wait for the store. */
 export async function openLimiter(
@@ -134,9 +136,11 @@ async function createOrClose(
     name,
     parts.gossip ? one : { ...one, overrides: [] },
   ]);
+  // A limiter needs a policy at its start, and those of xDS come later.
+  const isEmpty = policies.length === 0;
   try {
-    return createLimiter({
-      policies: Object.fromEntries(policies),
+    const limiter = createLimiter<string>({
+      policies: isEmpty ? { none: { limits: [PLACEHOLDER] } } : Object.fromEntries(policies),
       coordination,
       defaultPolicy,
       expectedNodes,
@@ -147,6 +151,8 @@ async function createOrClose(
       timer,
       gossip: parts.gossip?.gossip,
     });
+    if (isEmpty) limiter.deletePolicy("none");
+    return limiter;
   } catch (error) {
     await parts.gossip?.transport.close();
     throw error;

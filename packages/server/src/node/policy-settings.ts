@@ -45,7 +45,7 @@ const schema = {
     default: {},
     reloads: true,
     description: "at least one [policy](#policies), by name",
-    otherwise: "required without `envoy.files`",
+    otherwise: "required without `envoy.files` or `envoy.xds`",
   }),
   defaultPolicy: optional(policyReference, {
     description:
@@ -77,6 +77,10 @@ export function requirePolicy(
   return undefined;
 }
 
+export function hasImportedPolicies(loading: Loading): boolean {
+  return loading.isSet("envoy.files") || loading.isSet("envoy.xds");
+}
+
 /** Returns the limits of a policy, and of all its plans and overrides. */
 export function allLimitsOf({ limits, plans = {}, overrides = [] }: PolicyOptions): Limit[] {
   return [
@@ -100,7 +104,7 @@ export const policyFeature = {
   },
   check(settings, loading) {
     const all = Object.entries(settings.policies);
-    if (all.length === 0 && !loading.isSet("envoy.files")) {
+    if (all.length === 0 && !hasImportedPolicies(loading)) {
       const wrong = loading.isSet("policies")
         ? `must have at least one policy, such as ${EXAMPLE}`
         : `is missing: write at least one, such as policies: ${EXAMPLE}`;

@@ -4,6 +4,7 @@ import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node
 import type { CheckRequest } from "tidegate";
 import type { Timers } from "../../base/timers.ts";
 import { PREFIX_BYTES, prefixed } from "../../net/http2/message-prefix.ts";
+import { describeFailure } from "../../net/http2/status.ts";
 import { tag, WIRE, WireReader } from "../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../net/protobuf/wire-writer.ts";
 import type { Credentials } from "../credentials.ts";
@@ -57,7 +58,8 @@ export function createGrpcClient(
         // If the call was waiting for the connection, the error of the connection is the cause.
         call.on("error", (error) => reject(error.cause ?? error));
       });
-      if (trailers["grpc-status"] !== "0") throw new Error(reasonOf({ ...headers, ...trailers }));
+      if (trailers["grpc-status"] !== "0")
+        throw new Error(describeFailure({ ...headers, ...trailers }));
       return readAllowed(Buffer.concat(chunks));
     },
     close: () => session?.destroy(),
@@ -70,23 +72,6 @@ function encodeCheck({ policy = "", key, cost }: CheckRequest): Buffer {
   writer.string(KEY, key);
   if (typeof cost === "number") writer.presentInt64(COST, cost);
   return prefixed(writer.finish());
-}
-
-/** Returns why a call failed. */
-function reasonOf(headers: IncomingHttpHeaders): string {
-  const { "grpc-status": grpc, ":status": http } = headers;
-  if (grpc !== undefined) return `gRPC status ${grpc}: ${decodeDetails(headers)}`;
-  if (http !== undefined) return `HTTP status ${http} without a gRPC status`;
-  return "the connection was closed";
-}
-
-/** gRPC percent-encodes the details. */
-function decodeDetails({ "grpc-message": details = "" }: IncomingHttpHeaders): string {
-  try {
-    return decodeURIComponent(details.toString());
-  } catch {
-    return details.toString();
-  }
 }
 
 /** Reads the first field of a CheckLimitResponse. It is absent if the request was denied. */

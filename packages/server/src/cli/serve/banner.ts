@@ -30,7 +30,9 @@ export function writeBanner(facts: BannerFacts): string {
   const { addresses, configuration, file, paint } = facts;
   const { http, grpc, admin } = addresses;
   const policy =
-    "login" in configuration.policies ? "login" : Object.keys(configuration.policies)[0]!;
+    "login" in configuration.policies
+      ? "login"
+      : (Object.keys(configuration.policies)[0] ?? "POLICY");
   const body = `{"policy":"${policy}","key":"user:42"}`;
   const scheme = configuration.tls.cert === undefined ? "http" : "https";
   const flags = flagsOf(configuration, policy);

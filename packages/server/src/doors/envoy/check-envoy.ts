@@ -3,10 +3,17 @@
 import { show } from "tidegate/validation";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
-import { type LimiterSettings, requirePolicy } from "../../node/policy-settings.ts";
+import { checkPemFiles } from "../../config/pem-files.ts";
+import {
+  hasImportedPolicies,
+  type LimiterSettings,
+  requirePolicy,
+} from "../../node/policy-settings.ts";
 import type { ProxyUse } from "../proxy-policy.ts";
 import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
 import { isTokenBucket } from "./quota/quota-rules.ts";
+import type { ImportedLimits } from "./ratelimit/ratelimit-import.ts";
+import { checkXds } from "./xds-settings.ts";
 
 /** A setting of a domain that names a policy. */
 export interface PolicyUse extends ProxyUse {
@@ -32,25 +39,32 @@ function* usesOfRules(rules: readonly DescriptorRule[], start: Path): Generator<
   }
 }
 
-/** A policy of the file replaces an imported one of the same name. */
-export async function importFiles(
-  { envoy, policies, coordination }: EnvoySettings & LimiterSettings,
-  loading: Loading,
-) {
-  const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
-  if (files === undefined) return {};
+/** Replaces `envoy.files` by their limits, and the names of the files of xDS by full paths. */
+export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, loading: Loading) {
+  if (settings.envoy === undefined) return {};
+  const { files, xds, ...others } = settings.envoy;
+  const envoy = { ...others, ...(xds && { xds: checkPemFiles("envoy.xds", xds, loading) }) };
+  if (files === undefined) return { envoy };
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
   const imported = readRatelimitFiles(files, (name) => loading.watch(name));
   const place = loading.sources.file?.placeOf(["envoy", "files"]);
   for (const problem of imported.problems) loading.problems.push({ place, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
-  for (const name of Object.keys(domains).filter((one) => imported.domains.has(one)))
+  for (const name of Object.keys(envoy.domains).filter((one) => imported.domains.has(one)))
     loading.report(["envoy", "domains", name], {
       wrong: "is also in envoy.files: keep one of them",
     });
+  return withImported({ ...settings, envoy }, imported);
+}
+
+/** Adds imported limits to `policies` and `envoy`. A policy or domain of the file replaces one of the same name. */
+export function withImported(
+  { envoy = { domains: {} }, policies, coordination }: EnvoySettings & LimiterSettings,
+  imported: ImportedLimits,
+) {
   const added = [...imported.policies]
     .filter(([name]) => !Object.hasOwn(policies, name))
-    .map(([name, options]) => [name, { ...fileDefaults, ...options }]);
+    .map(([name, options]) => [name, { ...envoy.fileDefaults, ...options }]);
   // Gossip cannot count the limits that Envoy sends. If it sends one, the rules decide, with a warning.
   const usable = Array.from(imported.domains, ([name, domain]) => {
     const { overridePolicy, ...rules } = domain;
@@ -61,14 +75,15 @@ export async function importFiles(
   });
   return {
     policies: { ...policies, ...Object.fromEntries(added) },
-    envoy: { ...others, domains: { ...domains, ...Object.fromEntries(usable) } },
+    envoy: { ...envoy, domains: { ...Object.fromEntries(usable), ...envoy.domains } },
   };
 }
 
 export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: Loading): void {
-  const { domains = {}, quotas = [] } = settings.envoy ?? {};
-  if (loading.isSet("envoy.fileDefaults") && !loading.isSet("envoy.files"))
-    loading.report("envoy.fileDefaults", { wrong: "needs envoy.files", atKey: true });
+  const { domains = {}, quotas = [], xds } = settings.envoy ?? {};
+  if (loading.isSet("envoy.fileDefaults") && !hasImportedPolicies(loading))
+    loading.report("envoy.fileDefaults", { wrong: "needs envoy.files or envoy.xds", atKey: true });
+  if (xds !== undefined) checkXds(xds, loading);
   for (const [name, domain] of Object.entries(domains)) {
     const uses = policyUsesOf(name, domain);
     for (const { path, setting, policy } of uses)

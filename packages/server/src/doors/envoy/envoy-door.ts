@@ -5,13 +5,14 @@ import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Door } from "../door.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { proxyProblems } from "../proxy-policy.ts";
-import { checkEnvoy, importFiles, type PolicyUse, policyUsesOf } from "./check-envoy.ts";
+import { checkEnvoy, completeEnvoy, type PolicyUse, policyUsesOf } from "./check-envoy.ts";
 import { type DescriptorRule, type EnvoySection, envoySchema } from "./envoy-settings.ts";
 import { findQuotaWarnings, sayQuotas } from "./quota/quota-rules.ts";
+import { XdsLimits } from "./xds/xds-limits.ts";
 
 export const envoyDoor: Door<typeof envoySchema> = {
   schema: envoySchema,
-  complete: importFiles,
+  complete: completeEnvoy,
   check: checkEnvoy,
   warn: findQuotaWarnings,
   validatePolicy: (policy, { envoy }) =>
@@ -20,7 +21,9 @@ export const envoyDoor: Door<typeof envoySchema> = {
     const names = Object.keys(settings.envoy?.domains ?? {});
     const Envoy =
       names.length > 0 ? [`rate limit service on the gRPC port, for ${sayFirst(names)}`] : [];
-    return { Envoy, Quotas: sayQuotas(settings) };
+    const { url, nodeId } = settings.envoy?.xds ?? {};
+    const xDS = url ? [`limits for Envoy from ${url}, as the node ${nodeId}`] : [];
+    return { Envoy, xDS, Quotas: sayQuotas(settings) };
   },
   keyForms({ envoy }) {
     const domains = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {
@@ -41,11 +44,20 @@ export const envoyDoor: Door<typeof envoySchema> = {
     const quotas = new QuotaService(context, envoy);
     const services = [new RateLimitService(context, envoy), quotas];
     context.grpcServices.push(...services);
+    let xds: XdsLimits | undefined;
     return {
+      start(amend) {
+        xds = new XdsLimits(context, amend);
+        xds.follow(envoy.xds);
+      },
       reload(settings) {
         for (const service of services) service.reload(settings.envoy);
+        xds?.follow(settings.envoy?.xds);
       },
-      drain: () => quotas.close(),
+      drain() {
+        xds?.stop();
+        return quotas.close();
+      },
     };
   },
 };

@@ -20,6 +20,7 @@ import {
 import { fileName } from "../../config/file-name.ts";
 import { policyReference } from "../../node/policy-settings.ts";
 import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "./rule-schema.ts";
+import { xdsSection } from "./xds-settings.ts";
 
 const DOMAIN = "{ descriptors: [{ key: user, policy: api }] }";
 const QUOTA = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
@@ -123,9 +124,15 @@ const entries = {
     description:
       "[files of envoyproxy/ratelimit](coming-from/envoy-ratelimit.md), or their folders",
   }),
+  xds: optional(xdsSection, {
+    description: "[a control plane that sends such limits](envoy-gateway.md#settings)",
+  }),
   fileDefaults: optional(
     section({ deadline, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),
-    { description: "`deadline`, `onStoreFailure`, `shadow` and `nearLimit` for their policies" },
+    {
+      description:
+        "`deadline`, `onStoreFailure`, `shadow` and `nearLimit` for the policies of both",
+    },
   ),
   quotas: optional(list(quota, `a list of rules such as [${QUOTA}]`), {
     description:
@@ -139,6 +146,6 @@ export const envoySchema = {
 
 export type Domain = OutputOf<typeof domain>;
 export type QuotaRule = OutputOf<typeof quota>;
-/** The load replaces `files` and `fileDefaults` by their policies and domains. */
+/** The load replaces `files` by their policies and domains. */
 export type EnvoySection = SectionOf<typeof entries>;
 export type EnvoySettings = SectionOf<typeof envoySchema>;

@@ -16,7 +16,7 @@ export const RULE_EXAMPLE = "{ key: user }";
 
 /** The entries that match an entry of a descriptor. */
 export const matchEntries = {
-  key: described(text('a name without "*", such as user', /^[^*]+$/), "the key of the entry"),
+  key: described(text("a name such as user", /./), "the key of the entry"),
   value: optional(text(), {
     description: "a value, or a pattern with `*` for any run of characters",
     otherwise: "every value",
@@ -38,14 +38,17 @@ export const looseFlag = checked(
   { type: ["boolean", "string"] },
 );
 
+export function idOf({ key, value = "" }: Match): string {
+  return JSON.stringify([key, value]);
+}
+
 /** Reports each rule whose key and value are in `seen`, and adds those of the others. */
 export function reportRepeats(
   rules: readonly Match[],
   report: ReportProblem,
   seen = new Set<string>(),
 ) {
-  for (const [index, { key, value = "" }] of rules.entries()) {
-    const id = JSON.stringify([key, value]);
+  for (const [index, id] of rules.map(idOf).entries()) {
     if (seen.has(id))
       report({ path: [index], wrong: "has the key and value of an earlier rule: join the two" });
     seen.add(id);

@@ -1,5 +1,6 @@
 // Statuses of gRPC, and how they are sent.
 
+import type { IncomingHttpHeaders } from "node:http2";
 import { literal } from "./hpack.ts";
 
 export const STATUS = {
@@ -50,4 +51,21 @@ function encode({ code, details }: CallStatus): Buffer {
   // Cut between characters, never in an escape.
   if (text.length > MAX_DETAILS) text = text.slice(0, MAX_DETAILS).replace(/%.?$/, "");
   return Buffer.concat([literal("grpc-status", `${code}`), literal("grpc-message", text)]);
+}
+
+/** For a client: returns why a call failed, by its headers and trailers. */
+export function describeFailure(headers: IncomingHttpHeaders): string {
+  const { "grpc-status": grpc, ":status": http } = headers;
+  if (grpc !== undefined) return `gRPC status ${grpc}: ${decodeDetails(headers)}`;
+  if (http !== undefined) return `HTTP status ${http} without a gRPC status`;
+  return "the connection was closed";
+}
+
+/** gRPC percent-encodes the details. */
+function decodeDetails({ "grpc-message": details = "" }: IncomingHttpHeaders): string {
+  try {
+    return decodeURIComponent(details.toString());
+  } catch {
+    return details.toString();
+  }
 }

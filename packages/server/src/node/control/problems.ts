@@ -5,6 +5,7 @@ import type { Logger } from "../../telemetry/logger.ts";
 
 /** The dashboard folds all problems but the first. Those of Envoy go first, because they switch limits off. */
 export const TOPICS = [
+  "xds",
   "envoy",
   "gate",
   "file",

@@ -86,6 +86,45 @@ test("config import prints a file with the same configuration", async (context) 
   assert.deepEqual(imported.configuration, configuration);
 });
 
+test("a name that is too long keeps its end, and a route without a host has a plain key", async (context) => {
+  const route = "httproute/shop/checkout/rule/0/match/0/*";
+  const limit = "rate_limit: { unit: year, requests_per_unit: 9 }";
+  const below = (key: string) => `descriptors: [{ key: ${key}, ${limit} }]`;
+  const { ask, configuration, http } = await serveFiles(context, {
+    "tidegate.yaml": "envoy: { files: a.yaml }",
+    "a.yaml": withRule(`
+      { key: "${route}", value: "${route}", ${below("rule-1-match-0")} },
+      { key: service, value: ${"long-".repeat(12)}name, ${below("customer")} }`),
+  });
+  const names = Object.keys(configuration.policies);
+  assert.deepEqual(
+    names.map((name) => name.replace(/-[\da-f]{8}$/, "")),
+    [
+      "edge.httproute-shop-checkout-r0m0.r1m0",
+      `${"long-".repeat(8)}name.customer`,
+      "edge-overrides",
+    ],
+  );
+  assert.equal(await ask(`${route}=${route} rule-1-match-0=ann`), "OK 8");
+  const { json } = await http("POST", "/v1/check", { policy: names[0], key: "ann" });
+  assert.equal((json as { remaining: number }).remaining, 7);
+});
+
+test("the ConfigMaps of a manifest are unpacked", async (context) => {
+  const map = (data: object) => JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", data });
+  const plain = await serveFiles(context, inFile(EDGE));
+  const entries = { "edge.yaml": EDGE, "statsd.conf": "mappings: []" };
+  for (const manifest of [
+    `kind: ConfigMap\ndata:\n  edge.yaml: |\n${EDGE.replace(/^/gm, "    ")}`,
+    `---\nkind: Service\n---\n${map(entries)}\n---\n`,
+    `{ "kind": "List", "items": [${map(entries)}] }`,
+  ])
+    assert.deepEqual(
+      (await serveFiles(context, inFile(manifest))).configuration,
+      plain.configuration,
+    );
+});
+
 test("fileDefaults apply to the policies of the files, and a policy of the same name replaces one", async (context) => {
   const { ask } = await serveFiles(context, {
     ...FILES,
@@ -132,6 +171,18 @@ for (const [files, expected] of [
   [inFile(withRule("{ key: a, ratelimit: {} }")), 'did you mean "rate_limit"'],
   [inFile(withRule("{ key: a, share_threshold: true }")), 'needs a value with "*"'],
   [inFile(withRule("&a { key: a, descriptors: [*a] }")), "at most 72 levels"],
+  [inFile("{ kind: ConfigMap, data: { a: b } }"), "no entry of its ConfigMap has a domain"],
+  [inFile('{ kind: ConfigMap, data: { b.yaml: "domain: []" } }'), "a.yaml#b.yaml:1:9: domain must"],
+  [
+    inSection("xds: { url: 'gateway:18001', nodeId: a }"),
+    "url must be a scheme, a host and a port",
+  ],
+  [inSection("xds: { url: 'http://a:1' }"), "nodeId is missing"],
+  [inSection("xds: { url: 'http://a:1', nodeId: a, serverName: b }"), "needs a url with https://"],
+  [
+    inSection("xds: { url: 'https://a:1', nodeId: a, ca: a.yaml }"),
+    "the certificate of an authority",
+  ],
   [inLimit("unit: hours"), "rate_limit.unit must be"],
   [inLimit("unit: day, unlimited: true"), "either a unit"],
   [inLimit("unit: day, requests_per_unit: -1"), "requests_per_unit must be"],

@@ -2,17 +2,15 @@
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { PolicyOptions } from "tidegate";
 import { messageOf, show } from "tidegate/validation";
 import type { FileProblem } from "tidegate-schema";
-import type { Domain } from "../envoy-settings.ts";
-import { RatelimitImport } from "./ratelimit-import.ts";
+import { parseAllDocuments } from "yaml";
+import { type ImportedLimits, RatelimitImport } from "./ratelimit-import.ts";
 
-export interface RatelimitFiles {
-  readonly policies: ReadonlyMap<string, PolicyOptions>;
-  readonly domains: ReadonlyMap<string, Domain>;
+const HAS_DOMAIN = /\bdomain["']? *:/;
+
+export interface RatelimitFiles extends ImportedLimits {
   readonly problems: readonly FileProblem[];
-  readonly warnings: readonly string[];
 }
 
 /** Reads files, and all files below folders that are not hidden. `resolve` returns the full path of a name. */
@@ -28,7 +26,7 @@ export function readRatelimitFiles(
     const stats = statSync(path);
     if (!stats.isDirectory()) {
       // envoyproxy/ratelimit reads every file, whatever its name.
-      const hasDomain = () => stats.isFile() && /\bdomain["']? *:/.test(readFileSync(path, "utf8"));
+      const hasDomain = () => stats.isFile() && HAS_DOMAIN.test(readFileSync(path, "utf8"));
       if (isNamed || /\.ya?ml$/.test(name) || hasDomain()) return [name];
       skipped.push(`${show(name)} is not read, because it has no domain`);
       return [];
@@ -42,14 +40,33 @@ export function readRatelimitFiles(
       const found = list(name, true);
       if (found.length === 0)
         problems.push({ message: `the folder ${show(name)} has no file with a domain` });
-      for (const one of found) {
-        const bytes = readFileSync(resolve(one));
+      for (const [one, bytes] of found.flatMap((one) => unpack(one, readFileSync(resolve(one)))))
         for (const problem of imported.add(one, bytes)) problems.push(problem);
-      }
     } catch (error) {
       problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });
     }
   }
   const { warnings, ...read } = imported.finish();
   return { ...read, warnings: [...warnings, ...skipped], problems };
+}
+
+/**
+ * Returns the files in the ConfigMaps of a manifest of Kubernetes, named as "manifest.yaml#config.yaml". Any other file
+ * is returned as it is.
+ */
+function unpack(name: string, bytes: Buffer): [string, Buffer][] {
+  if (!/\bkind["']? *: *["']?ConfigMap\b/.test(bytes.toString())) return [[name, bytes]];
+  const objects = parseAllDocuments(bytes.toString()).flatMap((document) => {
+    if (document.errors.length > 0) throw document.errors[0];
+    // `kubectl get` prints several objects as a list.
+    const object = document.toJS();
+    return object?.items ?? object ?? [];
+  });
+  const maps = objects.filter(({ kind }) => kind === "ConfigMap");
+  if (maps.length === 0) return [[name, bytes]];
+  const files = maps
+    .flatMap(({ data }) => Object.entries<string>(data ?? {}))
+    .filter(([, text]) => HAS_DOMAIN.test(text));
+  if (files.length === 0) throw new Error("no entry of its ConfigMap has a domain");
+  return files.map(([entry, text]) => [`${name}#${entry}`, Buffer.from(text)]);
 }

@@ -11,12 +11,18 @@ import {
   type Path,
   parse,
   policyName,
+  type SchemaProblem,
 } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import type { DescriptorRule, Domain } from "../envoy-settings.ts";
-import { reportRepeats } from "../rule-schema.ts";
+import { idOf, reportRepeats } from "../rule-schema.ts";
 import { windowOf } from "../units.ts";
-import { CENTURY_SECONDS, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
+import {
+  CENTURY_SECONDS,
+  type RatelimitFile,
+  type RatelimitRule,
+  ratelimitFile,
+} from "./ratelimit-schema.ts";
 
 const BY_POLICY = "metrics are by policy, and the dashboard shows the top keys";
 /** Keys that change no decision, and the reason why they have no effect here. */
@@ -25,6 +31,12 @@ const WITHOUT_EFFECT = [
   ["value_to_metric", BY_POLICY],
   ["metadata", "Tidegate sends no dynamic metadata"],
 ] as const;
+
+export interface ImportedLimits {
+  readonly policies: ReadonlyMap<string, PolicyOptions>;
+  readonly domains: ReadonlyMap<string, Domain>;
+  readonly warnings: readonly string[];
+}
 
 /** A domain while its files are read. */
 interface Draft {
@@ -53,26 +65,37 @@ export class RatelimitImport {
     const { value, problems } = parse(ratelimitFile, file.data);
     const found = [...file.problems, ...problems.map((problem) => file.locate(problem))];
     if (value === undefined) return found;
-    const { domain, descriptors } = value;
+    if (found.length === 0) {
+      const report = (one: SchemaProblem) => found.push(file.locate(below(["descriptors"], one)));
+      reportRepeats(value.descriptors, report, new Set(this.#drafts.get(value.domain)?.seen));
+    }
+    this.addDomain(value, file);
+    return found;
+  }
+
+  /** Whether the domain has a first rule with this key and value. */
+  has(domain: string, rule: RatelimitRule): boolean {
+    return this.#drafts.get(domain)?.seen.has(idOf(rule)) === true;
+  }
+
+  /** Adds valid rules. Those of xDS have no file. */
+  addDomain({ domain, descriptors }: RatelimitFile, file?: YamlFile): void {
     const draft: Draft = this.#drafts.get(domain) ?? {
       rules: [],
       seen: new Set(),
       named: new Map(),
     };
     this.#drafts.set(domain, draft);
-    if (found.length === 0)
-      reportRepeats(
-        descriptors,
-        (one) => found.push(file.locate(below(["descriptors"], one))),
-        draft.seen,
-      );
+    for (const rule of descriptors) draft.seen.add(idOf(rule));
     const convert = (
       rules: readonly RatelimitRule[],
       above: string,
       start: Path,
     ): DescriptorRule[] =>
       rules.map((rule, index) => {
-        const { key, value, share_threshold: shared } = rule;
+        const { key, value } = rule;
+        // Envoy Gateway repeats the name of a route as its value. A "*" in it is the host, and is sent as it is.
+        const shared = rule.share_threshold || (key === value && key.includes("*"));
         const path = [...start, "descriptors", index];
         const text = `${above}.${value ? `${key}_${value}` : key}`;
         this.#warnAbout(rule, path, file);
@@ -81,10 +104,9 @@ export class RatelimitImport {
         return { key, ...(value && { value }), ...limit, ...(shared && { shared }), descriptors };
       });
     for (const rule of convert(descriptors, domain, [])) draft.rules.push(rule);
-    return found;
   }
 
-  finish() {
+  finish(): ImportedLimits {
     const domains = new Map<string, Domain>();
     for (const [name, { rules, named }] of this.#drafts) {
       // Each override brings its own limit, so this one decides no request of Envoy.
@@ -103,10 +125,10 @@ export class RatelimitImport {
     return { domains, policies: this.#policies, warnings: [...this.#warnings.values()] };
   }
 
-  #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile): void {
+  #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile | undefined): void {
     for (const [key, reason] of WITHOUT_EFFECT) {
       if ((rule[key] ?? false) === false || this.#warnings.has(key)) continue;
-      const place = file.placeOf([...path, key], true);
+      const place = file?.placeOf([...path, key], true);
       this.#warnings.set(key, formatProblem({ message: `${key} has no effect: ${reason}`, place }));
     }
   }
@@ -152,9 +174,23 @@ function resolveNames(
   });
 }
 
-/** Returns the text if it is a valid name; otherwise its valid characters and a hash. */
+/** Returns the text if it is a valid name. Otherwise its end, which tells the rules of a domain apart, and a hash. */
 function validName(text: string): string {
   if (parse(policyName, text).value !== undefined) return text;
-  const start = text.replace(/[^\w.-]+/g, "").slice(0, 55);
-  return `${start}-${hash("sha256", text).slice(0, 8)}`.replace(/^[_.-]+/, "");
+  const words = text
+    .split(".")
+    .map(withoutRepeat)
+    .join(".")
+    // Envoy Gateway writes "rule/0/match/1" after a route, and "rule-0-match-1" below it.
+    .replace(/\brule[/-](\d+)[/-]match[/-](-?\d+)/g, "r$1m$2")
+    .replace(/[^\w.-]+/g, "-");
+  const end = words.length > 55 ? words.slice(-55).replace(/^[^.-]{0,12}(?=[.-])/, "") : words;
+  const name = `${end}-${hash("sha256", text).slice(0, 8)}`;
+  return name.replace(/-(?=[.-])/g, "").replace(/^[_.-]+/, "");
+}
+
+/** Returns "a" for "a_a", the text of a rule whose value is its key. */
+function withoutRepeat(text: string): string {
+  const half = text.slice(0, text.length / 2);
+  return text === `${half}_${half}` ? half : text;
 }

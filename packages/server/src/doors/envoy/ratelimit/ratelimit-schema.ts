@@ -6,6 +6,7 @@ import {
   checked,
   checkedText,
   list,
+  type OutputOf,
   optional,
   recursive,
   refine,
@@ -96,3 +97,5 @@ export const ratelimitFile = section(
   { domain: text("the domain of Envoy's rate limit filter", /./), descriptors },
   "{ domain: edge, descriptors: [] }",
 );
+
+export type RatelimitFile = OutputOf<typeof ratelimitFile>;

@@ -1,0 +1,50 @@
+// Keeps the limits of `envoy.xds` beside those of the file. The client is loaded only if that section is set.
+
+import { isDeepStrictEqual } from "node:util";
+import { show } from "tidegate/validation";
+import type { Amend, CommonSettings } from "../../door.ts";
+import { withImported } from "../check-envoy.ts";
+import type { EnvoySettings } from "../envoy-settings.ts";
+import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
+import type { XdsSettings } from "../xds-settings.ts";
+import type { XdsContext } from "./xds-client.ts";
+
+export class XdsLimits {
+  readonly #context: XdsContext;
+  readonly #amend: Amend<EnvoySettings & CommonSettings>;
+  readonly #stopped = new AbortController();
+  #following = new AbortController();
+  #xds: XdsSettings | undefined;
+
+  constructor(context: XdsContext, amend: Amend<EnvoySettings & CommonSettings>) {
+    this.#context = context;
+    this.#amend = amend;
+  }
+
+  /** After a change of the settings, the last limits stay until the new server answers. */
+  async follow(xds: XdsSettings | undefined): Promise<void> {
+    if (isDeepStrictEqual(xds, this.#xds)) return;
+    this.#following.abort();
+    [this.#xds, this.#following] = [xds, new AbortController()];
+    this.#context.node.control.problems.set("xds", []);
+    if (xds === undefined) return;
+    const signal = AbortSignal.any([this.#following.signal, this.#stopped.signal]);
+    const { XdsClient } = await import("./xds-client.ts");
+    const apply = async (limits: ImportedLimits) => (signal.aborted ? [] : this.#apply(limits));
+    await new XdsClient(this.#context, xds, apply, signal).run();
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+  }
+
+  async #apply(limits: ImportedLimits): Promise<string[]> {
+    let hidden: string[] = [];
+    await this.#amend((file) => {
+      if (file.envoy?.xds === undefined) return {};
+      hidden = Object.keys(file.envoy.domains).filter((name) => limits.domains.has(name));
+      return withImported(file, limits);
+    });
+    return hidden.map((name) => `the domain ${show(name)} of xDS is skipped: the file has it too`);
+  }
+}

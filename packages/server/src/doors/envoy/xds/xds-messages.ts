@@ -1,0 +1,100 @@
+// The messages of xDS (envoyproxy.io/docs/envoy/latest/api-docs/xds_protocol) with the fields that Tidegate uses, and
+// its resource ratelimit.config.ratelimit.v3.RateLimitConfig.
+
+import protobuf from "protobufjs";
+import { STATUS } from "../../../net/http2/status.ts";
+import { UNITS } from "../units.ts";
+import type { XdsSettings } from "../xds-settings.ts";
+
+export const RESOURCE_TYPE = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
+
+/** The rules of a domain stay bytes, so that each is read in a step of its own. */
+const PROTO = `syntax = "proto3";
+  message Request { string version = 1; Node node = 2; string type = 4; string nonce = 5; Status error = 6; }
+  message Node { string id = 1; Struct metadata = 3; }
+  message Status { int32 code = 1; string message = 2; }
+  message Response { string version = 1; repeated Any resources = 2; string nonce = 5; }
+  message Any { string type = 1; bytes value = 2; }
+  message Domain { string domain = 2; repeated bytes descriptors = 3; }
+  message Rule {
+    string key = 1; string value = 2; Limit rate_limit = 3; repeated Rule descriptors = 4;
+    bool shadow_mode = 5; bool detailed_metric = 6; bool quota_mode = 7; Struct metadata = 8;
+  }
+  message Limit {
+    Unit unit = 1; uint32 requests_per_unit = 2; bool unlimited = 3; string name = 4; repeated Replaced replaces = 5;
+  }
+  message Replaced { string name = 1; }
+  enum Unit { unknown = 0; ${UNITS.map(({ name, code }) => `${name} = ${code};`).join(" ")} }
+  message Struct { map<string, Value> fields = 1; }
+  message List { repeated Value values = 1; }
+  message Value {
+    oneof kind { double number = 2; string text = 3; bool flag = 4; Struct struct = 5; List list = 6; }
+  }`;
+
+const { root } = protobuf.parse(PROTO, { keepCase: true });
+
+export interface DiscoveryRequest {
+  /** The last version that was accepted on this stream. */
+  readonly version?: string | undefined;
+  /** That of the response which this request answers. */
+  readonly nonce?: string;
+  /** Set to reject that response. */
+  readonly error?: string;
+}
+
+export interface DiscoveryResponse {
+  readonly version: string;
+  readonly nonce: string;
+  readonly resources: readonly { readonly type: string; readonly value: Uint8Array }[];
+}
+
+interface StructValue {
+  readonly struct?: { readonly fields?: Record<string, StructValue> };
+  readonly list?: { readonly values?: StructValue[] };
+}
+
+/** A descriptor as a file of envoyproxy/ratelimit has it, before it is validated. */
+export interface RuleData {
+  key?: string;
+  descriptors?: RuleData[];
+  rate_limit?: object;
+  metadata?: unknown;
+}
+
+export function encodeRequest(xds: XdsSettings, { error, ...request }: DiscoveryRequest): Buffer {
+  const fields = Object.entries(xds.nodeMetadata ?? {}).map(([key, text]) => [key, { text }]);
+  const message = {
+    ...request,
+    type: RESOURCE_TYPE,
+    node: { id: xds.nodeId, metadata: { fields: Object.fromEntries(fields) } },
+    error: error ? { code: STATUS.invalidArgument, message: error } : undefined,
+  };
+  return Buffer.from(root.lookupType("Request").encode(message).finish());
+}
+
+/** @throws Error if the bytes are no such message, as the two functions below do. */
+export function decodeResponse(bytes: Uint8Array): DiscoveryResponse {
+  return root.lookupType("Response").decode(bytes) as never;
+}
+
+export function decodeDomain(bytes: Uint8Array): { domain: string; descriptors: Uint8Array[] } {
+  return root.lookupType("Domain").decode(bytes) as never;
+}
+
+export function decodeRule(bytes: Uint8Array): RuleData {
+  const type = root.lookupType("Rule");
+  return withPlainMetadata(type.toObject(type.decode(bytes), { enums: String }));
+}
+
+function withPlainMetadata(rule: RuleData): RuleData {
+  if (rule.metadata) rule.metadata = plainOf({ struct: rule.metadata });
+  rule.descriptors?.forEach(withPlainMetadata);
+  return rule;
+}
+
+function plainOf({ struct, list, ...scalar }: StructValue): unknown {
+  if (list) return (list.values ?? []).map(plainOf);
+  if (!struct) return Object.values(scalar)[0] ?? null;
+  const entries = Object.entries(struct.fields ?? {});
+  return Object.fromEntries(entries.map(([key, value]) => [key, plainOf(value)]));
+}

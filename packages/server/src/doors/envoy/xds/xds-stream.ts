@@ -1,0 +1,89 @@
+// One stream of the aggregated discovery service, on a connection of its own.
+
+import { connect, type IncomingHttpHeaders } from "node:http2";
+import { readPemFiles } from "../../../config/pem-files.ts";
+import { PREFIX_BYTES, prefixed } from "../../../net/http2/message-prefix.ts";
+import { describeFailure } from "../../../net/http2/status.ts";
+import type { XdsSettings } from "../xds-settings.ts";
+import {
+  type DiscoveryRequest,
+  type DiscoveryResponse,
+  decodeResponse,
+  encodeRequest,
+} from "./xds-messages.ts";
+
+const HEADERS = {
+  ":method": "POST",
+  ":path": "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
+  "content-type": "application/grpc",
+  te: "trailers",
+};
+/** Eight times the bound of gRPC's clients. */
+const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
+/** TCP finds a server that is gone. grpc-go would close a connection that sends HTTP/2 pings this often. */
+const KEEP_ALIVE_MS = 15_000;
+
+export interface XdsStream {
+  /** Never ends by itself: it throws the reason. It reads no further while a response is being applied. */
+  readonly responses: AsyncGenerator<DiscoveryResponse>;
+  /** Whether the server has spoken HTTP/2. */
+  isConnected: boolean;
+  send(request: DiscoveryRequest): void;
+  close(reason?: string): void;
+}
+
+/** @throws Error if a file of TLS cannot be used. */
+export function openXdsStream(xds: XdsSettings): XdsStream {
+  const { ca, cert, key, serverName } = readPemFiles(xds);
+  const session = connect(xds.url, {
+    ca,
+    cert,
+    key,
+    ...(serverName && { servername: serverName }),
+  });
+  let failure: unknown;
+  session.on("error", (error) => (failure ??= error));
+  session.on("connect", (_, socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS));
+  session.on("remoteSettings", () => (stream.isConnected = true));
+  const call = session.request({ ...xds.headers, ...HEADERS });
+  const headers: IncomingHttpHeaders = {};
+  for (const event of ["response", "trailers"])
+    call.on(event, (received) => Object.assign(headers, received));
+  // A server that has ended its side would otherwise wait for the end of ours.
+  call.on("end", () => session.destroy());
+  call.on("error", (error) => (failure ??= error.cause ?? error));
+  async function* read() {
+    try {
+      for await (const message of messagesOf(call)) yield decodeResponse(message);
+    } catch (error) {
+      if (!call.destroyed || headers["grpc-status"] === undefined) throw failure ?? error;
+    }
+    throw failure ?? new Error(describeFailure(headers));
+  }
+  const stream: XdsStream = {
+    responses: read(),
+    isConnected: false,
+    send: (request) => void (call.writable && call.write(prefixed(encodeRequest(xds, request)))),
+    close: (reason) => session.destroy(reason ? new Error(reason) : undefined),
+  };
+  return stream;
+}
+
+async function* messagesOf(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let bytes = Buffer.allocUnsafe(PREFIX_BYTES);
+  let filled = 0;
+  let isPrefix = true;
+  for await (let chunk of source) {
+    for (;;) {
+      const copied = chunk.copy(bytes, filled);
+      [filled, chunk] = [filled + copied, chunk.subarray(copied)];
+      if (filled < bytes.length) break;
+      if (!isPrefix) yield bytes;
+      else if (bytes[0] !== 0) throw new Error("the response is not plain gRPC: check the url");
+      const length: number = isPrefix ? bytes.readUInt32BE(1) : PREFIX_BYTES;
+      if (length > MAX_MESSAGE_BYTES)
+        throw new Error(`a response must have at most ${MAX_MESSAGE_BYTES} bytes, got ${length}`);
+      [bytes, filled, isPrefix] = [Buffer.allocUnsafe(length), 0, !isPrefix];
+    }
+  }
+}
