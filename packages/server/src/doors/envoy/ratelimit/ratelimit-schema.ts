@@ -7,6 +7,7 @@ import {
   checkedText,
   list,
   named,
+  type OutputOf,
   optional,
   parse,
   recursive,
@@ -104,3 +105,5 @@ export const ratelimitFile = section(
   { domain: text("the domain of Envoy's rate limit filter", /./), descriptors },
   "{ domain: edge, descriptors: [] }",
 );
+
+export type RatelimitFile = OutputOf<typeof ratelimitFile>;
