@@ -297,7 +297,10 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
       assert.equal((await ask(8080, "/json", { domain: "edge", descriptors })).overallCode, "OK");
     });
     const metrics = await (await fetch("http://127.0.0.1:9090/metrics")).text();
-    assert.match(metrics, /^ratelimit_service_rate_limit_within_limit{domain="edge",key1="user"} 1/m);
+    assert.match(
+      metrics,
+      /^ratelimit_service_rate_limit_within_limit{domain="edge",key1="user"} 1/m,
+    );
     assert.match(metrics, /^process_resident_memory_bytes /m);
     assert.equal((await run(image.healthCheck)).code, 0);
     const { code, output } = await service.stop();

@@ -11,7 +11,10 @@ import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { parse } from "yaml";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
-import { limit as limitOf, startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
+import {
+  limit as limitOf,
+  startRatelimit,
+} from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -97,7 +100,9 @@ function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
       {
         ...route("/payer", { rate_limits: [by("team"), by("user")] }),
         response_headers_to_add: [
-          { header: { key: "x-payer", value: `%DYNAMIC_METADATA(${FILTER}:metadata:payer:name)%` } },
+          {
+            header: { key: "x-payer", value: `%DYNAMIC_METADATA(${FILTER}:metadata:payer:name)%` },
+          },
         ],
       },
       route("/", { rate_limits: [by("team"), by("user")] }),

@@ -14,7 +14,7 @@ const PREFIX = "ratelimit_service_rate_limit_";
 export const limit = (count: number) =>
   `rate_limit: { unit: year, unit_multiplier: 100, requests_per_unit: ${count} }`;
 
-/** Resolves when /healthcheck answers 200. Without REDIS_URL, the counts are in memory. */
+/** Resolves when the service is ready. Without REDIS_URL, the counts are in memory. */
 export async function startRatelimit(
   context: TestContext,
   rules: string,
@@ -47,7 +47,7 @@ export async function startRatelimit(
   });
   const url = (door: keyof typeof addresses) => `http://127.0.0.1:${addresses[door].port}`;
   const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
-  await eventually(async () => assert.equal(await health(), 200));
+  await eventually(async () => assert.ok((await fetch(`${url("http")}/readyz`)).ok));
   /** Sends text/plain, as `fetch` does by default. */
   const post = (body: object) =>
     fetch(`${url("http")}/json`, { method: "POST", body: JSON.stringify(body) });

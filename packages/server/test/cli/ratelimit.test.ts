@@ -6,7 +6,12 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { credentials } from "@grpc/grpc-js";
 import { eventually } from "../../../../test/support/eventually.ts";
-import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../test/support/redis-server.ts";
+import { startWatched } from "../../../../test/support/sentinel.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { MAX_DETAILED } from "../../src/cli/ratelimit/rule-metrics.ts";
 import { descriptor, requestOf, shouldRateLimit } from "../doors/envoy/support.ts";
@@ -35,8 +40,6 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
   const { post, counts, addresses } = service;
   const send = async (...descriptors: (string | object)[]) =>
     (await post(requestOf(...descriptors))).status;
-  const grpc = createGrpcClient(addresses.grpc.port);
-  t.after(() => grpc.close());
   assert.deepEqual([addresses.grpc.host, addresses.admin.host], ["::", "127.0.0.1"]);
   assert.doesNotMatch(service.stderr(), /has no effect|not supported/);
 
@@ -83,6 +86,17 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
     assert.equal(await next(), undefined);
   });
 
+  service.child.kill("SIGTERM");
+  assert.equal((await service.ended).code, 0);
+});
+
+test("series have a bound, gRPC health has its name, and files are followed", async (t) => {
+  const service = await startRatelimit(t, RULES);
+  const { post, counts, addresses } = service;
+  const send = async (entries: string) => (await post(requestOf(entries))).status;
+  const grpc = createGrpcClient(addresses.grpc.port);
+  t.after(() => grpc.close());
+
   await t.test("callers' values make a bounded number of series", async () => {
     for (let start = 0; start < MAX_DETAILED + 200; start += 200) {
       const many = Array.from({ length: 200 }, (_, index) => `ip=${start + index}`);
@@ -107,12 +121,9 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
   });
 
   await t.test("a changed file applies", async () => {
-    writeFileSync(service.file, RULES.replace(limit(5), limit(50)));
-    await eventually(async () => assert.equal(await send("user=ann"), 200));
+    writeFileSync(service.file, RULES.replace(limit(0), limit(50)));
+    await eventually(async () => assert.equal(await send("user=bot"), 200));
   });
-
-  service.child.kill("SIGTERM");
-  assert.equal((await service.ended).code, 0);
 });
 
 test("a failure of Redis is a gRPC error, but a denial stands and the probe passes", {
@@ -190,6 +201,30 @@ test("SHADOW_MODE admits, and an unsupported variable is reported", {
   assert.doesNotMatch(await response.text(), /dynamicMetadata/);
   assert.equal((await counts())['shadow_mode{domain="edge",key1="user_bot"}'], 1);
   assert.match(stderr(), /USE_STATSD is not supported: set USE_PROMETHEUS=true/);
+});
+
+test("the probe can wait for the first limits of xDS", { skip: onlyLong }, async (t) => {
+  const xds = { CONFIG_TYPE: "GRPC_XDS_SOTW", CONFIG_GRPC_XDS_SERVER_URL: "127.0.0.1:1" };
+  const waits = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
+  const all = await Promise.all(
+    [xds, waits, { ...xds, ...waits }].map((variables) => startRatelimit(t, RULES, variables)),
+  );
+  assert.deepEqual(await Promise.all(all.map(({ health }) => health())), [200, 200, 500]);
+});
+
+test("a Cluster and Sentinels keep the counts", { skip: onlyLong || withoutRedis }, async (t) => {
+  const [cluster, watched] = await Promise.all([startRedisCluster(), startWatched(60_000)]);
+  t.after(() => Promise.all([cluster.stop(), watched.stop()]));
+  for (const variables of [
+    {
+      REDIS_TYPE: "cluster",
+      REDIS_URL: cluster.nodes.map(({ port }) => `127.0.0.1:${port}`).join(),
+    },
+    { REDIS_TYPE: "sentinel", REDIS_URL: `main,127.0.0.1:${watched.sentinel.port}` },
+  ]) {
+    const { post } = await startRatelimit(t, RULES, variables);
+    await eventually(async () => assert.equal((await post(requestOf("ip=1"))).status, 429));
+  }
 });
 
 test("`tidegate serve` says that it ignores the variables", async () => {

@@ -3,7 +3,7 @@
 import { fileURLToPath } from "node:url";
 import protobuf from "protobufjs";
 import { merge } from "../../base/merge.ts";
-import type { Answered } from "../../doors/envoy/rate-limit-service.ts";
+import type { AnsweredRequest } from "../../doors/envoy/rate-limit-service.ts";
 import { findRule } from "../../doors/envoy/rule-tree.ts";
 
 const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
@@ -30,7 +30,7 @@ export function metadataWriter(message: Buffer) {
     limit: limit && `requests_per_unit:${limit.requestsPerUnit ?? 0} unit:${limit.unit}`,
     hitsAddend: hitsAddend && (hitsAddend.value ?? 0),
   }));
-  return (response: Buffer, { request, domain, questions }: Answered): Buffer => {
+  return (response: Buffer, { request, domain, questions }: AnsweredRequest): Buffer => {
     let metadata: unknown;
     for (const [index, one] of questions.entries()) {
       if (!one || one.isDenied || one.alternative === "exhausted") continue;

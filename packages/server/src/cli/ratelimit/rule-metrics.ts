@@ -3,7 +3,7 @@
 
 import { toBytes } from "../../doors/envoy/descriptor-key.ts";
 import type { DescriptorRule } from "../../doors/envoy/envoy-settings.ts";
-import type { Answered } from "../../doors/envoy/rate-limit-service.ts";
+import type { AnsweredRequest } from "../../doors/envoy/rate-limit-service.ts";
 import type { DescriptorEntry } from "../../doors/envoy/read-request.ts";
 import { findRule } from "../../doors/envoy/rule-tree.ts";
 import type { Metric } from "../../telemetry/exposition.ts";
@@ -16,7 +16,7 @@ const COUNTERS = {
   shadow_mode: "Hits over the limit that shadow mode admitted.",
 };
 
-type Series = Record<keyof typeof COUNTERS, number> & { labels: Record<string, string> };
+type RuleCounts = Record<keyof typeof COUNTERS, number> & { labels: Record<string, string> };
 
 /** Most names with callers' values. Further values are counted under the name of their rule. */
 export const MAX_DETAILED = 2_000;
@@ -25,16 +25,17 @@ const MAX_NAMES = 10_000;
 const MAX_NAME_LENGTH = 1_024;
 
 export class RuleMetrics {
-  readonly #series = new Map<string, Series>();
+  readonly #series = new Map<string, RuleCounts>();
   readonly #nearRatio: number;
   #detailed = 0;
 
   /** @param nearLimit such as 0.8 or "80%". */
   constructor(nearLimit: number | string = 0.8) {
-    this.#nearRatio = typeof nearLimit === "string" ? Number.parseFloat(nearLimit) / 100 : nearLimit;
+    this.#nearRatio =
+      typeof nearLimit === "string" ? Number.parseFloat(nearLimit) / 100 : nearLimit;
   }
 
-  count({ request, domain, questions }: Answered, hasFailed: boolean): void {
+  count({ request, domain, questions }: AnsweredRequest, hasFailed: boolean): void {
     for (const [index, question] of questions.entries()) {
       if (question === undefined || question.kind === "refund") continue;
       const { entries, cost: hits = 0 } = request.descriptors[index]!;
@@ -64,7 +65,7 @@ export class RuleMetrics {
   }
 
   /** @param rules the rule of each entry; none if Envoy has sent the limit. */
-  #find(domain: string, entries: DescriptorEntry[], rules: DescriptorRule[]): Series {
+  #find(domain: string, entries: DescriptorEntry[], rules: DescriptorRule[]): RuleCounts {
     const isDetailed = rules.length === 0 || rules.at(-1)!.original?.isDetailed;
     const nameOf = (withValues: boolean) => {
       const parts = entries.slice(0, 2).map(({ key, value }, index) => {
@@ -90,7 +91,7 @@ export class RuleMetrics {
     return this.#add(name);
   }
 
-  #add(wanted: string): Series {
+  #add(wanted: string): RuleCounts {
     const name = this.#series.has(wanted) || this.#series.size < MAX_NAMES ? wanted : "other.other";
     if (this.#series.has(name)) return this.#series.get(name)!;
     const [domain, key1, key2] = name.split(".");

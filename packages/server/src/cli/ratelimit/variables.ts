@@ -1,4 +1,4 @@
-// The variables of envoyproxy/ratelimit, and the setting of each. docs/coming-from/envoy-ratelimit.md has the same table.
+// The variables of envoyproxy/ratelimit, and the setting of each. docs/coming-from/envoy-ratelimit.md lists them.
 
 import { posix } from "node:path";
 import { show } from "tidegate/validation";
@@ -152,7 +152,7 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS: {
     to: "envoy.xds.headers",
     if: usesXds,
-    as: pairs(":"),
+    as: (text) => pairs(":")(text.replace(/(^|,)[^:]*/g, (name) => name.toLowerCase())),
   },
   CONFIG_GRPC_XDS_SERVER_USE_TLS: { as: flag },
   CONFIG_GRPC_XDS_CLIENT_TLS_CERT: { to: "envoy.xds.cert", if: xdsTls },

@@ -26,7 +26,7 @@ const ADMITTED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
 
 /** A request with a question for each descriptor that has a limit. */
-export interface Answered {
+export interface AnsweredRequest {
   readonly request: RateLimitRequest;
   readonly domain: IndexedDomain;
   readonly questions: readonly (DescriptorCall | undefined)[];
@@ -34,7 +34,7 @@ export interface Answered {
 
 export class RateLimitService implements GrpcService {
   /** Receives each message of a known domain. Its result may change the response, or throw a ProblemError. */
-  extension?: (message: Buffer) => (response: Buffer, answered: Answered) => Buffer;
+  extension?: (message: Buffer) => (response: Buffer, answered: AnsweredRequest) => Buffer;
   readonly name = SERVICE;
   readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
   readonly methods: GrpcService["methods"];
