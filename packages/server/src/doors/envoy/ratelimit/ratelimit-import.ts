@@ -181,8 +181,9 @@ function validName(text: string): string {
     .split(".")
     .map(withoutRepeat)
     .join(".")
-    // Envoy Gateway writes "rule/0/match/1" after a route, and "rule-0-match-1" below it.
+    // The long words of Envoy Gateway would push the route out: "rule/0/match/1", and those of a range of addresses.
     .replace(/\brule[/-](\d+)[/-]match[/-](-?\d+)/g, "r$1m$2")
+    .replaceAll(".masked_remote_address_", ".net-")
     .replace(/[^\w.-]+/g, "-");
   const end = words.length > 55 ? words.slice(-55).replace(/^[^.-]{0,12}(?=[.-])/, "") : words;
   const name = `${end}-${hash("sha256", text).slice(0, 8)}`;
