@@ -271,7 +271,7 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
   const redis = await startRedis({ port: 6379 });
   t.after(() => redis.stop());
   const folder = mkdtempSync(join(directory, "limits-"));
-  const limit = "{ unit: year, requests_per_unit: 1000 }";
+  const limit = "{ unit: day, requests_per_unit: 1000 }";
   const rules = `{ domain: edge, descriptors: [{ key: user, rate_limit: ${limit} }] }`;
   writeFileSync(join(folder, "config.yaml"), rules);
   writeFileSync(join(directory, "hosts"), "127.0.0.1 localhost\n");

@@ -121,8 +121,9 @@ test("series have a bound, gRPC health has its name, and files are followed", as
   });
 
   await t.test("a changed file applies", async () => {
-    writeFileSync(service.file, RULES.replace(limit(0), limit(50)));
-    await eventually(async () => assert.equal(await send("user=bot"), 200));
+    assert.equal(await send("ip=0"), 429);
+    writeFileSync(service.file, RULES.replace(limit(1), limit(50)));
+    await eventually(async () => assert.equal(await send("ip=0"), 200));
   });
 });
 

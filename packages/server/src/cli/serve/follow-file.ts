@@ -32,7 +32,7 @@ export function followFile(
     for (const [path, version] of loaded.versions) watched.set(path, version);
     if ("problems" in loaded) return loaded;
     // The first file replaces the example policies at once.
-    const mayBeCut = isFresh && file !== undefined;
+    const mayBeCut = isFresh && (file ?? options.translated) !== undefined;
     // From now on, a missing file is a problem, and does not bring back the example policies.
     file = loaded.file;
     return { ...loaded, configuration: withChangesFile(loaded.configuration, options), mayBeCut };
