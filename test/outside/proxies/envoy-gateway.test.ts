@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { parse } from "yaml";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
-import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
+import { requestOf, writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
@@ -42,7 +42,7 @@ async function startXdsServer(context: TestContext, port: number) {
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
   context.after(() => child.kill("SIGKILL"));
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  const next = async (): Promise<string> => (await lines.next()).value;
+  const next = async () => (await lines.next()).value ?? "the server has ended";
   assert.equal(await next(), "listening");
   return {
     next,
@@ -177,6 +177,26 @@ test("the settings of the page work, and need their certificates", async (t) => 
   const status = await serve({ serverName: "node.tidegate.test" });
   assert.equal(await server.send(limitsOf(1)), "accepted 1");
   await eventually(async () => assert.match(await status(), /shop-r0m0/));
+});
+
+test("quotas and metadata of xDS work as those of a file", async (t) => {
+  const port = await freePort();
+  const server = await startXdsServer(t, port);
+  const { REDIS_URL, ...variables } = variablesOf(port, 0);
+  const service = await startRatelimit(t, "", { ...variables, RESPONSE_DYNAMIC_METADATA: "true" });
+  const metadata = { a: { weight: 0.5 }, b: { tags: [0, false, null, "", {}] } };
+  const descriptors = Object.entries(metadata).map(([value, own], index) => {
+    const rateLimit = { unit: "YEAR", requestsPerUnit: index + 1 };
+    return { key: "backend", value, rateLimit, quotaMode: true, metadata: { [value]: own } };
+  });
+  assert.equal(await server.send([{ name: "quota", domain: "edge", descriptors }]), "accepted 1");
+  const ask = async () => {
+    const response = await service.post(requestOf("backend=a", "backend=b"));
+    return [response.status, JSON.parse(await response.text()).dynamicMetadata.metadata];
+  };
+  assert.deepEqual(await ask(), [200, metadata]);
+  assert.deepEqual(await ask(), [200, { b: metadata.b }]);
+  assert.deepEqual(await ask(), [429, undefined]);
 });
 
 test("the page names the default admin port, and a timeout above the deadline", () => {

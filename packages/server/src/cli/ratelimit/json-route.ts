@@ -17,10 +17,11 @@ import {
 import { ProblemError, problemOf } from "../../base/problem.ts";
 import type { DoorContext } from "../../doors/door.ts";
 import type { RateLimitService } from "../../doors/envoy/rate-limit-service.ts";
+import { fromStruct } from "../../doors/envoy/struct.ts";
 import { MAX_UINT32, UNITS } from "../../doors/envoy/units.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
 import type { AnsweringRoute } from "../../net/http/router.ts";
-import { AS_OBJECT, fromStruct, REQUEST, RESPONSE } from "./messages.ts";
+import { AS_OBJECT, REQUEST, RESPONSE } from "./messages.ts";
 
 const count = whole(0, MAX_UINT32);
 const unit = word(UNITS.map(({ name }) => name.toUpperCase()));

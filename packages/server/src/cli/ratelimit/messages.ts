@@ -5,6 +5,7 @@ import protobuf from "protobufjs";
 import { merge } from "../../base/merge.ts";
 import type { AnsweredRequest } from "../../doors/envoy/rate-limit-service.ts";
 import { findRule } from "../../doors/envoy/rule-tree.ts";
+import { toStruct } from "../../doors/envoy/struct.ts";
 
 const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
 const root = protobuf.loadSync(fileURLToPath(PROTO));
@@ -42,35 +43,4 @@ export function metadataWriter(message: Buffer) {
     // Two messages in a row are read as one.
     return Buffer.concat([response, RESPONSE.encode({ dynamicMetadata }).finish()]);
   };
-}
-
-function toStruct(map: object): object {
-  const entries = Object.entries(map).filter(([, value]) => value !== undefined);
-  return { fields: Object.fromEntries(entries.map(([key, value]) => [key, toValue(value)])) };
-}
-
-function toValue(value: unknown): object {
-  if (value === null) return { nullValue: 0 };
-  if (Array.isArray(value)) return { listValue: { values: value.map(toValue) } };
-  if (typeof value === "object") return { structValue: toStruct(value) };
-  return { [typeof value === "boolean" ? "boolValue" : `${typeof value}Value`]: value };
-}
-
-interface Struct {
-  readonly fields?: Record<string, Value>;
-}
-
-interface Value {
-  readonly structValue?: Struct;
-  readonly listValue?: { readonly values?: Value[] };
-}
-
-export function fromStruct({ fields = {} }: Struct): object {
-  return Object.fromEntries(Object.entries(fields).map(([key, one]) => [key, fromValue(one)]));
-}
-
-function fromValue(value: Value): unknown {
-  if (value.listValue) return (value.listValue.values ?? []).map(fromValue);
-  if (value.structValue) return fromStruct(value.structValue);
-  return "nullValue" in value ? null : Object.values(value)[0];
 }

@@ -101,7 +101,9 @@ export class XdsClient {
   }
 
   async #reject({ version }: DiscoveryResponse, error: string): Promise<void> {
-    this.#report(`version ${show(version)} of the limits cannot be used, and is rejected (${error})`);
+    this.#report(
+      `version ${show(version)} of the limits cannot be used, and is rejected (${error})`,
+    );
     await this.#wait(REJECTION_DELAY_MS);
   }
 

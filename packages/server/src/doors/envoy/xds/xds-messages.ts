@@ -3,6 +3,7 @@
 
 import protobuf from "protobufjs";
 import { STATUS } from "../../../net/http2/status.ts";
+import { fromStruct, toStruct } from "../struct.ts";
 import { UNITS } from "../units.ts";
 import type { XdsSettings } from "../xds-settings.ts";
 
@@ -28,7 +29,10 @@ const PROTO = `syntax = "proto3";
   message Struct { map<string, Value> fields = 1; }
   message List { repeated Value values = 1; }
   message Value {
-    oneof kind { double number = 2; string text = 3; bool flag = 4; Struct struct = 5; List list = 6; }
+    oneof kind {
+      int32 nullValue = 1; double numberValue = 2; string stringValue = 3; bool boolValue = 4;
+      Struct structValue = 5; List listValue = 6;
+    }
   }`;
 
 const { root } = protobuf.parse(PROTO, { keepCase: true });
@@ -48,25 +52,19 @@ export interface DiscoveryResponse {
   readonly resources: readonly { readonly type: string; readonly value: Uint8Array }[];
 }
 
-interface StructValue {
-  readonly struct?: { readonly fields?: Record<string, StructValue> };
-  readonly list?: { readonly values?: StructValue[] };
-}
-
 /** A descriptor as a file of envoyproxy/ratelimit has it, before it is validated. */
 export interface RuleData {
   key?: string;
   descriptors?: RuleData[];
   rate_limit?: object;
-  metadata?: unknown;
+  metadata?: object;
 }
 
 export function encodeRequest(xds: XdsSettings, { error, ...request }: DiscoveryRequest): Buffer {
-  const fields = Object.entries(xds.nodeMetadata ?? {}).map(([key, text]) => [key, { text }]);
   const message = {
     ...request,
     type: RESOURCE_TYPE,
-    node: { id: xds.nodeId, metadata: { fields: Object.fromEntries(fields) } },
+    node: { id: xds.nodeId, metadata: toStruct(xds.nodeMetadata ?? {}) },
     error: error ? { code: STATUS.invalidArgument, message: error } : undefined,
   };
   return Buffer.from(root.lookupType("Request").encode(message).finish());
@@ -87,14 +85,7 @@ export function decodeRule(bytes: Uint8Array): RuleData {
 }
 
 function withPlainMetadata(rule: RuleData): RuleData {
-  if (rule.metadata) rule.metadata = plainOf({ struct: rule.metadata });
+  if (rule.metadata) rule.metadata = fromStruct(rule.metadata);
   rule.descriptors?.forEach(withPlainMetadata);
   return rule;
-}
-
-function plainOf({ struct, list, ...scalar }: StructValue): unknown {
-  if (list) return (list.values ?? []).map(plainOf);
-  if (!struct) return Object.values(scalar)[0] ?? null;
-  const entries = Object.entries(struct.fields ?? {});
-  return Object.fromEntries(entries.map(([key, value]) => [key, plainOf(value)]));
 }
