@@ -117,6 +117,7 @@ export const LAYERS: readonly Layer[] = [
     packages: [],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
+  { files: ["opentelemetry/"], may: [...DOWN, "runtime/"], packages: [] },
   { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/", "runtime/"], packages: [] },
   {
     files: ["index.ts"],

@@ -21,6 +21,7 @@ import {
   isUnavailable,
   OVERLOADED,
   Resender,
+  SERVICE_TEXTS,
   withDegraded,
 } from "tidegate/internal";
 import { countedKey } from "tidegate/validation";
@@ -51,14 +52,6 @@ export interface CallHandlers<Result> {
   readonly held?: Held;
 }
 
-const WARNINGS = {
-  back: "The Tidegate service answers again.",
-  unavailable: (node: string, reason: string | undefined) =>
-    `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
-    "enforced as configured: the fallback decides, and by default admits all requests. Check that the service runs, " +
-    "and the url, token and deadline of the client.",
-};
-
 /** Time to retry for a denial without the service, and between two requests for a newer catalog. */
 const RETRY_MS = 1_000;
 
@@ -81,7 +74,7 @@ export class Remote {
     const timing = createTiming();
     // One for each address: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
-      settings.telemetry ?? createWarningTelemetry(this.#clock, emitWarning, WARNINGS);
+      settings.telemetry ?? createWarningTelemetry(this.#clock, emitWarning, SERVICE_TEXTS);
     const endpoints = settings.urls.map(
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );

@@ -29,7 +29,7 @@ export {
 export { nameOfPart } from "./ports/parts.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";
-export { createWarningTelemetry, emitWarning } from "./runtime/warnings.ts";
+export { createWarningTelemetry, emitWarning, SERVICE_TEXTS } from "./runtime/warnings.ts";
 export { validateGossip } from "./stores/gossip/gossip-options.ts";
 export { CallQueue, type QueuedKind } from "./stores/guarded/call-queue.ts";
 export { Circuit } from "./stores/guarded/circuit.ts";

@@ -1,8 +1,8 @@
 // The dashboard and the alert rules, with a real Prometheus that watches two services under load.
 
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { type ChildProcess, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -18,45 +18,17 @@ import {
 } from "../../support/tidegate-process.ts";
 import { anchorsOf } from "../../tidy/document-rules.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
-
-interface Panel {
-  readonly title: string;
-  readonly targets?: readonly { readonly expr: string }[];
-  /** Of a closed row. */
-  readonly panels?: readonly Panel[];
-}
-
-interface Variable {
-  readonly name: string;
-  readonly allValue?: string;
-  readonly query: string | { readonly query: string };
-}
-
-const ALERTS = "deploy/helm/monitoring/alerts.yaml";
-const dashboard = JSON.parse(read("deploy/helm/monitoring/dashboard.json"));
-const variables: readonly Variable[] = dashboard.templating.list;
-const panels: readonly Panel[] = dashboard.panels.flatMap((panel: Panel) => [
-  panel,
-  ...(panel.panels ?? []),
-]);
-const rules: { alert?: string; annotations?: { runbook_url: string } }[] = parse(
-  read(ALERTS),
-).groups.flatMap((group: { rules: object[] }) => group.rules);
-const alerts = rules.filter(({ alert }) => alert !== undefined);
-
-/** Replaces the variables as Grafana does if nothing is chosen. */
-function fillIn(query: string): string {
-  return variables.reduce(
-    (text, { name, allValue = "" }) => text.replaceAll(`$${name}`, allValue),
-    query.replaceAll("$__rate_interval", "1m"),
-  );
-}
-
-function promtool(args: readonly string[], input = ""): void {
-  const options = { cwd: ROOT, encoding: "utf8", input } as const;
-  const { status, stdout, stderr } = spawnSync("promtool", args, options);
-  assert.equal(status, 0, `${stdout}${stderr}`);
-}
+import {
+  ALERTS,
+  alerts,
+  dashboard,
+  fillIn,
+  panels,
+  promtool,
+  rules,
+  startPrometheus,
+  variables,
+} from "./prometheus.ts";
 
 test("the alert rules fire when they should, and only then", () => {
   promtool(["check", "rules", "--lint=all", "--lint-fatal", ALERTS]);
@@ -193,34 +165,6 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
   settings.policies.load = { limits: [{ algorithm: "adaptive", target: "1s" }] };
   settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };
   return stringify(settings);
-}
-
-/** Starts Prometheus with the settings of Compose, which has other addresses and less hurry. */
-async function startPrometheus(directory: string, services: readonly TidegateProcess[]) {
-  const settings = parse(read("deploy/compose/prometheus.yaml"));
-  settings.global = { scrape_interval: "1s", evaluation_interval: "1s" };
-  settings.scrape_configs[0].static_configs[0].targets = services.map(
-    ({ adminPort }) => `127.0.0.1:${adminPort}`,
-  );
-  const file = join(directory, "prometheus.yaml");
-  writeFileSync(file, stringify(settings));
-  copyFileSync(join(ROOT, ALERTS), join(directory, "alerts.yaml"));
-  promtool(["check", "config", file]);
-  const port = await freePort();
-  const prometheus = spawn(
-    "prometheus",
-    [
-      `--config.file=${file}`,
-      `--storage.tsdb.path=${join(directory, "data")}`,
-      `--web.listen-address=127.0.0.1:${port}`,
-    ],
-    { stdio: "ignore" },
-  );
-  process.on("exit", () => prometheus.kill("SIGKILL"));
-  await eventually(async () => {
-    assert.equal((await fetch(`http://127.0.0.1:${port}/-/ready`)).status, 200);
-  }, 60_000);
-  return { prometheus, api: `http://127.0.0.1:${port}/api/v1` };
 }
 
 /** Sends each service a check of each policy, and a settlement for the adaptive one. */

@@ -144,6 +144,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
     "tidegate",
     "tidegate/express",
     "tidegate/ai",
+    "tidegate/opentelemetry",
     "tidegate-simulator",
     "tidegate/validation",
     "tidegate-server",

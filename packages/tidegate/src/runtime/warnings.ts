@@ -29,6 +29,22 @@ const TEXTS = {
   },
 };
 
+/** The same for a client of the service. */
+export const SERVICE_TEXTS = {
+  back: "The Tidegate service answers again.",
+  unavailable: (node: string, reason: string | undefined) =>
+    `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
+    "enforced as configured: the fallback decides, and by default admits all requests. Check that the service runs, " +
+    "and the url, token and deadline of the client.",
+};
+
+export function memoryFull(policy: string): Warning {
+  const message =
+    `Memory is full of limited keys, so new keys of policy ${policy} share counts, and some are denied too early. ` +
+    "Raise maxBytes, or check that the key does not change with each request.";
+  return { code: "TIDEGATE_MEMORY_FULL", message };
+}
+
 /** Emits a process warning of type "TidegateWarning". Outside Node, writes it to the console. */
 export function emitWarning({ code, message }: Warning): void {
   const node = IS_NODE ? globalThis.process : undefined;

@@ -8,6 +8,7 @@ import express from "express";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
 import { limitFetch } from "tidegate/ai";
 import { rateLimit } from "tidegate/express";
+import { openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
 import { validateNumber } from "tidegate/validation";
 import { startService } from "tidegate-server";
@@ -42,6 +43,14 @@ const denied = await limitFetch({ limiter, budgets })(`${url}v1/responses`, {
 });
 assert.equal((await denied.json()).error.type, "rate_limit_error");
 console.log("tidegate/ai");
+
+const names = [];
+const create = (name) => ({ addCallback: () => names.push(name) });
+const meter = { createObservableCounter: create, createObservableGauge: create };
+const telemetry = openTelemetry({ meter });
+await createLimiter({ policies, telemetry }).check({ policy: "api", key: "a" });
+assert.ok(names.includes("rate_limiter_request_total"));
+console.log("tidegate/opentelemetry");
 
 const { configurations } = await simulate({
   name: "one",

@@ -20,7 +20,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { emitWarning } from "../../runtime/warnings.ts";
+import { emitWarning, memoryFull } from "../../runtime/warnings.ts";
 import { grantLease } from "./grant-lease.ts";
 import { KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
@@ -133,10 +133,7 @@ export class InMemory implements MemoryStore {
     for (const telemetry of all) telemetry.overflowed?.(policy);
     if (this.#hasWarned || all.some(({ overflowed }) => overflowed !== undefined)) return;
     this.#hasWarned = true;
-    const message =
-      `Memory is full of limited keys, so new keys of policy ${policy} share counts, and some are denied too early. ` +
-      "Raise maxBytes, or check that the key does not change with each request.";
-    emitWarning({ code: "TIDEGATE_MEMORY_FULL", message });
+    emitWarning(memoryFull(policy));
   }
 
   get size(): number {

@@ -1,0 +1,179 @@
+// "tidegate/opentelemetry" reports the same series as the service, and keeps the warnings of the library.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { CircuitState, GossipStatus, Telemetry, Warning } from "tidegate";
+import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
+import { systemTimers } from "../../../src/base/timers.ts";
+import { Overload } from "../../../src/calls/overload.ts";
+import { SOURCES } from "../../../src/calls/results.ts";
+import { GossipCounts } from "../../../src/node/peers/gossip-counts.ts";
+import { gossipMetrics } from "../../../src/node/peers/gossip-metrics.ts";
+import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
+import {
+  factsOf,
+  REMAINING_BOUNDS,
+  ServiceTelemetry,
+} from "../../../src/node/traffic/service-telemetry.ts";
+import { type Sample, writeMetric } from "../../../src/telemetry/exposition.ts";
+import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
+import { createLogLines, decisionWith } from "../../service-support.ts";
+import { readSeries } from "../../telemetry/read-series.ts";
+
+type Callback = Parameters<
+  ReturnType<OpenTelemetryMeter["createObservableGauge"]>["addCallback"]
+>[0];
+
+/** Creates the telemetry, with a meter that writes the text format of Prometheus. */
+function watch() {
+  const instruments: { name: string; type: "counter" | "gauge"; read: Callback }[] = [];
+  const creator = (type: "counter" | "gauge") => (name: string) => ({
+    addCallback: (read: Callback) => void instruments.push({ name, type, read }),
+  });
+  const meter = {
+    createObservableCounter: creator("counter"),
+    createObservableGauge: creator("gauge"),
+  };
+  const warnings: Warning[] = [];
+  const telemetry = openTelemetry({ meter, warned: (warning) => warnings.push(warning) });
+  async function scrape(): Promise<string> {
+    let text = "";
+    for (const { name, type, read } of instruments) {
+      const samples: Sample[] = [];
+      await read({ observe: (value, labels = {}) => void samples.push({ value, labels }) });
+      text += writeMetric({ name, type, help: "", samples }, "prometheus");
+    }
+    return text;
+  }
+  return { meter, telemetry: telemetry as Required<Telemetry>, warnings, scrape };
+}
+
+const change = (node: string, state: CircuitState, deadlineMs = 50) => {
+  return { node, deadlineMs, state, reason: "no answer" };
+};
+
+function sendEvents(telemetry: Telemetry): void {
+  for (const [index, source] of SOURCES.entries()) {
+    for (const remaining of REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]).slice(index)) {
+      const flags = { allowed: remaining % 3 > 0, soft: remaining === 5, nearLimit: remaining < 3 };
+      telemetry.decided!(decisionWith({ source, remaining, ...flags }), 1);
+    }
+  }
+  const trial = decisionWith({ policy: "trial", shadow: true });
+  telemetry.decided!(trial, 1);
+  telemetry.decided!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
+  for (const source of ["store", "fail-closed"] as const)
+    telemetry.candidateDecided!(decisionWith({ allowed: false, source }));
+  const adaptation = { normal: 7, high: 9, targetMs: 1, unloadedMs: undefined, isStarved: false };
+  telemetry.adapted!("api", "ada", adaptation);
+  for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
+  telemetry.evicted!("api");
+  telemetry.overflowed!("trial");
+  telemetry.leased!({ policy: "api", kind: "granted", units: 40 });
+  telemetry.leased!({ policy: "api", kind: "expired", units: 3 });
+  telemetry.leaseAwaited!("api");
+  telemetry.answeredLate!(decisionWith());
+  telemetry.circuitChanged!(change("a:1", "open"));
+  telemetry.circuitChanged!(change("a:1", "closed", 100));
+  telemetry.circuitChanged!(change("b:1", "half-open"));
+  telemetry.circuitChanged!(change("c:1", "open"));
+  telemetry.circuitChanged!(change("c:1", "closed"));
+  telemetry.shed!();
+  const status = {
+    joined: true,
+    rounds: 0,
+    keys: 0,
+    keysWaiting: 0,
+    forgivenUnits: 0,
+    lagMs: 250,
+    peers: ["reachable", "reachable", "away", "left"].map((state) => ({ state })),
+    debts: () => [1, 6].map((units) => ({ keys: 1, units })),
+  };
+  telemetry.gossipWatched!(() => status as unknown as GossipStatus);
+}
+
+async function scrapeService(): Promise<string> {
+  const metrics = new MetricRegistry();
+  const facts = factsOf({ limits: [] }, "local");
+  const gossip = { counts: new GossipCounts(), changed() {} };
+  const overload = new Overload(createLogLines(), metrics);
+  const service = new ServiceTelemetry({ api: facts, trial: facts }, { gossip, overload });
+  metrics.add(() => trafficMetrics(service, systemTimers));
+  metrics.add(() => gossipMetrics(gossip.counts, systemTimers));
+  sendEvents(service);
+  return await metrics.write("prometheus", systemTimers);
+}
+
+test("the same events give the same names, types, labels and values as in the service", async () => {
+  const { telemetry, scrape } = watch();
+  sendEvents(telemetry);
+  const [own, service] = [await scrape(), await scrapeService()];
+  const [ownSeries, serviceSeries] = [readSeries(own), readSeries(service)];
+  // A series that only one of them has must be 0.
+  for (const [name, value] of ownSeries) assert.equal(value, serviceSeries.get(name) ?? 0, name);
+  const types = [...own.matchAll(/^# TYPE (\w+) \w+$/gm)];
+  assert.equal(types.length, 23);
+  for (const [line, name] of types) {
+    assert.ok(service.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
+    for (const [series, value] of serviceSeries)
+      if (series.split("{")[0] === name) assert.equal(ownSeries.get(series) ?? 0, value, series);
+  }
+});
+
+test("policies and nodes beyond the first hundred share a label", async () => {
+  const { telemetry, scrape } = watch();
+  for (let index = 0; index < 300; index += 1) {
+    telemetry.decided(decisionWith({ policy: `p${index % 150}`, allowed: false }), 1);
+    telemetry.circuitChanged(change(`n${index % 150}:1`, index === 299 ? "open" : "closed"));
+  }
+  const series = readSeries(await scrape());
+  assert.equal([...series.keys()].filter((name) => /_(hits_total|state)\{/.test(name)).length, 202);
+  assert.equal(series.get('rate_limiter_hits_total{policy="p99"}'), 2);
+  assert.equal(series.get('rate_limiter_hits_total{policy="(other)"}'), 100);
+  assert.equal(series.get('rate_limiter_store_circuit_state{node="(other)"}'), 2);
+});
+
+test("a single ping starts no count, which the alert TidegateStoreAway would see stand still", async () => {
+  const { telemetry, scrape } = watch();
+  telemetry.storeCalled("ping", "ok");
+  assert.doesNotMatch(await scrape(), /ping/);
+});
+
+test("each warning arrives once, and names Redis or the address of the service", () => {
+  const { telemetry, warnings } = watch();
+  for (const node of ["", "http://a:1", "unix:/b"])
+    for (const state of ["open", "half-open", "open", "closed"] as const)
+      telemetry.circuitChanged(change(node, state));
+  for (const policy of ["api", "login"]) {
+    telemetry.shed();
+    telemetry.overflowed(policy);
+  }
+  telemetry.warned({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
+  const expected = [
+    /STORE_UNAVAILABLE .*Check that Redis runs/,
+    /STORE_BACK The shared store/,
+    /STORE_UNAVAILABLE The Tidegate service at http:\/\/a:1/,
+    /STORE_BACK The Tidegate service/,
+    /STORE_UNAVAILABLE The Tidegate service at unix:\/b/,
+    /STORE_BACK The Tidegate service/,
+    /OVERLOADED/,
+    /MEMORY_FULL .*policy api/,
+    /STORE_SLOW/,
+  ];
+  assert.equal(warnings.length, expected.length);
+  for (const [index, { code, message }] of warnings.entries())
+    assert.match(`${code} ${message}`, expected[index]!);
+});
+
+test("warnings go to the process by default", (t) => {
+  const emitWarning = t.mock.method(process, "emitWarning", () => undefined);
+  openTelemetry({ meter: watch().meter }).circuitChanged!(change("", "open"));
+  assert.match(String(emitWarning.mock.calls[0]?.arguments[0]), /Limits are not enforced/);
+});
+
+test("wrong options are rejected by name", () => {
+  const { meter } = watch();
+  assert.throws(() => openTelemetry({ meter: {} as never }), /meter must be a Meter/);
+  assert.throws(() => openTelemetry({ meter, warned: 1 as never }), /warned must be a function/);
+  assert.throws(() => openTelemetry({ meter, warn: 1 } as never), /did you mean "warned"/);
+});

@@ -1,0 +1,140 @@
+// The entry point "tidegate/opentelemetry": metrics with the names and labels of the service.
+
+import { isCounted } from "../decision.ts";
+import { optionError, validateOptions } from "../options/options.ts";
+import type { GossipStatus, Telemetry, Warning } from "../ports/telemetry.ts";
+import { systemScheduler } from "../runtime/system.ts";
+import { createSystemClock } from "../runtime/system-clock.ts";
+import {
+  createWarningTelemetry,
+  emitWarning,
+  memoryFull,
+  SERVICE_TEXTS,
+} from "../runtime/warnings.ts";
+import {
+  createInstrument,
+  createSeries,
+  type OpenTelemetryMeter,
+  type SeriesOf,
+} from "./instruments.ts";
+import { createPolicySeries } from "./policy-series.ts";
+
+export type { OpenTelemetryMeter };
+
+/** Options of openTelemetry(). */
+export interface OpenTelemetryOptions {
+  /** From `getMeter("tidegate")` of your meter provider. */
+  readonly meter: OpenTelemetryMeter;
+  /** Receives all warnings, also those about outages. Default: process warnings. */
+  readonly warned?: ((warning: Warning) => void) | undefined;
+}
+
+/** Values of a label. With 17 buckets each, policies stay below the 2,000 series that the SDK allows a metric. */
+const MAX_LABELS = 100;
+
+/**
+ * Creates the option `telemetry` for createLimiter() and createClient(). Call it once, and pass the result to all.
+ * @example
+ * const telemetry = openTelemetry({ meter: provider.getMeter("tidegate") });
+ */
+export function openTelemetry(options: OpenTelemetryOptions): Telemetry {
+  validateOptions("openTelemetry", options, ["meter", "warned"]);
+  const { meter, warned = emitWarning } = options;
+  if (typeof meter?.createObservableCounter !== "function")
+    throw optionError("meter", 'a Meter, such as provider.getMeter("tidegate")', meter);
+  if (typeof warned !== "function") throw optionError("warned", "a function", warned);
+  const seriesOf = createSeries(meter);
+  const policies = new Map<string, ReturnType<typeof createPolicySeries>>();
+  const policyOf = (name: string) => {
+    const known = policies.get(name);
+    if (known !== undefined) return known;
+    const label = labelOf(name, policies);
+    if (!policies.has(label)) policies.set(label, createPolicySeries(seriesOf, label));
+    return policies.get(label)!;
+  };
+  const add = (name: string, policy: string, labels = {}, amount = 1) => {
+    policyOf(policy).of(name, labels).value += amount;
+  };
+  let hasOverflowed = false;
+  return {
+    ...watchOutages(seriesOf, warned),
+    decided(decision) {
+      policyOf(decision.policy).decided(decision);
+      if (!decision.shadow) return;
+      for (const part of decision.parts ?? [decision])
+        if (part?.shadow) add("shadow_denied_total", part.policy);
+    },
+    candidateDecided(decision) {
+      if (!decision.allowed && isCounted(decision)) add("candidate_denied_total", decision.policy);
+    },
+    adapted(policy, _key, adaptation) {
+      for (const priority of ["normal", "high"] as const)
+        policyOf(policy).of("adaptive_limit", { priority }).value = adaptation[priority];
+    },
+    storeCalled(operation, status) {
+      // Only the service pings all the time. The alert TidegateStoreAway fires if a count of pings stops rising.
+      if (operation !== "ping")
+        seriesOf("redis_operations_total", { operation, status }).value += 1;
+    },
+    evicted: (policy) => add("memory_evictions_total", policy),
+    overflowed(policy) {
+      add("memory_overflow_total", policy);
+      if (!hasOverflowed) warned(memoryFull(policy));
+      hasOverflowed = true;
+    },
+    leased: ({ policy, kind, units }) => add("lease_units_total", policy, { event: kind }, units),
+    leaseAwaited: (policy) => add("lease_waits_total", policy),
+    answeredLate: ({ policy }) => add("late_answers_total", policy),
+    gossipWatched: (status) => watchGossip(meter, status),
+  };
+}
+
+function labelOf(name: string, known: ReadonlyMap<string, unknown>): string {
+  return known.size < MAX_LABELS || known.has(name) ? name : "(other)";
+}
+
+/** Counts outages and overload, and warns as a limiter or a client without telemetry does. */
+function watchOutages(seriesOf: SeriesOf, warned: (warning: Warning) => void): Telemetry {
+  const clock = createSystemClock();
+  const ofStore = createWarningTelemetry(clock, warned);
+  const nodes = new Map<string, { levels: Map<string, number>; warnings: Telemetry }>();
+  const refused = seriesOf("refused_total", { kind: "calls" });
+  return {
+    warned,
+    shed() {
+      refused.value += 1;
+      ofStore.shed!();
+    },
+    circuitChanged(change) {
+      const node = labelOf(change.node, nodes);
+      if (!nodes.has(node)) {
+        // The address of a service is a URL. That of a Redis node is a host and a port.
+        const isService = change.node.includes("/");
+        const warnings = isService ? createWarningTelemetry(clock, warned, SERVICE_TEXTS) : ofStore;
+        nodes.set(node, { levels: new Map(), warnings });
+      }
+      const { levels, warnings } = nodes.get(node)!;
+      const circuit = `${change.deadlineMs} ${change.node}`;
+      if (change.state === "closed") levels.delete(circuit);
+      else levels.set(circuit, change.state === "open" ? 2 : 1);
+      seriesOf("store_circuit_state", { node }).value = Math.max(0, ...levels.values());
+      warnings.circuitChanged!(change);
+    },
+  };
+}
+
+function watchGossip(meter: OpenTelemetryMeter, status: () => GossipStatus): void {
+  const gauge = (name: string) => createInstrument(meter, `gossip_${name}`);
+  gauge("joined").addCallback((observer) => observer.observe(Number(status().joined)));
+  gauge("lag_seconds").addCallback((observer) => observer.observe(status().lagMs / 1_000));
+  gauge("peers").addCallback((observer) => {
+    for (const state of ["reachable", "away"])
+      observer.observe(status().peers.filter((peer) => peer.state === state).length, { state });
+  });
+  gauge("debt_units").addCallback(async (observer) => {
+    let units = 0;
+    for ({ units } of status().debts())
+      await new Promise<void>((resolve) => systemScheduler.afterTurn(resolve));
+    observer.observe(units);
+  });
+}

@@ -1,0 +1,60 @@
+// The series under one value of the label `policy`.
+
+import type { Decision, Source } from "../decision.ts";
+import type { SeriesOf } from "./instruments.ts";
+
+/** Histogram bounds for the units that remain after a check. */
+const REMAINING_BOUNDS = [
+  0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
+];
+
+const MODES: Partial<Record<Source, string>> = {
+  "fail-open": "allow",
+  "fail-closed": "deny",
+  fallback: "local",
+};
+
+/** Most series start at 0 with the policy, because a rate in Prometheus misses the event that creates its counter. */
+export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
+  const of = (name: string, labels = {}) => seriesOf(name, { policy, ...labels });
+  const hits = of("hits_total");
+  const soft = of("soft_limited_total");
+  const near = of("near_limit_total");
+  of("memory_evictions_total");
+  of("memory_overflow_total");
+  // OpenTelemetry has no observable histogram. These gauges are the series that Prometheus stores for one.
+  const buckets = REMAINING_BOUNDS.map((le) => of("token_bucket_size_bucket", { le: `${le}` }));
+  const lastBucket = of("token_bucket_size_bucket", { le: "+Inf" });
+  const [count, sum] = [of("token_bucket_size_count"), of("token_bucket_size_sum")];
+  const sources = new Map<Source, ReturnType<typeof addSource>>();
+
+  function addSource(source: Source) {
+    if (source === "lease") of("lease_waits_total");
+    return {
+      allowed: of("request_total", { allowed: "true", source }),
+      denied: of("request_total", { allowed: "false", source }),
+      degraded: MODES[source] && of("degraded_total", { mode: MODES[source] }),
+    };
+  }
+
+  function decided(decision: Decision): void {
+    const { source, remaining } = decision;
+    let requests = sources.get(source);
+    if (requests === undefined) {
+      requests = addSource(source);
+      sources.set(source, requests);
+    }
+    (decision.allowed ? requests.allowed : requests.denied).value += 1;
+    if (requests.degraded) requests.degraded.value += 1;
+    if (!decision.allowed) hits.value += 1;
+    if (decision.soft) soft.value += 1;
+    if (decision.nearLimit) near.value += 1;
+    for (let at = buckets.length - 1; at >= 0 && remaining <= REMAINING_BOUNDS[at]!; at -= 1)
+      buckets[at]!.value += 1;
+    count.value += 1;
+    lastBucket.value += 1;
+    sum.value += remaining;
+  }
+
+  return { of, decided };
+}

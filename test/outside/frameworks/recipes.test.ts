@@ -1,0 +1,119 @@
+// Follows the pages about other packages word for word, with those packages. One installation serves all pages.
+
+import assert from "node:assert/strict";
+import { symlinkSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { freePort } from "../../support/free-port.ts";
+import { type RedisServer, startRedis } from "../../support/redis-server.ts";
+import { Terminal } from "../../support/terminal.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { watchApplication } from "./watch-application.ts";
+
+const VERSIONS = {
+  "@modelcontextprotocol/client": "2.6.0",
+  "@modelcontextprotocol/sdk": "1.32.3",
+  "@modelcontextprotocol/server": "2.6.0",
+  "@opentelemetry/api": "1.10.0",
+  "@opentelemetry/exporter-prometheus": "0.302.0",
+  "@opentelemetry/sdk-metrics": "3.1.2",
+  "@trpc/client": "11.25.2",
+  "@trpc/server": "11.25.2",
+  "better-auth": "1.7.30",
+  bullmq: "6.9.0",
+  ioredis: "6.2.0",
+};
+const NODE = "node --conditions=@tidegate/source";
+const TSC =
+  "tsc --noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node " +
+  `--typeRoots ${ROOT}node_modules/@types --customConditions @tidegate/source *.ts`;
+const CALL_VERSION_1 = `
+import { Client } from "@modelcontextprotocol/sdk/client/index.js";
+import { InMemoryTransport } from "@modelcontextprotocol/sdk/inMemory.js";
+import { mcp } from "./version-1.ts";
+const client = new Client({ name: "agent", version: "1.0.0" });
+const [near, far] = InMemoryTransport.createLinkedPair();
+await Promise.all([mcp.connect(far), client.connect(near)]);
+for (let call = 1; call <= 3; call += 1) {
+  const { content, _meta } = await client.callTool({ name: "forecast" });
+  console.log(content[0].text, _meta?.retryAfterMs > 0);
+}`;
+
+const installed = new Terminal();
+let redis: RedisServer;
+before(async () => {
+  redis = await startRedis();
+  const pins = Object.entries(VERSIONS).map((pin) => pin.join("@"));
+  await installed.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`);
+  symlinkSync(join(ROOT, "packages/tidegate"), join(installed.directory, "node_modules/tidegate"));
+});
+after(() => Promise.all([installed.close(), redis.stop()]));
+
+/** Gives an empty folder the packages that the page installs, saves its files, and checks their types. */
+async function setUp(page: string, terminal: Terminal, block: (text: string) => string, more = "") {
+  terminal.ports[6379] = redis.port;
+  await terminal.write("package.json", '{ "type": "module" }');
+  for (const name of `${block("npm install")} ${more}`.trim().split(/\s+/).slice(2)) {
+    const path = `node_modules/${name}`;
+    await terminal.run(`mkdir -p $(dirname ${path}); ln -s ${installed.directory}/${path} ${path}`);
+  }
+  for (const { flags, code } of codeBlocks(page))
+    if (flags.file !== undefined) await terminal.write(flags.file, block(code));
+  await terminal.run(TSC);
+}
+
+test("better-auth.md leads to its output, with Redis and without", () =>
+  followPage("docs/recipes/better-auth.md", async (terminal, block) => {
+    await setUp("docs/recipes/better-auth.md", terminal, block);
+    assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
+    const keys = await terminal.run(`redis-cli -p 6379 keys '*auth-3-10*'`);
+    assert.match(keys, /203\.0\.113\.9\|\/sign-in\/email/);
+    terminal.ports[6379] = await freePort();
+    await terminal.write("auth.ts", block("betterAuth("));
+    assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
+  }));
+
+for (const [page, output] of [
+  ["docs/recipes/trpc.md", "TOO_MANY_REQUESTS true"],
+  ["docs/recipes/bullmq.md", "ada delayed"],
+] as const) {
+  test(`${page} leads to its output`, () =>
+    followPage(page, async (terminal, block) => {
+      await setUp(page, terminal, block);
+      assert.equal(await terminal.run(`${NODE} try.ts`), block(output));
+    }));
+}
+
+test("mcp.md leads to its output, with both versions of the SDK", () =>
+  followPage("docs/recipes/mcp.md", async (terminal, block) => {
+    await setUp("docs/recipes/mcp.md", terminal, block, "@modelcontextprotocol/sdk");
+    await terminal.write("version-1.mjs", CALL_VERSION_1);
+    for (const file of ["try.ts", "version-1.mjs"]) {
+      const output = await terminal.run(`${NODE} ${file}`);
+      // The wait has shrunk since the first call.
+      assert.equal(output.replace(/in [345]\d /, "in 60 "), block("Sunny. false"));
+    }
+  }));
+
+test("opentelemetry.md leads to its output", () =>
+  followPage("docs/opentelemetry.md", async (terminal, block) => {
+    await setUp("docs/opentelemetry.md", terminal, block);
+    await terminal.start(`${NODE} metrics.ts`, "8082");
+    await eventually(async () =>
+      assert.equal(await terminal.run(block("curl")), block('allowed="true"')),
+    );
+  }));
+
+test("the dashboard and the alerts work for an application, as opentelemetry.md describes", async (t) => {
+  const require = createRequire(join(installed.directory, "package.json"));
+  const { PrometheusExporter } = require("@opentelemetry/exporter-prometheus");
+  const { MeterProvider } = require("@opentelemetry/sdk-metrics");
+  const port = await freePort();
+  const provider = new MeterProvider({ readers: [new PrometheusExporter({ port })] });
+  t.after(() => provider.shutdown());
+  await watchApplication(t, { meter: provider.getMeter("tidegate"), port, url: redis.url });
+});

@@ -1,0 +1,94 @@
+// A real Prometheus watches an application that has each coordination, and a client whose service is down.
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { adaptive, createLimiter, tokenBucket } from "tidegate";
+import { gossip, httpTransport } from "tidegate/gossip";
+import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
+import { redisStore } from "tidegate/redis";
+import { createClient } from "tidegate-client";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { read } from "../../tidy/repository-files.ts";
+import { alerts, fillIn, panels, startPrometheus, variables } from "../deploy/prometheus.ts";
+
+interface Application {
+  readonly meter: OpenTelemetryMeter;
+  /** Of the exporter. */
+  readonly port: number;
+  /** Of Redis. */
+  readonly url: string;
+}
+
+/** Returns a function that sends a request to each policy. */
+async function start(t: TestContext, { meter, url }: Application): Promise<() => Promise<void>> {
+  const telemetry = openTelemetry({ meter, warned() {} });
+  const listen = `127.0.0.1:${await freePort()}`;
+  const transport = await httpTransport({ listen, members: [listen] });
+  const limits = [tokenBucket({ capacity: 1_000, refill: "100/s" })];
+  const limiter = createLimiter({
+    telemetry,
+    store: redisStore({ url }),
+    gossip: gossip({ transport, secret: "a secret that the nodes of this test share" }),
+    policies: {
+      central: { limits, deadline: "1s" },
+      hybrid: { limits, deadline: "1s", coordination: "hybrid" },
+      gossip: { limits, coordination: "gossip" },
+      load: { limits: [adaptive({ target: "1s" })], coordination: "local" },
+    },
+  });
+  const client = createClient({
+    telemetry,
+    url: `http://127.0.0.1:${await freePort()}`,
+    initialPolicies: { remote: { limits } },
+  });
+  t.after(() => Promise.all([limiter.close(), client.close()]));
+  return async () => {
+    for (const policy of ["central", "hybrid", "gossip"] as const)
+      await limiter.check({ policy, key: "ada" });
+    await limiter.schedule({ policy: "load", key: "ada" }, async () => undefined);
+    await client.check({ policy: "remote", key: "ada" });
+  };
+}
+
+export async function watchApplication(t: TestContext, application: Application): Promise<void> {
+  const sendRequests = await start(t, application);
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-application-"));
+  const { prometheus, api } = await startPrometheus(directory, [{ adminPort: application.port }]);
+  t.after(() => {
+    prometheus.kill("SIGKILL");
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  });
+  const hasData = async (query: string) => {
+    const response = await fetch(`${api}/query?${new URLSearchParams({ query: fillIn(query) })}`);
+    const { data } = (await response.json()) as { data: { result: { value: string[] }[] } };
+    return data.result.some(({ value }) => Number.isFinite(Number(value[1])));
+  };
+  const rows = read("docs/opentelemetry.md").matchAll(/^\| ([A-Z\d].*?) \|/gm);
+  const listed = [...rows].flatMap(([, titles]) => titles!.split(", "));
+
+  await eventually(
+    async () => {
+      await sendRequests();
+      const empty: string[] = [];
+      for (const { title, targets = [] } of panels) {
+        const found = await Promise.all(targets.map(({ expr }) => hasData(expr)));
+        if (title === "Nodes") assert.deepEqual(found, [false, false, true, true, false, false]);
+        else if (found.includes(false)) empty.push(title);
+      }
+      assert.deepEqual(empty, listed);
+      const firing: string[] = [];
+      for (const { alert, expr } of alerts) if (await hasData(expr)) firing.push(alert!);
+      assert.deepEqual(firing, ["TidegateDegraded", "TidegateStoreAway"]);
+    },
+    60_000,
+    200,
+  );
+  for (const { name, query } of variables) {
+    if (typeof query === "string") continue;
+    assert.ok(await hasData(/^label_values\((.+), \w+\)$/.exec(query.query)![1]!), name);
+  }
+}
