@@ -19,7 +19,7 @@ import {
 } from "./instruments.ts";
 import { createPolicySeries } from "./policy-series.ts";
 
-export type { OpenTelemetryMeter };
+export type { OpenTelemetryInstrument, OpenTelemetryMeter } from "./instruments.ts";
 
 /** Options of openTelemetry(). */
 export interface OpenTelemetryOptions {

@@ -2,20 +2,28 @@
 // hash the labels at each check.
 
 type Attributes = Record<string, string>;
-type Observer = { observe(value: number, labels?: Attributes): void };
-type Instrument = { addCallback(read: (observer: Observer) => void | Promise<void>): void };
+
+/** The part of OpenTelemetry's `Observable` that Tidegate uses. */
+export interface OpenTelemetryInstrument {
+  /** The SDK calls `read` each time it collects. */
+  addCallback(
+    read: (observer: { observe(value: number, labels?: Record<string, string>): void }) => void,
+  ): void;
+}
 
 /** The part of OpenTelemetry's `Meter` that Tidegate uses. */
 export interface OpenTelemetryMeter {
-  createObservableCounter(name: string): Instrument;
-  createObservableGauge(name: string): Instrument;
+  /** For names that end in "_total". */
+  createObservableCounter(name: string): OpenTelemetryInstrument;
+  /** For all other names. */
+  createObservableGauge(name: string): OpenTelemetryInstrument;
 }
 
 /** Returns the series with these labels. It starts at 0. */
 export type SeriesOf = (name: string, labels: Attributes) => { value: number };
 
 /** The name has its suffix already, and there is no unit. So no exporter adds a suffix. */
-export function createInstrument(meter: OpenTelemetryMeter, name: string): Instrument {
+export function createInstrument(meter: OpenTelemetryMeter, name: string): OpenTelemetryInstrument {
   const create = name.endsWith("_total") ? "createObservableCounter" : "createObservableGauge";
   return meter[create](`rate_limiter_${name}`);
 }
