@@ -7,8 +7,8 @@ import { watchCertificates } from "./access/certificates.ts";
 import { createQueue } from "./base/queue.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
-import { createReload, type Reloaded } from "./configuration-reload.ts";
-import type { DoorContext, OpenDoor } from "./doors/door.ts";
+import { createReloads, type Reloaded, type Reloads } from "./configuration-reload.ts";
+import type { Door, DoorContext, OpenDoor } from "./doors/door.ts";
 import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
@@ -58,8 +58,19 @@ export interface ServicePorts {
  * Starts a service.
  * @throws TidegateError INVALID_OPTION if the configuration is wrong or a port is not available.
  */
-export async function startService(
+export function startService(
   configuration: Configuration,
+  ports: ServicePorts = {},
+): Promise<Service> {
+  return startWithDoors(configuration, NAMED_DOORS, ports);
+}
+
+/** Doors by name, in the order in which they open. */
+export type DoorList = readonly (readonly [string, Pick<Door<never, Configuration>, "open">])[];
+
+export async function startWithDoors(
+  configuration: Configuration,
+  doorList: DoorList = NAMED_DOORS,
   ports: ServicePorts = {},
 ): Promise<Service> {
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
@@ -95,7 +106,7 @@ export async function startService(
       httpRoutes: {},
       grpcServices: [],
     };
-    for (const [name, door] of NAMED_DOORS) {
+    for (const [name, door] of doorList) {
       const opened = await door.open(context, configuration);
       if (opened !== undefined) doors.set(name, opened);
     }
@@ -116,7 +127,7 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const reload = createReloads(createReload(configuration, doors, node, around), access, doors);
+  const reload = startDoors(createReloads(configuration, doors, node, around), access, doors);
   let drained: Promise<void> | undefined;
   return {
     addresses,
@@ -127,20 +138,23 @@ export async function startService(
   };
 }
 
-/** Applies one file after another: first its policies, and then the callers and doors that use them. */
-function createReloads(
-  applyPolicies: ReturnType<typeof createReload>,
+/** Applies files and amendments one after another: first the policies, and then the callers and doors that use them. */
+function startDoors(
+  reloads: Reloads,
   access: Access,
   doors: ReadonlyMap<string, OpenDoor<Configuration>>,
 ): Service["reload"] {
   const queue = createQueue();
-  return (loaded) =>
+  const apply = (applyPolicies: () => Promise<Configuration | undefined>) =>
     queue(async () => {
-      const next = await applyPolicies(loaded);
+      const next = await applyPolicies();
       if (next === undefined) return;
       access.update(next);
       for (const door of doors.values()) door.reload?.(next);
     });
+  for (const door of doors.values())
+    door.start?.((amendment) => apply(() => reloads.amend(amendment)));
+  return (loaded) => apply(() => reloads.reload(loaded));
 }
 
 /** Loads OpenTelemetry only if it is used. */
