@@ -10,9 +10,13 @@ export function pythonDirectory(name) {
   return cacheDirectory("python", name);
 }
 
-/** Installs the package unless it was installed before. Returns the reason if that failed, else undefined. */
+/**
+ * Installs the package unless it was installed before. Returns the reason if that failed, else undefined.
+ * @param name may list several packages, with spaces. They then share their dependencies.
+ */
 export function installPythonPackage(name) {
   const directory = pythonDirectory(name);
-  const command = ["python3", "-m", "pip", "install", "--quiet", "--target", directory, name];
+  const command = ["python3", "-m", "pip", "install", "--quiet", "--no-compile", "--target", directory];
+  command.push(...name.split(" "));
   return installOnce({ directory, name, command, remedy: "https://www.python.org/downloads" });
 }

@@ -7,9 +7,19 @@ import { fileURLToPath } from "node:url";
 
 const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 
+/** Python with the sources of the client. */
+export const PYTHON = [
+  "env",
+  `PYTHONPATH=${here("../../../clients/python/src")}:${process.env.PYTHONPATH}`,
+  "python3",
+];
+
 /** By name: returns the command of a driver. It may build the program first. */
 const COMMANDS: Record<string, () => readonly string[]> = {
   typescript: () => [process.execPath, "--conditions=@tidegate/source", here("driver.ts")],
+  "python-wsgi": () => [...PYTHON, here("driver.py"), "wsgi"],
+  "python-asgi": () => [...PYTHON, here("driver.py"), "asgi"],
+  "python-fastapi": () => [...PYTHON, here("driver.py"), "fastapi"],
 };
 
 export type Fields = Record<string, unknown>;

@@ -1,0 +1,35 @@
+"""Turns the address of a client into its key. One subscriber usually has a whole IPv6 /64."""
+
+import re
+from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
+
+from ._decision import TidegateError
+
+WITH_PORT = re.compile(r"\[([^\]]*)\](?::\d{1,5})?|(\d+\.\d+\.\d+\.\d+):\d{1,5}")
+
+
+def address_key(text: str, ipv6_prefix: int) -> str:
+    match = WITH_PORT.fullmatch(text.strip())
+    try:
+        address = ip_address(((match[1] or match[2] or "") if match else text.strip()).partition("%")[0])
+    except ValueError:
+        remedy = "behind a proxy, set trust_proxy; without an address, pass a key function"
+        raise TidegateError(f"key must come from an IPv4 or IPv6 address, got {text[:60]!r}; {remedy}") from None
+    if ipv4 := address if isinstance(address, IPv4Address) else ipv4_inside(address):
+        return str(ipv4)
+    return str(IPv6Network((address, ipv6_prefix), strict=False)).removesuffix("/128")
+
+
+def ipv4_inside(address: IPv6Address) -> IPv4Address | None:
+    """Otherwise all clients of a translator would share one limit."""
+    number, packed = int(address), address.packed
+    if number >> 80 == 0x64_FF9B_0001:
+        # Local NAT64, RFC 8215 and RFC 6052: the zeros after the IPv4 address show the length of the prefix.
+        rest = packed[6:8] + packed[9:]
+        start = next((at for at in (0, 1, 2) if not any(rest[at + 4 :])), 5)
+        return IPv4Address(rest[start : start + 4])
+    is_compatible = 0xFFFF < number < 1 << 32
+    # Mapped, translated, NAT64.
+    if is_compatible or number >> 32 in (0xFFFF, 0xFFFF_0000, 0x64_FF9B << 64):
+        return IPv4Address(packed[12:])
+    return address.teredo[1] if address.teredo else address.sixtofour

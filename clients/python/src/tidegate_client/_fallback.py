@@ -1,0 +1,133 @@
+"""Decides without the service, by the `onStoreFailure` of each policy."""
+
+import math
+import time
+from dataclasses import dataclass, replace
+
+from ._decision import MAX_UNITS, Cost, Decision, Json, OnFailure, TidegateError
+
+SLOTS = 65_536
+RETRY_SECONDS = 1.0
+PROBLEM_TYPES = "https://iana.org/assignments/http-problem-types#"
+
+
+@dataclass
+class Bucket:
+    """The count of one limit, for the keys with one hash."""
+
+    used: float = 0
+    at: float = 0
+
+    def refill(self, per_second: float) -> None:
+        now = time.monotonic()
+        self.used, self.at = max(0, self.used - (now - self.at) * per_second), now
+
+
+class Fallback:
+    def __init__(self, mode: OnFailure | None, clients: int) -> None:
+        self._mode = mode
+        self._clients = clients
+        self._buckets: dict[tuple[str, str, int], Bucket] = {}
+
+    def decide(self, catalog: Json | None, method: str, request: Json, is_overload: bool) -> Decision:
+        name, policy, limits = find_policy(catalog, request) if catalog else ("", {}, [])
+        mode = "deny" if is_overload else self._mode or policy.get("onStoreFailure", "allow")
+        cost = request["cost"]
+        admitted = Decision(
+            allowed=True,
+            key=request["key"],
+            source="fail-open",
+            limit_name="unlimited",
+            limit=MAX_UNITS,
+            remaining=MAX_UNITS,
+            retry_after=0,
+        )
+        if policy.get("shadow") or cost == 0:
+            return admitted
+        for limit in limits:
+            if amount_of(cost, limit) > limit["limit"]:
+                whole = replace(admitted, limit_name=limit["name"], limit=limit["limit"], remaining=limit["limit"])
+                return deny(whole, None)
+        if mode == "deny":
+            source = "overload" if is_overload else "fail-closed"
+            return deny(replace(admitted, source=source, remaining=0), RETRY_SECONDS)
+        if mode == "local" and limits:
+            return self._count(replace(admitted, source="fallback"), name, limits, cost, method)
+        return admitted
+
+    def _count(self, base: Decision, policy: str, limits: list[Json], cost: Cost, method: str) -> Decision:
+        decisions, charges = [], []
+        for limit in limits:
+            size, amount = max(1, limit["limit"] // self._clients), amount_of(cost, limit)
+            rate = size * 1000 / limit["windowMs"]
+            slot = 0 if limit["algorithm"] == "fair-share" else hash(base.key) % SLOTS
+            bucket = self._buckets.setdefault((policy, limit["name"], slot), Bucket())
+            bucket.refill(rate)
+            left = max(0, math.floor(size - bucket.used))
+            own = replace(base, limit_name=limit["name"], limit=size, remaining=left)
+            if amount > left:
+                decisions.append(deny(own, RETRY_SECONDS if amount > size else (bucket.used + amount - size) / rate))
+            elif method == "check" and has_permits(limit):
+                decisions.append(own)
+            else:
+                decisions.append(replace(own, remaining=left - amount))
+                charges.append((limit, bucket, amount, size))
+
+        def settle(used: Cost | None) -> None:
+            for limit, bucket, amount, size in charges:
+                true = used.get(limit.get("unit", "")) if isinstance(used, dict) else used
+                true = 0 if has_permits(limit) else amount if true is None else true
+                bucket.used = min(max(0, bucket.used + true - amount), 2 * size)
+
+        decision = min(decisions, key=lambda one: (-(one.retry_after or 0), one.remaining))
+        if not decision.allowed:
+            return decision
+        for _, bucket, amount, _ in charges:
+            bucket.used += amount
+        return replace(decision, _held=[settle])
+
+
+def find_policy(catalog: Json, request: Json) -> tuple[str, Json, list[Json]]:
+    """Returns the name of the policy that decides, its settings, and its limits that are not soft."""
+    name = request["policy"] if request["policy"] in catalog["policies"] else catalog.get("defaultPolicy")
+    if name is None:
+        raise TidegateError(f"policy must be one of {list(catalog['policies'])}, got {request['policy']!r}")
+    limits = catalog["limits"][name].get(request.get("plan", ""))
+    if limits is None:
+        raise TidegateError(f"plan must be a plan of policy {name}, got {request['plan']!r}")
+    return name, catalog["policies"][name], [limit for limit in limits if not limit["soft"]]
+
+
+def amount_of(cost: Cost, limit: Json) -> int:
+    if isinstance(cost, dict):
+        return cost.get(limit["unit"], 0) if "unit" in limit else 1
+    return cost
+
+
+def has_permits(limit: Json) -> bool:
+    return limit["algorithm"] in ("concurrency", "adaptive")
+
+
+def deny(decision: Decision, wait: float | None) -> Decision:
+    """Returns a denial with the headers and the body that the service would write."""
+    limit = f'limit "{decision.limit_name}" of {decision.limit}'
+    problem: Json = {
+        "type": PROBLEM_TYPES + "quota-exceeded",
+        "title": "Request cannot be satisfied as assigned quota has been exceeded",
+        "status": 429,
+        "detail": f"The request costs more than the {limit} can ever admit; waiting does not help.",
+        "violated-policies": [decision.limit_name],
+    }
+    if wait is None:
+        return replace(decision, allowed=False, retry_after=None, headers={"X-Should-Retry": "false"}, problem=problem)
+    seconds = max(1, math.ceil(wait))
+    again = f"try again in {seconds} second{'' if seconds == 1 else 's'}."
+    problem["detail"] = f"The {limit} has {decision.remaining} left, which is less than the request costs; {again}"
+    if decision.source != "fallback":
+        problem = {
+            "type": PROBLEM_TYPES + "temporary-reduced-capacity",
+            "title": "Request cannot be satisfied due to temporary server capacity constraints",
+            "status": 503,
+            "detail": f"The rate limiter is temporarily unavailable; {again}",
+        }
+    return replace(decision, allowed=False, retry_after=wait, headers={"Retry-After": str(seconds)}, problem=problem)

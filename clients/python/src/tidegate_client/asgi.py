@@ -1,0 +1,58 @@
+"""Middleware for Starlette, FastAPI and other ASGI applications."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, MutableMapping
+from typing import Any, Unpack
+
+from ._client import AsyncClient, outcome_of
+from ._guard import Guard, Options, denial_of
+
+__all__ = ["RateLimitMiddleware"]
+
+Scope = MutableMapping[str, Any]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+App = Callable[[Scope, Receive, Send], Awaitable[None]]
+
+
+class RateLimitMiddleware:
+    """Limits HTTP requests. The decision is in scope["state"]["rate_limit"]."""
+
+    def __init__(self, app: App, *, client: AsyncClient, **options: Unpack[Options[Scope]]) -> None:
+        self._app, self._client, self._guard = app, client, Guard(**options)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http" or self._guard.skip(scope):
+            return await self._app(scope, receive, send)
+        decision = await self._client._hold("admit", self._guard.fields(scope, *addresses_of(scope)))
+        if not decision.allowed:
+            status, headers, body = denial_of(decision)
+            await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
+            return await send({"type": "http.response.body", "body": body})
+        scope.setdefault("state", {})["rate_limit"] = decision
+        status = 500
+
+        async def send_with_headers(message: Message) -> None:
+            nonlocal status
+            if message["type"] == "http.response.start":
+                status = message["status"]
+                message = {**message, "headers": [*message.get("headers", ()), *encoded(decision.headers)]}
+            await send(message)
+
+        try:
+            await asyncio.sleep(decision.delay)
+            await self._app(scope, receive, send_with_headers)
+        finally:
+            if decision._held:
+                await self._client.settle(decision, outcome=outcome_of(status))
+
+
+def addresses_of(scope: Scope) -> tuple[str, str]:
+    """Returns the peer, and X-Forwarded-For."""
+    forwarded_for = b",".join(value for name, value in scope["headers"] if name == b"x-forwarded-for")
+    return (scope.get("client") or [""])[0], forwarded_for.decode("latin-1")
+
+
+def encoded(headers: dict[str, str]) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode(), value.encode()) for name, value in headers.items()]

@@ -1,0 +1,58 @@
+"""A dependency that limits single routes of FastAPI."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from typing import Unpack
+
+from fastapi import HTTPException, Request, Response
+
+from ._client import AsyncClient, outcome_of
+from ._decision import Decision
+from ._guard import Guard, Options, denial_of
+from .asgi import addresses_of
+
+__all__ = ["DeniedError", "rate_limit", "send_denial"]
+
+
+class DeniedError(HTTPException):
+    """A denial. Without the handler `send_denial`, its body is FastAPI's {"detail": ...}."""
+
+    def __init__(self, decision: Decision) -> None:
+        assert decision.problem is not None
+        super().__init__(decision.problem["status"], decision.problem["detail"], decision.headers)
+        self.decision = decision
+
+
+async def send_denial(_request: Request, error: DeniedError) -> Response:
+    """Sends the problem document of the middlewares: FastAPI(exception_handlers={DeniedError: send_denial})."""
+    status, headers, body = denial_of(error.decision)
+    return Response(body, status, headers)
+
+
+def rate_limit(
+    client: AsyncClient, **options: Unpack[Options[Request]]
+) -> Callable[..., AsyncIterator[Decision | None]]:
+    """Returns a dependency whose value is the decision, or None if the request is skipped."""
+    guard = Guard(**options)
+
+    async def dependency(request: Request, response: Response) -> AsyncIterator[Decision | None]:
+        if guard.skip(request):
+            yield None
+            return
+        decision = await client._hold("admit", guard.fields(request, *addresses_of(request.scope)))
+        if not decision.allowed:
+            raise DeniedError(decision)
+        for name, value in decision.headers.items():
+            response.headers.append(name, value)
+        end: BaseException | int = 200
+        try:
+            await asyncio.sleep(decision.delay)
+            yield decision
+        except BaseException as error:
+            end = error
+            raise
+        finally:
+            if decision._held:
+                await client.settle(decision, outcome=outcome_of(end))
+
+    return dependency

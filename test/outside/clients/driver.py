@@ -1,0 +1,143 @@
+"""The driver of clients/python for clients/cases.yaml: driver.py wsgi|asgi|fastapi. See clients/README.md."""
+
+import asyncio
+import inspect
+import json
+import logging
+import socket
+import ssl
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack
+from typing import Annotated
+
+import fastapi
+import flask
+import uvicorn
+import waitress
+from fastapi.responses import PlainTextResponse, StreamingResponse
+from tidegate_client import AsyncClient, Client, Decision, TidegateError, asgi, wsgi
+from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
+
+KIND = sys.argv[1]
+
+
+async def result_of(value):
+    return await value if inspect.isawaitable(value) else value
+
+
+def describe(decision):
+    wait = decision.retry_after
+    fields = {name: getattr(decision, name) for name in ("allowed", "source", "limit", "remaining")}
+    return fields | {"limitName": decision.limit_name, "retryAfterMs": None if wait is None else round(wait * 1000)}
+
+
+class Driver(logging.Handler):
+    client = None
+    count = 0
+
+    def __init__(self):
+        super().__init__(logging.WARNING)
+        self.blocks = AsyncExitStack()
+        self.released = threading.Event()
+
+    def emit(self, record):
+        self.count += 1
+
+    async def do_open(self, url, deadlineMs, token=None, onServiceFailure=None, expectedClients=1, **files):
+        await self.blocks.aclose()
+        if self.client:
+            self.client.close()
+        context = ssl.create_default_context(cafile=files["ca"]) if files else None
+        if "cert" in files:
+            context.load_cert_chain(files["cert"], files["key"])
+        self.count = 0
+        self.client = (Client if KIND == "wsgi" else AsyncClient)(
+            url,
+            token=token,
+            ssl=context,
+            deadline=deadlineMs / 1000,
+            on_service_failure=onServiceFailure,
+            expected_clients=expectedClients,
+        )
+
+    async def do_ping(self):
+        await result_of(self.client.ping())
+
+    async def do_check(self, **request):
+        return describe(await result_of(self.client.check(**request)))
+
+    async def do_reserve(self, ttlMs=None, **request):
+        enter = self.blocks.enter_context if KIND == "wsgi" else self.blocks.enter_async_context
+        self.reservation = await result_of(enter(self.client.reserve(**request, ttl=ttlMs and ttlMs / 1000)))
+        return describe(self.reservation)
+
+    async def do_settle(self, used=None):
+        return {"settled": await result_of(self.client.settle(self.reservation, used))}
+
+    async def do_burst(self, count, **request):
+        if KIND == "wsgi":
+            with ThreadPoolExecutor(200) as threads:
+                decisions = list(threads.map(lambda _: self.client.check(**request), range(count)))
+        else:
+            decisions = await asyncio.gather(*(self.client.check(**request) for _ in range(count)))
+        return {"admitted": sum(one.allowed for one in decisions)}
+
+    async def do_warnings(self):
+        return {"count": self.count}
+
+    async def do_release(self):
+        self.released.set()
+
+    async def do_serve(self, trustProxy=0, ipv6Prefix=64, **options):
+        options |= {"trust_proxy": trustProxy, "ipv6_prefix": ipv6Prefix}
+        listener = socket.create_server(("127.0.0.1", 0))
+        serve = self.serve_flask if KIND == "wsgi" else self.serve_fastapi
+        threading.Thread(target=serve, args=(listener, options), daemon=True).start()
+        return {"port": listener.getsockname()[1]}
+
+    def hold(self):
+        yield "begun"
+        self.released.wait()
+
+    def serve_flask(self, listener, options):
+        app = flask.Flask(__name__)
+        app.config["PROPAGATE_EXCEPTIONS"] = True
+        app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **options)
+        app.add_url_rule("/", "key", lambda: flask.request.environ["tidegate.rate_limit"].key)
+        app.add_url_rule("/fail", "fail", lambda: 1 / 0)
+        app.add_url_rule("/hold", "hold", self.hold)
+        waitress.serve(app, sockets=[listener], clear_untrusted_proxy_headers=False, _quiet=True)
+
+    def serve_fastapi(self, listener, options):
+        def from_state(request: fastapi.Request):
+            return request.state.rate_limit
+
+        limit = fastapi.Depends(from_state if KIND == "asgi" else rate_limit(self.client, **options))
+        app = fastapi.FastAPI(dependencies=[limit], exception_handlers={DeniedError: send_denial})
+        if KIND == "asgi":
+            app.add_middleware(asgi.RateLimitMiddleware, client=self.client, **options)
+
+        @app.get("/", response_class=PlainTextResponse)
+        def key(decision: Annotated[Decision, limit]):
+            return decision.key
+
+        app.get("/fail")(lambda: 1 / 0)
+        app.get("/hold")(lambda: StreamingResponse(self.hold()))
+        uvicorn.Server(uvicorn.Config(app, proxy_headers=False, log_level="critical")).run([listener])
+
+
+async def main():
+    driver = Driver()
+    logging.getLogger("tidegate_client").addHandler(driver)
+    for line in sys.stdin:
+        fields = json.loads(line)
+        try:
+            result = await getattr(driver, f"do_{fields.pop('do')}")(**fields)
+        except TidegateError as error:
+            result = {"error": str(error)}
+        print(json.dumps(result or {}), flush=True)
+
+
+asyncio.run(main())

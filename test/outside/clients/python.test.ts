@@ -1,0 +1,85 @@
+// The parts of clients/python that are not in the table of cases: its page, its types, forks, and Python's own habits.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { after, describe, test } from "node:test";
+import { promisify } from "node:util";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { PYTHON } from "./drivers.ts";
+
+const service = await startTidegate(`
+access: { anonymous: { rights: [check, hold, choose] } }
+policies:
+  api:
+    limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/d }]
+    plans: { pro: [{ algorithm: token-bucket, capacity: 10, refill: 1/d }] }
+  llm: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1/d, unit: tokens }] }
+  jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
+  queue: { limits: [{ algorithm: leaky-bucket, queue: 2, rate: 1/h }] }
+`);
+after(() => service.stop());
+const [program, ...python] = PYTHON as [string, ...string[]];
+const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
+
+async function run(folder: string, ...command: string[]): Promise<void> {
+  const options = { cwd: join(ROOT, folder), env };
+  await promisify(execFile)(program, [...python, ...command], options).catch((error) =>
+    assert.fail(error.stdout + error.stderr),
+  );
+}
+
+// The installation of the page waits for the network, so the others run meanwhile.
+describe("the Python client", { concurrency: 2 }, () => {
+  test("docs/start/python.md leads to a 429", () =>
+    followPage("docs/start/python.md", async (terminal, block) => {
+      // Only the packages of the page, without the time to compile all their modules.
+      const own = "unset PYTHONPATH; export PIP_COMPILE=0\n";
+      symlinkSync(ROOT, join(terminal.directory, "tidegate"));
+      await terminal.run(own + block("pip install"));
+      await terminal.run("ls .venv/lib/*/site-packages/tidegate_client/py.typed");
+      await terminal.write("tidegate.yaml", block("policies:"));
+      await terminal.write("main.py", block("add_middleware"));
+      await terminal.start(block("tidegate serve"));
+      await terminal.start(own + block("main:app").replace("--port ", "--port="), "3000");
+      assert.equal(await terminal.run(block("curl")), block("429\n"));
+    }));
+
+  test("passes strict mypy and ruff", async () => {
+    await run("clients/python", "-m", "mypy", "--cache-dir=/dev/null", "src");
+    await run("clients/python", "-m", "ruff", "check", "--no-cache");
+    await run("clients/python", "-m", "ruff", "format", "--no-cache", "--diff");
+  });
+
+  test("has the habits of Python", () => run("test/outside/clients", "python-habits.py"));
+
+  test("shares one limit among the workers that gunicorn forks", async (t) => {
+    const address = `127.0.0.1:${await freePort()}`;
+    // Each request ends its worker, so the next one meets a new fork.
+    const options = `-m gunicorn --preload --max-requests=1 --no-control-socket -b ${address} flask-app:app`;
+    const server = spawn(program, [...python, ...options.split(" ")], {
+      cwd: import.meta.dirname,
+      env,
+    });
+    t.after(() => server.kill());
+    let log = "";
+    server.stderr.on("data", (text) => (log += text));
+    await eventually(() => assert.match(log, /Listening/));
+    const workers = new Set<string>();
+    for (const status of [200, 200, 200, 429]) {
+      const response = await fetch(`http://${address}`);
+      assert.equal(response.status, status);
+      workers.add(await response.text());
+    }
+    assert.equal(workers.size, 4);
+    server.kill();
+    await once(server, "close");
+    assert.doesNotMatch(log, /Traceback|Unclosed|unavailable/);
+  });
+});
