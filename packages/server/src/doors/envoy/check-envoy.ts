@@ -46,7 +46,8 @@ export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, l
   const envoy = { ...others, ...(xds && { xds: checkPemFiles("envoy.xds", xds, loading) }) };
   if (files === undefined) return { envoy };
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
-  const imported = readRatelimitFiles(files, (name) => loading.watch(name));
+  const keepsExtras = loading.sources.translated !== undefined;
+  const imported = readRatelimitFiles(files, (name) => loading.watch(name), keepsExtras);
   const place = loading.sources.file?.placeOf(["envoy", "files"]);
   for (const problem of imported.problems) loading.problems.push({ place, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
