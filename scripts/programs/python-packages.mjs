@@ -16,7 +16,16 @@ export function pythonDirectory(name) {
  */
 export function installPythonPackage(name) {
   const directory = pythonDirectory(name);
-  const command = ["python3", "-m", "pip", "install", "--quiet", "--no-compile", "--target", directory];
+  const command = [
+    "python3",
+    "-m",
+    "pip",
+    "install",
+    "--quiet",
+    "--no-compile",
+    "--target",
+    directory,
+  ];
   command.push(...name.split(" "));
   return installOnce({ directory, name, command, remedy: "https://www.python.org/downloads" });
 }

@@ -6,7 +6,14 @@ import { fileURLToPath } from "node:url";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-const LEFT_OUT = new Set(["node_modules", "dist", ".git", "__pycache__", ".mypy_cache", ".ruff_cache"]);
+const LEFT_OUT = new Set([
+  "node_modules",
+  "dist",
+  ".git",
+  "__pycache__",
+  ".mypy_cache",
+  ".ruff_cache",
+]);
 const BUILT_README = /^packages\/[^/]+\/README\.md$/;
 
 /** Returns the paths of all files from the repository's directory, with slashes. */
