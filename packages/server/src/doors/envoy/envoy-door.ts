@@ -42,12 +42,14 @@ export const envoyDoor: Door<typeof envoySchema> = {
     const { RateLimitService } = await import("./rate-limit-service.ts");
     const { QuotaService } = await import("./quota/quota-service.ts");
     const quotas = new QuotaService(context, envoy);
-    const services = [new RateLimitService(context, envoy), quotas];
+    const rateLimits = new RateLimitService(context, envoy);
+    const services = [rateLimits, quotas];
     context.grpcServices.push(...services);
     let xds: XdsLimits | undefined;
     return {
       start(amend) {
-        xds = new XdsLimits(context, amend);
+        const keepsExtras = rateLimits.extension !== undefined;
+        xds = new XdsLimits({ ...context, keepsExtras }, amend);
         xds.follow(envoy.xds);
       },
       reload(settings) {

@@ -19,7 +19,8 @@ const { root } = protobuf.parse(`syntax = "proto3";
   message Response { string version = 1; repeated Any resources = 2; string nonce = 5; }
   message Any { string type = 1; Domain value = 2; }
   message Domain { string domain = 2; repeated Rule rules = 3; }
-  message Rule { string key = 1; string value = 2; Limit limit = 3; repeated Rule rules = 4; bool shadow = 5; }
+  message Rule { string key = 1; string value = 2; Limit limit = 3; repeated Rule rules = 4; bool shadow = 5;
+    bool detailed = 6; }
   message Limit { uint32 unit = 1; uint32 requests = 2; bool unlimited = 3; }`);
 const YEAR = 6;
 
@@ -132,7 +133,7 @@ test("a rule that cannot be used is reported, and the others apply", async (cont
   const { server, ask, warnings } = await start(context);
   const below = [rule("", 1), rule("user", 3), rule("user", 4)];
   const route = { key: "route", limit: { unit: 99, requests: 1 }, rules: below };
-  const free = { key: "team", value: "staff", limit: { unlimited: true } };
+  const free = { key: "team", value: "staff", detailed: true, limit: { unlimited: true } };
   const nameless = { type: TYPE, value: {} };
   const answer = await server.exchange(
     "1",
@@ -153,6 +154,7 @@ test("a rule that cannot be used is reported, and the others apply", async (cont
     /route > user: the rule has the key and value of an earlier rule/,
     /"team" repeats an earlier rule/,
     /a resource without a domain/,
+    /detailed_metric has no effect/,
   ];
   for (const pattern of expected) assert.match(warnings().join("\n"), pattern);
   assert.equal(warnings().length, expected.length, warnings().join("\n"));

@@ -49,7 +49,7 @@ export class RatelimitImport {
   readonly #keepsExtras: boolean;
 
   /** @param keepsExtras whether rules get their EXTRAS. If not, these give a warning. */
-  constructor(keepsExtras = true) {
+  constructor(keepsExtras: boolean) {
     this.#keepsExtras = keepsExtras;
   }
 

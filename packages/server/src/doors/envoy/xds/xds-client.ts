@@ -18,7 +18,10 @@ const SILENCE_MS = 5_000;
 const REJECTION_DELAY_MS = 2_000;
 const MAX_WARNINGS = 20;
 
-export type XdsContext = Pick<DoorContext, "logger" | "node" | "timers">;
+export interface XdsContext extends Pick<DoorContext, "logger" | "node" | "timers"> {
+  /** See RatelimitImport. */
+  readonly keepsExtras: boolean;
+}
 
 /** Puts limits in force, and returns warnings about them. It rejects if they change nothing. */
 export type ApplyLimits = (limits: ImportedLimits) => Promise<readonly string[]>;
@@ -90,7 +93,8 @@ export class XdsClient {
   }
 
   async #accept(response: DiscoveryResponse): Promise<void> {
-    const limits = await inSlices(importResources(response), this.#context.timers);
+    const { keepsExtras, timers } = this.#context;
+    const limits = await inSlices(importResources(response, keepsExtras), timers);
     const warnings = [...limits.warnings, ...(await this.#apply(limits))];
     const more = warnings.splice(MAX_WARNINGS).length;
     this.#warnings = more > 0 ? [...warnings, `${more} more rules have problems`] : warnings;

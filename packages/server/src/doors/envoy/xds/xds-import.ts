@@ -15,8 +15,11 @@ import {
 } from "./xds-messages.ts";
 
 /** @throws Error if a resource is no configuration of a rate limit service. */
-export function* importResources({ resources }: DiscoveryResponse): Steps<ImportedLimits> {
-  const imported = new RatelimitImport();
+export function* importResources(
+  { resources }: DiscoveryResponse,
+  keepsExtras: boolean,
+): Steps<ImportedLimits> {
+  const imported = new RatelimitImport(keepsExtras);
   const skipped: string[] = [];
   for (const { type, value } of resources) {
     if (type !== RESOURCE_TYPE) throw new Error(`a resource has the type ${show(type)}`);
