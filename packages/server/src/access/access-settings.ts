@@ -24,6 +24,8 @@ export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
 
 /** The rights of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out. */
 export const OPEN_GRANT: Grant = { rights: ["check", "hold"] };
+/** The same in the place of envoyproxy/ratelimit, whose HTTP port is open, but cannot lift a limit. */
+const CHECK_GRANT: Grant = { rights: ["check"] };
 
 const ANONYMOUS_RIGHTS = RIGHTS.filter((right) => right !== "read" && right !== "admin");
 const MIN_TOKEN = 16;
@@ -94,7 +96,7 @@ type Callers = SectionOf<typeof entries>["callers"];
 
 /** Whether the file has the section `access`. TIDEGATE_ADMIN_TOKEN alone does not count. */
 export function hasOwnAccess({ access }: AccessSettings): boolean {
-  return access !== undefined && access.anonymous !== OPEN_GRANT;
+  return access !== undefined && ![OPEN_GRANT, CHECK_GRANT].includes(access.anonymous!);
 }
 
 export const accessFeature = {
@@ -102,10 +104,9 @@ export const accessFeature = {
   complete({ access }, loading) {
     const callers = readTokens(access?.callers ?? {}, loading);
     const admin = readAdminToken(callers, loading);
-    if (access === undefined && admin === undefined) return {};
-    return {
-      access: { ...(access ?? { anonymous: OPEN_GRANT }), callers: { ...callers, ...admin } },
-    };
+    const anonymous = loading.sources.translated ? CHECK_GRANT : OPEN_GRANT;
+    if (access === undefined && admin === undefined && anonymous === OPEN_GRANT) return {};
+    return { access: { ...(access ?? { anonymous }), callers: { ...callers, ...admin } } };
   },
   check({ access, policies }, loading) {
     for (const [name, { certificate }] of Object.entries(access?.callers ?? {})) {
@@ -114,6 +115,7 @@ export const accessFeature = {
         "needs tls.clientCa: set it to the file of the authority that signs client certificates";
       loading.report(["access", "callers", name, "certificate"], { wrong });
     }
+    if (loading.isSet("envoy.xds")) return;
     const names = Object.keys(policies);
     for (const [name, own] of Object.entries({
       ...access?.callers,

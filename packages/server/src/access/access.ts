@@ -11,7 +11,7 @@ import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
-import { type AccessSettings, OPEN_GRANT } from "./access-settings.ts";
+import { type AccessSettings, hasOwnAccess, OPEN_GRANT } from "./access-settings.ts";
 import {
   ANONYMOUS,
   type Caller,
@@ -214,9 +214,10 @@ export class Access {
 
   #warnIfOpen(): void {
     if (!this.#callers.isOpen || this.#needsCertificate || isLoopback(this.#host)) return;
+    const calls = this.#callers.anonymous.may("hold") ? "check and refund" : "check";
     this.#logger.warn(
       { host: this.#host },
-      "access is not configured: every caller may check and refund every key; see docs/access.md",
+      `access is not configured: every caller may ${calls} every key; see docs/access.md`,
     );
   }
 }
@@ -227,7 +228,7 @@ function indexCallers(access = OPEN) {
     return { ...own, caller: createCaller(name, [own, ...common]) };
   });
   return {
-    isOpen: access === OPEN,
+    isOpen: all.length === 0 && !hasOwnAccess({ access }),
     allowsAnonymous: common.length > 0,
     anonymous: createCaller(ANONYMOUS, common),
     readers: new Set(

@@ -107,8 +107,6 @@ function validate({ cert, key, ca }: TlsTexts): X509Certificate {
   if (!certificate.checkPrivateKey(createPrivateKey(key))) {
     throw new Error("the key does not belong to the certificate");
   }
-  // With an empty file, Node would trust all public authorities.
-  if (ca !== undefined) new X509Certificate(ca);
   createSecureContext({ cert, key, ca });
   return certificate;
 }

@@ -64,5 +64,8 @@ export function checkPemFiles<Section extends PemFiles>(
 /** Returns the section with the texts of its files in place of their paths. */
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
   const texts = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
-  return { ...section, ...Object.fromEntries(texts) };
+  const read = { ...section, ...Object.fromEntries(texts) };
+  // With an empty file, Node would trust all public authorities.
+  if (section.ca) parseCertificate(read.ca);
+  return read;
 }

@@ -1,5 +1,6 @@
 // The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
 
+import type { PolicyOptions } from "tidegate";
 import { didYouMean, type FieldPath, type FieldProblem, hasTrait, show } from "tidegate/validation";
 import type { ProposedPolicy } from "../node/control/policy-rules.ts";
 import { allLimitsOf } from "../node/policy-settings.ts";
@@ -21,10 +22,9 @@ export function proxyProblems(
   uses: readonly ProxyUse[],
 ): FieldProblem[] {
   if (options === undefined || uses.length === 0) return [];
-  const limits = allLimitsOf(options);
-  const isSuited = !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays");
+  const isSuited = suitsProxy(options);
   const plans = Object.keys(options.plans ?? {});
-  const units = [...new Set(limits.flatMap(({ unit }) => unit ?? []))];
+  const units = [...new Set(allLimitsOf(options).flatMap(({ unit }) => unit ?? []))];
   const problems: FieldProblem[] = [];
   for (const { path, setting = "policy", plan, planHeader, unit } of uses) {
     const report = (field: string, expected: string, value: string, known: string[] = []) =>
@@ -54,7 +54,12 @@ export function proxyProblems(
   return problems;
 }
 
-const SUITED =
+export function suitsProxy(options: PolicyOptions): boolean {
+  const limits = allLimitsOf(options);
+  return !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays");
+}
+
+export const SUITED =
   "a policy without concurrency, adaptive and leaky-bucket limits " +
   "(a proxy can neither release a permit nor delay a request)";
 const NO_GOSSIP = "left out for a policy with gossip (an override can choose a plan)";

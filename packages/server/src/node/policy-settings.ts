@@ -20,6 +20,7 @@ import type { Feature, Loading } from "../config/loading.ts";
 import type { SettingPath } from "../config/settings.ts";
 import {
   coordinationOf,
+  coordinationsOf,
   needsStore,
   type StoreSettings,
   sayUnusedOptions,
@@ -69,10 +70,11 @@ export function requirePolicy(
   if (name === undefined || loading.isWrong(["policies", name])) return undefined;
   if (Object.hasOwn(policies, name)) return policies[name];
   const names = Object.keys(policies);
-  const all = names.length <= MAX_NAMES ? `there are ${names.join(", ")}` : undefined;
+  const known = names.join(", ") || "none in the file, and those of xDS cannot be named";
+  const all = names.length <= MAX_NAMES ? `there are ${known}` : undefined;
   const remedy = didYouMean(name, names) ?? all;
   // A file without policies is reported already.
-  if (names.length > 0)
+  if (names.length > 0 || loading.isSet("envoy.xds"))
     loading.report(path, { expected: "the name of a policy", got: show(name), remedy });
   return undefined;
 }
@@ -126,9 +128,8 @@ export const policyFeature = {
         );
       warnAboutPolicy(name, options, coordination, loading);
     }
-    const hasRegions = all.some(
-      ([, one]) => one.regions || coordinationOf(settings, one) === "gossip",
-    );
+    const hasRegions =
+      all.some(([, one]) => one.regions) || coordinationsOf(settings, loading).includes("gossip");
     if (settings.region !== undefined && !hasRegions)
       loading.unused.push("region has no effect, because no policy has regions or uses gossip");
   },

@@ -86,6 +86,17 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
     assert.equal(await next(), undefined);
   });
 
+  await t.test("a stranger cannot lift a limit, and the admin port needs no token", async () => {
+    await post(requestOf(descriptor("user=ann", { is_negative_hits: true })));
+    const refund = await fetch(`${service.url("http")}/v1/refund`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ policy: "edge.user", key: "ann", cost: 5 }),
+    });
+    assert.deepEqual([refund.status, await send("user=ann")], [401, 429]);
+    assert.equal((await fetch(`${service.url("admin")}/admin/v1/policies`)).status, 200);
+  });
+
   service.child.kill("SIGTERM");
   assert.equal((await service.ended).code, 0);
 });

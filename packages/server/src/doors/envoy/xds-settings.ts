@@ -1,7 +1,16 @@
 // The section `envoy.xds`: the control plane that sends the limits.
 
 import { optionError } from "tidegate/validation";
-import { checked, described, named, type OutputOf, optional, section, text } from "tidegate-schema";
+import {
+  checked,
+  described,
+  named,
+  type OutputOf,
+  optional,
+  secret,
+  section,
+  text,
+} from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { pemFile } from "../../config/pem-files.ts";
 
@@ -9,7 +18,7 @@ const URL_EXAMPLE = "https://envoy-gateway:18001";
 const TLS_SETTINGS = ["ca", "cert", "key", "serverName"] as const;
 
 const headerName = text("the name of a header in lower case", /^[a-z\d_.-]+$/);
-const headerValue = text("a text of printable ASCII", /^[ -~]*$/, { asWritten: false });
+const headerValue = secret(text("a text of printable ASCII", /^[ -~]*$/, { asWritten: false }));
 
 export const xdsSection = section(
   {

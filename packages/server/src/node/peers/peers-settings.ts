@@ -20,7 +20,7 @@ import { checkPemFiles, pemFile } from "../../config/pem-files.ts";
 import type { SettingPath } from "../../config/settings.ts";
 import { host, type ListenSettings, port } from "../../net/listen-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
-import { coordinationOf } from "../store/store-settings.ts";
+import { coordinationsOf } from "../store/store-settings.ts";
 
 const MEMBERS = "[tidegate-1:8083, tidegate-2:8083]";
 
@@ -120,17 +120,18 @@ const schema = {
 export type PeersSettings = SectionOf<typeof schema> & Pick<ListenSettings, "host">;
 
 /** Returns the setting that chooses gossip for the first policy; undefined if none has it. */
-function findGossip(settings: LimiterSettings): SettingPath | undefined {
-  const all = Object.entries(settings.policies);
-  const [name, policy] = all.find(([, one]) => coordinationOf(settings, one) === "gossip") ?? [];
-  return policy && (policy.coordination ? ["policies", name!, "coordination"] : "coordination");
+function findGossip(settings: LimiterSettings, loading: Loading): SettingPath | undefined {
+  const index = coordinationsOf(settings, loading).indexOf("gossip");
+  if (index === -1) return undefined;
+  const [name, policy] = Object.entries(settings.policies)[index] ?? [];
+  return policy?.coordination ? ["policies", name!, "coordination"] : "coordination";
 }
 
 export const peersFeature = {
   schema,
   complete(settings, loading) {
     const { peers, gossip } = settings;
-    if (findGossip(settings) === undefined) {
+    if (findGossip(settings, loading) === undefined) {
       for (const name of ["peers", "gossip"])
         loading.ignoreVariables(name, "no policy uses gossip");
       return { peers: undefined, gossip: undefined };
@@ -148,7 +149,7 @@ export const peersFeature = {
     };
   },
   check(settings, loading) {
-    const chosen = findGossip(settings);
+    const chosen = findGossip(settings, loading);
     const [first] = [...loading.setIn("peers"), ...loading.setIn("gossip")];
     if (chosen !== undefined) {
       checkMembers(settings, chosen, loading);

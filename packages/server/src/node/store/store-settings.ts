@@ -96,6 +96,14 @@ export function coordinationOf(settings: StoreSettings, policy?: PolicyOptions):
   return policy?.coordination ?? standard;
 }
 
+/** Returns the coordination of each policy. Those of xDS come later, and set none. */
+export function coordinationsOf(settings: WithPolicies, loading: Loading): CoordinationName[] {
+  const later = loading.isSet("envoy.xds") ? [undefined] : [];
+  return [...Object.values(settings.policies), ...later].map((one) =>
+    coordinationOf(settings, one),
+  );
+}
+
 /** Whether a coordination needs a store that nodes share. */
 export function needsStore(coordination: CoordinationName | undefined): boolean {
   return coordination === "central" || coordination === "hybrid";
@@ -147,10 +155,10 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
 }
 
 function checkRedis(settings: WithPolicies, loading: Loading): void {
-  const { store, policies } = settings;
-  const all = Object.values(policies);
+  const { store } = settings;
+  const all = coordinationsOf(settings, loading);
   const isKnown = all.length > 0 && !loading.isWrong("policies", "coordination");
-  if (isKnown && !all.some((policy) => needsStore(coordinationOf(settings, policy)))) {
+  if (isKnown && !all.some(needsStore)) {
     loading.report("store", {
       expected: "memory if every policy has coordination local or gossip",
       got: show(store),

@@ -4,12 +4,15 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
+import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
+import { openXdsStream } from "../../../src/doors/envoy/xds/xds-stream.ts";
 import { prefixed } from "../../../src/net/http2/message-prefix.ts";
+import { execute } from "../../cli/support.ts";
 import { createManualTimers, protobuf, startTestService, until } from "../../service-support.ts";
-import { requestOf, shouldRateLimit } from "./support.ts";
+import { requestOf, shouldRateLimit, writeFiles } from "./support.ts";
 
 const TYPE = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
 const { root } = protobuf.parse(`syntax = "proto3";
@@ -246,4 +249,51 @@ test("a block on a policy of xDS outlasts its updates", async (context) => {
   assert.equal(response.status, 200, await response.text());
   await server.exchange("2", edge(rule("user", 9)));
   assert.deepEqual([await ask("user=ann"), await ask("user=bob")], ["OVER_LIMIT 0", "OK 8"]);
+});
+
+test("old limits do not return when the file names a server again", async (context) => {
+  const { server, service, configure, ask } = await start(context, { policies: { own: OWN } });
+  await server.exchange("1", edge(rule("user", 5)));
+  for (const xds of [undefined, {}]) await service.reload({ configuration: await configure(xds) });
+  assert.equal(await ask("user=ann"), "no limit");
+});
+
+test("a policy of the file that Envoy cannot enforce is reported", async (context) => {
+  const limits = [{ algorithm: "concurrency", limit: 3, ttl: "1m" }];
+  const policies = { "edge.user": { limits }, "edge.team": OWN, jobs: { limits } };
+  const { server, warnings } = await start(context, { policies });
+  await server.exchange("1", edge(rule("user", 5), rule("team", 5)));
+  assert.equal(warnings().length, 1);
+  assert.match(warnings()[0]!, /^policies.edge.user replaces one of xDS, and must be a policy/);
+});
+
+test("gossip can count the limits of xDS alone", async (context) => {
+  const peers = { port: 0, members: ["127.0.0.1:1"], secret: "a secret of this test alone" };
+  const { server, ask } = await start(context, { coordination: "gossip", peers });
+  await server.exchange("1", edge(rule("user", 5)));
+  assert.equal(await ask("user=ann"), "OK 4");
+});
+
+test("the checks of the file expect the policies of xDS", async (context) => {
+  const xds = { url: "http://127.0.0.1:1", nodeId: "gateway" };
+  const create = (settings: object) => createConfiguration({ envoy: { xds }, ...settings });
+  const store = "redis://127.0.0.1:1";
+  await create({ store, policies: { own: { ...OWN, coordination: "local" } } });
+  await assert.rejects(create({ store, coordination: "local" }), /no policy would use it/);
+  for (const settings of [{ gates: { shop: { policy: "api", key: "address" } } }, { defaultPolicy: "api" }])
+    await assert.rejects(create(settings), /must be the name of a policy.*none in the file/);
+  const headers = { authorization: "Bearer tökèn" };
+  await assert.rejects(create({ envoy: { xds: { ...xds, headers } } }), /got 12 characters$/);
+  const access = { anonymous: { rights: "check", policies: "edge.*" } };
+  const file = JSON.stringify({ envoy: { xds }, access });
+  const directory = writeFiles(context, { "tidegate.yaml": file });
+  const { code, stdout, stderr } = await execute(["config", "check"], { directory });
+  assert.equal(code, 0);
+  assert.doesNotMatch(stdout + stderr, /matches no policy/);
+});
+
+test("an empty file of the authority does not make the client trust others", async (context) => {
+  const ca = join(writeFiles(context, { "ca.pem": "" }), "ca.pem");
+  const open = () => openXdsStream({ url: "https://127.0.0.1:1", nodeId: "gateway", ca }).close();
+  assert.throws(open, { code: "ERR_OSSL_PEM_NO_START_LINE" });
 });

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/validation";
 import type { Amend, CommonSettings } from "../../door.ts";
+import { SUITED, suitsProxy } from "../../proxy-policy.ts";
 import { withImported } from "../check-envoy.ts";
 import type { EnvoySettings } from "../envoy-settings.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
@@ -27,7 +28,8 @@ export class XdsLimits {
     this.#following.abort();
     [this.#xds, this.#following] = [xds, new AbortController()];
     this.#context.node.control.problems.set("xds", []);
-    if (xds === undefined) return;
+    // Otherwise the old limits would return with the section.
+    if (xds === undefined) return this.#amend(() => ({}));
     const signal = AbortSignal.any([this.#following.signal, this.#stopped.signal]);
     const { XdsClient } = await import("./xds-client.ts");
     const apply = async (limits: ImportedLimits) => (signal.aborted ? [] : this.#apply(limits));
@@ -39,12 +41,19 @@ export class XdsLimits {
   }
 
   async #apply(limits: ImportedLimits): Promise<string[]> {
-    let hidden: string[] = [];
+    let warnings: string[] = [];
     await this.#amend((file) => {
       if (file.envoy?.xds === undefined) return {};
-      hidden = Object.keys(file.envoy.domains).filter((name) => limits.domains.has(name));
+      const domains = Object.keys(file.envoy.domains).filter((name) => limits.domains.has(name));
+      const misfits = Object.entries(file.policies).filter(
+        ([name, options]) => limits.policies.has(name) && !suitsProxy(options),
+      );
+      warnings = [
+        ...domains.map((name) => `the domain ${show(name)} of xDS is skipped: the file has it too`),
+        ...misfits.map(([name]) => `policies.${name} replaces one of xDS, and must be ${SUITED}`),
+      ];
       return withImported(file, limits);
     });
-    return hidden.map((name) => `the domain ${show(name)} of xDS is skipped: the file has it too`);
+    return warnings;
   }
 }

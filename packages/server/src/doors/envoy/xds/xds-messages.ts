@@ -12,30 +12,23 @@ export const RESOURCE_TYPE = "type.googleapis.com/ratelimit.config.ratelimit.v3.
 /** The rules of a domain stay bytes, so that each is read in a step of its own. */
 const PROTO = `syntax = "proto3";
   message Request { string version = 1; Node node = 2; string type = 4; string nonce = 5; Status error = 6; }
-  message Node { string id = 1; Struct metadata = 3; }
+  message Node { string id = 1; google.protobuf.Struct metadata = 3; }
   message Status { int32 code = 1; string message = 2; }
   message Response { string version = 1; repeated Any resources = 2; string nonce = 5; }
   message Any { string type = 1; bytes value = 2; }
   message Domain { string domain = 2; repeated bytes descriptors = 3; }
   message Rule {
     string key = 1; string value = 2; Limit rate_limit = 3; repeated Rule descriptors = 4;
-    bool shadow_mode = 5; bool detailed_metric = 6; bool quota_mode = 7; Struct metadata = 8;
+    bool shadow_mode = 5; bool detailed_metric = 6; bool quota_mode = 7; google.protobuf.Struct metadata = 8;
   }
   message Limit {
     Unit unit = 1; uint32 requests_per_unit = 2; bool unlimited = 3; string name = 4; repeated Replaced replaces = 5;
   }
   message Replaced { string name = 1; }
-  enum Unit { unknown = 0; ${UNITS.map(({ name, code }) => `${name} = ${code};`).join(" ")} }
-  message Struct { map<string, Value> fields = 1; }
-  message List { repeated Value values = 1; }
-  message Value {
-    oneof kind {
-      int32 nullValue = 1; double numberValue = 2; string stringValue = 3; bool boolValue = 4;
-      Struct structValue = 5; List listValue = 6;
-    }
-  }`;
+  enum Unit { unknown = 0; ${UNITS.map(({ name, code }) => `${name} = ${code};`).join(" ")} }`;
 
-const { root } = protobuf.parse(PROTO, { keepCase: true });
+const root = protobuf.loadSync("google/protobuf/struct.proto");
+protobuf.parse(PROTO, root, { keepCase: true });
 
 export interface DiscoveryRequest {
   /** The last version that was accepted on this stream. */
