@@ -15,7 +15,7 @@
 {{- fail "counts.redisCaSecret and counts.redisTlsSecret need a Redis with TLS: set counts.redisSecret, or a rediss:// address in counts.redisUrl" }}
 {{- end }}
 {{- $config := fromYaml .Values.config }}
-{{- if not $config.policies }}
+{{- if not (or $config.policies (($config.envoy).xds)) }}
 {{- fail (printf "config must be the text of a tidegate.yaml, with policies. %s" (default "" $config.Error)) }}
 {{- end }}
 {{- if and (or .Values.access.clientCaSecret $config.tls) (not .Values.access.tlsSecret) }}

@@ -13,6 +13,7 @@ export {
   sayNumber,
 } from "./algorithms/words.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
+export { DEGRADED_MODES, REMAINING_BOUNDS } from "./opentelemetry/policy-series.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {
   addressKey,

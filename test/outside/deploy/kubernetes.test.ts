@@ -323,6 +323,12 @@ const REFUSED: readonly (readonly [string, readonly string[], RegExp])[] = [
   ],
 ];
 
+test("limits that come by xDS need no policies", () => {
+  const args = [...REDIS, "--set-json", 'config="envoy: { xds: { url: http://a:1, nodeId: a } }"'];
+  const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);
+  assert.equal(status, 0, stderr);
+});
+
 for (const [name, args, message] of REFUSED) {
   test(`${name}: refused with the remedy`, () => {
     const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);

@@ -1,6 +1,5 @@
 // The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
 
-import type { PolicyOptions } from "tidegate";
 import { didYouMean, type FieldPath, type FieldProblem, hasTrait, show } from "tidegate/validation";
 import type { ProposedPolicy } from "../node/control/policy-rules.ts";
 import { allLimitsOf } from "../node/policy-settings.ts";
@@ -22,9 +21,10 @@ export function proxyProblems(
   uses: readonly ProxyUse[],
 ): FieldProblem[] {
   if (options === undefined || uses.length === 0) return [];
-  const isSuited = suitsProxy(options);
+  const limits = allLimitsOf(options);
+  const isSuited = !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays");
   const plans = Object.keys(options.plans ?? {});
-  const units = [...new Set(allLimitsOf(options).flatMap(({ unit }) => unit ?? []))];
+  const units = [...new Set(limits.flatMap(({ unit }) => unit ?? []))];
   const problems: FieldProblem[] = [];
   for (const { path, setting = "policy", plan, planHeader, unit } of uses) {
     const report = (field: string, expected: string, value: string, known: string[] = []) =>
@@ -54,12 +54,7 @@ export function proxyProblems(
   return problems;
 }
 
-export function suitsProxy(options: PolicyOptions): boolean {
-  const limits = allLimitsOf(options);
-  return !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays");
-}
-
-export const SUITED =
+const SUITED =
   "a policy without concurrency, adaptive and leaky-bucket limits " +
   "(a proxy can neither release a permit nor delay a request)";
 const NO_GOSSIP = "left out for a policy with gossip (an override can choose a plan)";

@@ -4,11 +4,12 @@ import type { Decision, Source } from "../decision.ts";
 import type { SeriesOf } from "./instruments.ts";
 
 /** Histogram bounds for the units that remain after a check. */
-const REMAINING_BOUNDS = [
+export const REMAINING_BOUNDS = [
   0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
 ];
 
-const MODES: Partial<Record<Source, string>> = {
+/** The `onStoreFailure` that leads to each degraded source. */
+export const DEGRADED_MODES: Partial<Record<Source, string>> = {
   "fail-open": "allow",
   "fail-closed": "deny",
   fallback: "local",
@@ -33,7 +34,7 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
     return {
       allowed: of("request_total", { allowed: "true", source }),
       denied: of("request_total", { allowed: "false", source }),
-      degraded: MODES[source] && of("degraded_total", { mode: MODES[source] }),
+      degraded: DEGRADED_MODES[source] && of("degraded_total", { mode: DEGRADED_MODES[source] }),
     };
   }
 

@@ -1,16 +1,7 @@
 // The section `envoy.xds`: the control plane that sends the limits.
 
 import { optionError } from "tidegate/validation";
-import {
-  checked,
-  described,
-  named,
-  type OutputOf,
-  optional,
-  secret,
-  section,
-  text,
-} from "tidegate-schema";
+import { checked, named, type OutputOf, optional, secret, section, text } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { pemFile } from "../../config/pem-files.ts";
 
@@ -22,11 +13,13 @@ const headerValue = secret(text("a text of printable ASCII", /^[ -~]*$/, { asWri
 
 export const xdsSection = section(
   {
-    url: described(
-      checked(validateUrl, { type: "string" }),
-      `the xDS server, such as \`${URL_EXAMPLE}\`; \`http://\` has no TLS`,
-    ),
-    nodeId: described(text("a node's id", /./), "the id under which the server keeps the limits"),
+    url: checked(validateUrl, {
+      type: "string",
+      description: `the xDS server, such as \`${URL_EXAMPLE}\`; \`http://\` has no TLS`,
+    }),
+    nodeId: text("a node's id", /./, {
+      description: "the id under which the server keeps the limits",
+    }),
     nodeMetadata: optional(named(text(), text(), "{ zone: a }"), {
       description: "sent with the id",
     }),

@@ -98,10 +98,8 @@ export function coordinationOf(settings: StoreSettings, policy?: PolicyOptions):
 
 /** Returns the coordination of each policy. Those of xDS come later, and set none. */
 export function coordinationsOf(settings: WithPolicies, loading: Loading): CoordinationName[] {
-  const later = loading.isSet("envoy.xds") ? [undefined] : [];
-  return [...Object.values(settings.policies), ...later].map((one) =>
-    coordinationOf(settings, one),
-  );
+  const all = Object.values(settings.policies).map((one) => coordinationOf(settings, one));
+  return loading.isSet("envoy.xds") ? [...all, coordinationOf(settings)] : all;
 }
 
 /** Whether a coordination needs a store that nodes share. */

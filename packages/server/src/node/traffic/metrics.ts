@@ -1,11 +1,11 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
+import { DEGRADED_MODES } from "tidegate/validation";
 import { lastOf, type Timers } from "../../base/timers.ts";
 import { SOURCES } from "../../calls/results.ts";
 import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 import {
-  DEGRADED_MODES,
   isStored,
   LEASE_EVENTS,
   type PolicyCounts,
@@ -153,10 +153,11 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
     help: "Requests answered by the policy's onStoreFailure, because the store did not answer.",
     type: "counter",
     samples: Array.from(policies).flatMap(([policy, { facts, allowed, denied }]) => {
-      return DEGRADED_MODES.flatMap(([source, mode]) => {
+      return SOURCES.flatMap((name, source) => {
+        const mode = DEGRADED_MODES[name];
         const value = allowed[source]! + denied[source]!;
         const isConfigured = isStored(facts) && facts.onStoreFailure === mode;
-        return isConfigured || value !== 0 ? [{ labels: { policy, mode }, value }] : [];
+        return mode && (isConfigured || value !== 0) ? [{ labels: { policy, mode }, value }] : [];
       });
     }),
   };

@@ -18,6 +18,7 @@ import type {
   Warning,
 } from "tidegate";
 import { isCounted } from "tidegate";
+import { DEGRADED_MODES, REMAINING_BOUNDS } from "tidegate/validation";
 import { mapSteps, type Steps } from "../../base/timers.ts";
 import type { Overload } from "../../calls/overload.ts";
 import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
@@ -32,24 +33,12 @@ import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { PolicyTally } from "./tally.ts";
 import { Traffic } from "./traffic.ts";
 
-/** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
-export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFailure])[] = [
-  [SOURCE_INDEX["fail-open"], "allow"],
-  [SOURCE_INDEX["fail-closed"], "deny"],
-  [SOURCE_INDEX.fallback, "local"],
-];
-
-const IS_DEGRADED = SOURCES.map((_, index) => DEGRADED_MODES.some(([source]) => source === index));
+const IS_DEGRADED = SOURCES.map((source) => source in DEGRADED_MODES);
 
 /** By source: the reason of a denial that no limit has decided. */
 const REASONS = SOURCES.map((source) =>
   source === "fail-closed" || source === "overload" ? `(${source})` : undefined,
 );
-
-/** Histogram bounds for the units that remain after a check. */
-export const REMAINING_BOUNDS: readonly number[] = [
-  0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
-];
 
 /** Redis operations of every service with a shared store. */
 const STORE_OPERATIONS = ["evalsha", "eval", "ping"];

@@ -280,7 +280,10 @@ test("the checks of the file expect the policies of xDS", async (context) => {
   const store = "redis://127.0.0.1:1";
   await create({ store, policies: { own: { ...OWN, coordination: "local" } } });
   await assert.rejects(create({ store, coordination: "local" }), /no policy would use it/);
-  for (const settings of [{ gates: { shop: { policy: "api", key: "address" } } }, { defaultPolicy: "api" }])
+  for (const settings of [
+    { gates: { shop: { policy: "api", key: "address" } } },
+    { defaultPolicy: "api" },
+  ])
     await assert.rejects(create(settings), /must be the name of a policy.*none in the file/);
   const headers = { authorization: "Bearer tökèn" };
   await assert.rejects(create({ envoy: { xds: { ...xds, headers } } }), /got 12 characters$/);
@@ -294,6 +297,7 @@ test("the checks of the file expect the policies of xDS", async (context) => {
 
 test("an empty file of the authority does not make the client trust others", async (context) => {
   const ca = join(writeFiles(context, { "ca.pem": "" }), "ca.pem");
-  const open = () => openXdsStream({ url: "https://127.0.0.1:1", nodeId: "gateway", ca }).close();
+  const xds = { url: "https://127.0.0.1:1", nodeId: "gateway", ca };
+  const open = () => openXdsStream(xds, context.signal).close();
   assert.throws(open, { code: "ERR_OSSL_PEM_NO_START_LINE" });
 });

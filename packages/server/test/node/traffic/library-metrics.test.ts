@@ -4,17 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CircuitState, GossipStatus, Telemetry, Warning } from "tidegate";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
+import { REMAINING_BOUNDS } from "tidegate/validation";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { Overload } from "../../../src/calls/overload.ts";
 import { SOURCES } from "../../../src/calls/results.ts";
 import { GossipCounts } from "../../../src/node/peers/gossip-counts.ts";
 import { gossipMetrics } from "../../../src/node/peers/gossip-metrics.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
-import {
-  factsOf,
-  REMAINING_BOUNDS,
-  ServiceTelemetry,
-} from "../../../src/node/traffic/service-telemetry.ts";
+import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { type Sample, writeMetric } from "../../../src/telemetry/exposition.ts";
 import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { createLogLines, decisionWith } from "../../service-support.ts";

@@ -1,8 +1,9 @@
 // Follows the limits of a control plane, by the state-of-the-world variant of xDS. Each response replaces all limits.
 // They stay while there is no stream.
 
+import { addAbortListener } from "node:events";
 import { messageOf, show } from "tidegate/validation";
-import { inSlices } from "../../../base/timers.ts";
+import { inSlices, within } from "../../../base/timers.ts";
 import type { DoorContext } from "../../door.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
 import type { XdsSettings } from "../xds-settings.ts";
@@ -63,9 +64,7 @@ export class XdsClient {
 
   /** Applies the responses of one stream, and rejects when it ends. */
   async #read(): Promise<void> {
-    const stream = openXdsStream(this.#xds);
-    const close = () => stream.close();
-    this.#signal.addEventListener("abort", close);
+    const stream = openXdsStream(this.#xds, this.#signal);
     const cancelTimer = this.#context.timers.after(SILENCE_MS, () => this.#silent(stream));
     try {
       // A server counts its versions anew after each start, so a new stream names none.
@@ -80,8 +79,7 @@ export class XdsClient {
       }
     } finally {
       cancelTimer();
-      this.#signal.removeEventListener("abort", close);
-      close();
+      stream.close();
     }
   }
 
@@ -120,15 +118,10 @@ export class XdsClient {
     this.#context.node.control.problems.set("xds", problems);
   }
 
-  #wait(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = () => {
-        cancel();
-        this.#signal.removeEventListener("abort", end);
-        resolve();
-      };
-      const cancel = this.#context.timers.after(this.#signal.aborted ? 0 : ms, end);
-      this.#signal.addEventListener("abort", end);
-    });
+  async #wait(ms: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const listener = addAbortListener(this.#signal, () => resolve());
+    await within(ms, this.#context.timers, promise);
+    listener[Symbol.dispose]();
   }
 }

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/validation";
 import type { Amend, CommonSettings } from "../../door.ts";
-import { SUITED, suitsProxy } from "../../proxy-policy.ts";
+import { proxyProblems } from "../../proxy-policy.ts";
 import { withImported } from "../check-envoy.ts";
 import type { EnvoySettings } from "../envoy-settings.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
@@ -44,14 +44,14 @@ export class XdsLimits {
     let warnings: string[] = [];
     await this.#amend((file) => {
       if (file.envoy?.xds === undefined) return {};
-      const domains = Object.keys(file.envoy.domains).filter((name) => limits.domains.has(name));
-      const misfits = Object.entries(file.policies).filter(
-        ([name, options]) => limits.policies.has(name) && !suitsProxy(options),
-      );
-      warnings = [
-        ...domains.map((name) => `the domain ${show(name)} of xDS is skipped: the file has it too`),
-        ...misfits.map(([name]) => `policies.${name} replaces one of xDS, and must be ${SUITED}`),
-      ];
+      warnings = Object.keys(file.envoy.domains)
+        .filter((name) => limits.domains.has(name))
+        .map((name) => `the domain ${show(name)} of xDS is skipped: the file has it too`);
+      for (const [name, options] of Object.entries(file.policies)) {
+        const uses = limits.policies.has(name) ? [{ path: [] }] : [];
+        for (const problem of proxyProblems({ name, options, coordination: "local" }, uses))
+          warnings.push(`policies.${name} replaces one of xDS, and must be ${problem.expected}`);
+      }
       return withImported(file, limits);
     });
     return warnings;

@@ -33,7 +33,7 @@ export interface XdsStream {
 }
 
 /** @throws Error if a file of TLS cannot be used. */
-export function openXdsStream(xds: XdsSettings): XdsStream {
+export function openXdsStream(xds: XdsSettings, signal: AbortSignal): XdsStream {
   const { ca, cert, key, serverName } = readPemFiles(xds);
   const session = connect(xds.url, {
     ca,
@@ -45,7 +45,7 @@ export function openXdsStream(xds: XdsSettings): XdsStream {
   session.on("error", (error) => (failure ??= error));
   session.on("connect", (_, socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS));
   session.on("remoteSettings", () => (stream.isConnected = true));
-  const call = session.request({ ...xds.headers, ...HEADERS });
+  const call = session.request({ ...xds.headers, ...HEADERS }, { signal });
   const headers: IncomingHttpHeaders = {};
   for (const event of ["response", "trailers"])
     call.on(event, (received) => Object.assign(headers, received));
