@@ -13,7 +13,6 @@ export {
   sayNumber,
 } from "./algorithms/words.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
-export { DEGRADED_MODES, REMAINING_BOUNDS } from "./opentelemetry/policy-series.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {
   addressKey,
@@ -83,3 +82,4 @@ export {
   type ReserveHints,
   requestError,
 } from "./policy/request.ts";
+export { DEGRADED_MODES, REMAINING_BOUNDS } from "./ports/telemetry.ts";

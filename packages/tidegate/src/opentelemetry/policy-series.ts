@@ -1,19 +1,8 @@
 // The series under one value of the label `policy`.
 
 import type { Decision, Source } from "../decision.ts";
+import { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";
 import type { SeriesOf } from "./instruments.ts";
-
-/** Histogram bounds for the units that remain after a check. */
-export const REMAINING_BOUNDS = [
-  0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
-];
-
-/** The `onStoreFailure` that leads to each degraded source. */
-export const DEGRADED_MODES: Partial<Record<Source, string>> = {
-  "fail-open": "allow",
-  "fail-closed": "deny",
-  fallback: "local",
-};
 
 /** Most series start at 0 with the policy, because a rate in Prometheus misses the event that creates its counter. */
 export function createPolicySeries(seriesOf: SeriesOf, policy: string) {

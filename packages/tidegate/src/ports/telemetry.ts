@@ -1,5 +1,5 @@
 import type { Adaptation } from "../algorithms/adaptive/arithmetic.ts";
-import type { Decision } from "../decision.ts";
+import type { Decision, Source } from "../decision.ts";
 import type { Cost } from "../policy/request.ts";
 
 /** Receives events. All methods are optional, are called synchronously and must not throw. */
@@ -146,3 +146,15 @@ export interface GossipStatus {
   /** Total overshoot that will not be repaid, in units. */
   readonly forgivenUnits: number;
 }
+
+/** Histogram bounds for the units that remain after a check. */
+export const REMAINING_BOUNDS = [
+  0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
+];
+
+/** The `onStoreFailure` that leads to each degraded source. */
+export const DEGRADED_MODES: Partial<Record<Source, string>> = {
+  "fail-open": "allow",
+  "fail-closed": "deny",
+  fallback: "local",
+};

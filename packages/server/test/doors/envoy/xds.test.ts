@@ -290,8 +290,10 @@ test("the checks of the file expect the policies of xDS", async (context) => {
   const access = { anonymous: { rights: "check", policies: "edge.*" } };
   const file = JSON.stringify({ envoy: { xds }, access });
   const directory = writeFiles(context, { "tidegate.yaml": file });
-  const { code, stdout, stderr } = await execute(["config", "check"], { directory });
-  assert.equal(code, 0);
+  const { code, stdout, stderr } = await execute(["config", "check", "tidegate.yaml"], {
+    directory,
+  });
+  assert.equal(code, 0, stderr);
   assert.doesNotMatch(stdout + stderr, /matches no policy/);
 });
 

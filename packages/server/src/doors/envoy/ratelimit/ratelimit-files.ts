@@ -47,8 +47,7 @@ export function readRatelimitFiles(
       problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });
     }
   }
-  const { warnings, ...read } = imported.finish();
-  return { ...read, warnings: [...warnings, ...skipped], problems };
+  return { ...imported.finish(skipped), problems };
 }
 
 /**

@@ -108,7 +108,7 @@ export class RatelimitImport {
     for (const rule of convert(descriptors, domain, [])) draft.rules.push(rule);
   }
 
-  finish(): ImportedLimits {
+  finish(skipped: readonly string[] = []): ImportedLimits {
     const domains = new Map<string, Domain>();
     for (const [name, { rules, named }] of this.#drafts) {
       // Each override brings its own limit, so this one decides no request of Envoy.
@@ -124,7 +124,11 @@ export class RatelimitImport {
         }),
       });
     }
-    return { domains, policies: this.#policies, warnings: [...this.#warnings.values()] };
+    return {
+      domains,
+      policies: this.#policies,
+      warnings: [...this.#warnings.values(), ...skipped],
+    };
   }
 
   #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile | undefined): void {

@@ -74,7 +74,10 @@ export class XdsClient {
         cancelTimer();
         const error = await this.#accept(response).then(() => "", messageOf);
         if (error === "") version = response.version;
-        else await this.#reject(response, error);
+        else {
+          this.#report(`version ${show(response.version)} of the limits is rejected (${error})`);
+          await this.#wait(REJECTION_DELAY_MS);
+        }
         stream.send({ version, nonce: response.nonce, error });
       }
     } finally {
@@ -100,13 +103,6 @@ export class XdsClient {
     this.#report();
     const sizes = { domains: limits.domains.size, policies: limits.policies.size };
     this.#context.logger.info({ version: response.version, ...sizes }, "received limits by xDS");
-  }
-
-  async #reject({ version }: DiscoveryResponse, error: string): Promise<void> {
-    this.#report(
-      `version ${show(version)} of the limits cannot be used, and is rejected (${error})`,
-    );
-    await this.#wait(REJECTION_DELAY_MS);
   }
 
   /** Shows the warnings, after a failure with its effect. */

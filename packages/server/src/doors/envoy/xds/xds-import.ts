@@ -43,8 +43,7 @@ export function* importResources(
       yield;
     }
   }
-  const { warnings, ...limits } = imported.finish();
-  return { ...limits, warnings: [...skipped, ...warnings] };
+  return imported.finish(skipped);
 }
 
 /** Removes each limit and each rule that has a problem. A wrong limit does not take the rules below it along. */
