@@ -7,7 +7,8 @@ import time
 import unittest
 from unittest import mock
 
-from fastapi import Depends, FastAPI
+from fastapi import Depends, FastAPI, Request
+from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
 from tidegate_client._loop import submit
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
@@ -68,9 +69,33 @@ class Calls(unittest.TestCase):
         wrong = {"url": "localhost:80", "token": "a\n", "deadline": 250, "on_service_failure": 1, "expected_clients": 0}
         for name, value in wrong.items():
             self.assertRaisesRegex(ValueError, name, Client, **{"url": URL, name: value})
-        for name, value in {"trust_proxy": True, "ipv6_prefix": 8, "misspelt": 1}.items():
+        for name, value in {"trust_proxy": True, "ipv6_prefix": 8, "misspelt": 1, "key": "a", "skip": post}.items():
             with self.assertRaisesRegex((ValueError, TypeError), name):
                 wsgi.RateLimitMiddleware(None, client=self.client, policy="api", **{name: value})
+
+    def test_the_wrong_kind_of_client_is_rejected_at_once(self):
+        self.assertRaisesRegex(TypeError, "AsyncClient here", asgi.RateLimitMiddleware, None, client=self.client)
+        self.assertRaisesRegex(TypeError, "AsyncClient here", rate_limit, self.client)
+        self.assertRaisesRegex(TypeError, "got AsyncClient", wsgi.RateLimitMiddleware, None, client=Tasks.client)
+
+    def test_the_user_of_a_flask_session(self):
+        client, app = self.client, Flask(__name__)
+
+        @app.before_request
+        def limit_user():
+            if "user_id" in session:
+                decision = client.check("api", f"user:{session['user_id']}")
+                if not decision.allowed:
+                    return decision.problem, decision.problem["status"], decision.headers
+
+        app.secret_key = "test"
+        app.add_url_rule("/", "home", lambda: "Hello")
+        browser = app.test_client()
+        with browser.session_transaction() as own:
+            own["user_id"] = 7
+        responses = [browser.get("/") for _ in range(4)]
+        self.assertEqual([one.status_code for one in responses], [200, 200, 200, 429])
+        self.assertIn("Retry-After", responses[3].headers)
 
     def test_functions_choose_plan_and_cost_or_skip(self):
         options = {"plan": lambda _: "pro", "cost": lambda _: 4, "skip": lambda environ: "free" in environ}
@@ -103,6 +128,24 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
 
         statuses = [(await post(app, "/report", user))[0] for user in (b"ada", b"ada", b"bob", None, None)]
         self.assertEqual(statuses, [200, 429, 200, 200, 429])
+
+    async def test_the_user_of_a_dependency(self):
+        client, app = self.client, FastAPI()
+
+        def current_user(request: Request):
+            return {"id": request.headers["x-user"]}
+
+        def remember_user(request: Request, user=Depends(current_user)):
+            request.state.user_key = f"user:{user['id']}"
+
+        per_user = rate_limit(client, policy="api", key=lambda request: request.state.user_key)
+
+        @app.post("/orders", dependencies=[Depends(remember_user), Depends(per_user)])
+        def order() -> str:
+            return "Done"
+
+        statuses = [(await post(app, "/orders", user))[0] for user in (b"1", b"1", b"1", b"1", b"2")]
+        self.assertEqual(statuses, [200, 200, 200, 429, 200])
 
     async def test_a_request_waits_for_its_turn_unless_it_is_skipped(self):
         for kind in "middleware", "dependency":

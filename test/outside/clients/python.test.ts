@@ -46,7 +46,7 @@ describe("the Python client", { concurrency: 2 }, () => {
       await terminal.run("ls .venv/lib/*/site-packages/tidegate_client/py.typed");
       await terminal.write("tidegate.yaml", block("policies:"));
       await terminal.write("main.py", block("add_middleware"));
-      await terminal.start(block("tidegate serve"));
+      await terminal.start(block("tidegate serve").replace("npx ", ""));
       await terminal.start(own + block("main:app").replace("--port ", "--port="), "3000");
       assert.equal(await terminal.run(block("curl")), block("429\n"));
     }));

@@ -188,3 +188,15 @@ test("with the right read alone, no page has a button that changes something", a
     );
   }
 });
+
+test("the ranking shows the whole of a long policy name, once", async (t) => {
+  const name = "checkout-backend-api-r1m0-www_example_com.r0m0-fabee269";
+  const limits = "[{ algorithm: token-bucket, capacity: 1, refill: 1/d }]";
+  const node = await startNode(
+    t,
+    `policies: { ${name}: { limits: ${limits} } }\ndefaultPolicy: ${name}`,
+  );
+  await check(node, "greedy", 3);
+  const label = card(await openDashboard(t, node), "Limited now").getByText(name);
+  assert.ok(await label.evaluate((element) => element.scrollWidth <= element.clientWidth));
+});

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
+from inspect import iscoroutinefunction
 from typing import Generic, Required, TypedDict, TypeVar
 
 from ._address import address_key
@@ -39,6 +40,10 @@ class Guard(Generic[R]):
         for name, least, most in ("trust_proxy", 0, 16), ("ipv6_prefix", 32, 128):
             if type(value := getattr(self, name)) is not int or not least <= value <= most:
                 raise ValueError(f"{name} must be a whole number from {least} to {most}, got {value!r}")
+        for name in "key", "cost", "plan", "skip":
+            # A coroutine is true, so an async `skip` would skip every request.
+            if iscoroutinefunction(value := getattr(self, name)) or not (callable(value) or name == "cost"):
+                raise TypeError(f"{name} must be a function of the request that is not async, got {value!r}")
 
     def fields(self, request: R, peer: str, forwarded_for: str) -> Json:
         if (key := self.key(request)) is None:
@@ -47,6 +52,11 @@ class Guard(Generic[R]):
             key = address_key(trusted[0] if self.trust_proxy and forwarded_for else peer, self.ipv6_prefix)
         cost = self.cost(request) if callable(self.cost) else self.cost
         return {"policy": self.policy, "key": key, "cost": cost, "plan": self.plan(request)}
+
+
+def validate_client(client: object, kind: type) -> None:
+    if not isinstance(client, kind):
+        raise TypeError(f"client must be a tidegate_client.{kind.__name__} here, got {type(client).__name__}")
 
 
 def denial_of(decision: Decision) -> tuple[int, dict[str, str], bytes]:

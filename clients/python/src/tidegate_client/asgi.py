@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
 from ._client import AsyncClient, outcome_of
-from ._guard import Guard, Options, denial_of
+from ._guard import Guard, Options, denial_of, validate_client
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -20,6 +20,7 @@ class RateLimitMiddleware:
     """Limits HTTP requests. The decision is in scope["state"]["rate_limit"]."""
 
     def __init__(self, app: App, *, client: AsyncClient, **options: Unpack[Options[Scope]]) -> None:
+        validate_client(client, AsyncClient)
         self._app, self._client, self._guard = app, client, Guard(**options)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

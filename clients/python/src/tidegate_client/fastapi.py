@@ -8,7 +8,7 @@ from fastapi import HTTPException, Request, Response
 
 from ._client import AsyncClient, outcome_of
 from ._decision import Decision
-from ._guard import Guard, Options, denial_of
+from ._guard import Guard, Options, denial_of, validate_client
 from .asgi import addresses_of
 
 __all__ = ["DeniedError", "rate_limit", "send_denial"]
@@ -33,6 +33,7 @@ def rate_limit(
     client: AsyncClient, **options: Unpack[Options[Request]]
 ) -> Callable[..., AsyncIterator[Decision | None]]:
     """Returns a dependency whose value is the decision, or None if the request is skipped."""
+    validate_client(client, AsyncClient)
     guard = Guard(**options)
 
     async def dependency(request: Request, response: Response) -> AsyncIterator[Decision | None]:

@@ -9,7 +9,7 @@ from typing import Any, Unpack
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from ._client import Client, outcome_of
-from ._guard import Guard, Options, denial_of
+from ._guard import Guard, Options, denial_of, validate_client
 from ._loop import submit
 
 __all__ = ["RateLimitMiddleware"]
@@ -19,6 +19,7 @@ class RateLimitMiddleware:
     """Limits requests. The decision is in environ["tidegate.rate_limit"]."""
 
     def __init__(self, app: WSGIApplication, *, client: Client, **options: Unpack[Options[WSGIEnvironment]]) -> None:
+        validate_client(client, Client)
         self._app, self._client, self._guard = app, client, Guard(**options)
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:

@@ -24,7 +24,7 @@ export function eventsOf(
     const isPast = seenMs < (kind === "outage" ? nowMs : knownMs) - SILENT_MS;
     const until = isOver || isPast ? toIso(seenMs) : undefined;
     if (kind === "reload") {
-      events.push({ at, kind, node, text: `Node ${node} applied a changed file.` });
+      events.push({ at, kind, node, text: `Node ${node} applied a new configuration.` });
     } else if (kind === "node") {
       events.push({ at, kind, node, text: `Node ${node} started.` });
       const end = isOver ? "stopped" : "went silent: it crashed, or cannot write its history";

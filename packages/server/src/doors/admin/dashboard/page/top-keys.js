@@ -27,10 +27,11 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
           ? html`<${Key} value=${entry.key} />`
           : html`<${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />`
       }
-      ${entry.policy && html`<span class="badge cut">${entry.policy}</span>`}
-      ${entry.limitName && html`<span class="badge bad cut">by ${entry.limitName}</span>`}
+      ${entry.policy && !isLong(entry.policy) && html`<span class="badge cut">${entry.policy}</span>`}
+      ${entry.limitName && !repeatsLongPolicy(entry) && html`<span class="badge bad cut">by ${entry.limitName}</span>`}
       <span class="number">${exact(entry.count)}</span>
     </div>
+    ${isLong(entry.policy) && html`<div class="badge whole">${entry.policy}</div>`}
     <${Bar} share=${entry.count / most} tone=${tone} />
   </li>`;
   return html`<${Card} title=${title} aside=${isPaused ? "paused" : unit}>
@@ -40,3 +41,8 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
     ${rest > 0 && html`<p class="muted">${plural(rest, "more denial")}, of keys not listed or not kept.</p>`}
   <//>`;
 }
+
+/** A long name has a line of its own, because the names of Envoy's rules differ only at their ends. */
+const isLong = (name = "") => name.length > 20;
+/** @param {Ranked} entry */
+const repeatsLongPolicy = ({ policy, limitName }) => isLong(policy) && limitName === policy;
