@@ -17,6 +17,7 @@ export function nameProblems(path: string): string[] {
     .filter((part) => !/^\.?[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/.test(part))
     .filter((part) => !(path.endsWith(".proto") && /^[a-z0-9_]+\.proto$/.test(part)))
     .filter((part) => !(path.startsWith("clients/python/src/") && /^[a-z_]+(\.py)?$/.test(part)))
+    .filter((part) => !/^[a-z]+_test\.go$/.test(part))
     .map((part) => `the name ${part} is not kebab-case`);
 }
 

@@ -34,7 +34,7 @@ const isSource = (path: string) => /^packages\/[^/]+\/src\/.*\.ts$/.test(path);
 const isCode = (path: string) => /\.(ts|mjs|js)$/.test(path);
 const isTypeScript = (path: string) => path.endsWith(".ts");
 const isText = (path: string) =>
-  /\.(ts|mjs|js|lua|proto|py|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
+  /\.(ts|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
 /** Joined from Lua files by `npm run lua`. */
 const REDIS_SCRIPT = "packages/tidegate/src/stores/redis/script.ts";
 const packages = PACKAGES.map(({ directory }) => directory);
@@ -57,7 +57,9 @@ function holds(
 holds("names are kebab-case", files, nameProblems);
 holds(
   "files and lines are short",
-  files.filter((path) => (isCode(path) || /\.(lua|proto|py)$/.test(path)) && path !== REDIS_SCRIPT),
+  files.filter(
+    (path) => (isCode(path) || /\.(lua|proto|py|go)$/.test(path)) && path !== REDIS_SCRIPT,
+  ),
   (_path, text) => lengthProblems(text),
 );
 holds("functions are short", files.filter(isTypeScript), (_path, text) => functionProblems(text));

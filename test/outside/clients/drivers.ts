@@ -1,7 +1,10 @@
 // The programs through which clients/cases.yaml drives each client.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
@@ -20,6 +23,13 @@ const COMMANDS: Record<string, () => readonly string[]> = {
   "python-wsgi": () => [...PYTHON, here("driver.py"), "wsgi"],
   "python-asgi": () => [...PYTHON, here("driver.py"), "asgi"],
   "python-fastapi": () => [...PYTHON, here("driver.py"), "fastapi"],
+  go() {
+    const directory = mkdtempSync(join(tmpdir(), "tidegate-driver-"));
+    process.on("exit", () => rmSync(directory, { recursive: true }));
+    const build = ["build", "-race", "-o", directory, "./internal/driver"];
+    execFileSync("go", build, { cwd: here("../../../clients/go") });
+    return ["env", "GORACE=halt_on_error=1", join(directory, "driver")];
+  },
 };
 
 export type Fields = Record<string, unknown>;

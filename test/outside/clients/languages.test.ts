@@ -1,4 +1,4 @@
-// Runs the commands of docs/languages.md: they generate a client in Python and one in Go, and call a service.
+// Runs the commands of docs/languages.md: they generate a client in Python, and call a service.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -13,9 +13,7 @@ import { startTidegate } from "../../support/tidegate-process.ts";
 const YAML =
   "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";
 const LINES = /^allowed, 0 left\ndenied, retry in \d{8} ms\n$/;
-const OUTPUTS = { curl: /^\{"allowed":true.*\{"allowed":false/s, python: LINES, go: LINES };
-/** grpcio-tools contains protoc. */
-const PROTOC = 'protoc() { python3 -m grpc_tools.protoc "$@"; }';
+const OUTPUTS = { curl: /^\{"allowed":true.*\{"allowed":false/s, python: LINES };
 const blocks = codeBlocks("docs/languages.md").filter(({ flags }) => flags.test !== undefined);
 
 for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
@@ -30,8 +28,7 @@ for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
       ":8081",
       `:${service.grpcPort}`,
     );
-    const script = [PROTOC, code, code.trim().split("\n").at(-1)].join("\n");
-    const env = { ...process.env, GOBIN: cwd, PATH: `${cwd}:${process.env.PATH}` };
-    assert.match((await promisify(execFile)("bash", ["-ec", script], { cwd, env })).stdout, output);
+    const script = [code, code.trim().split("\n").at(-1)].join("\n");
+    assert.match((await promisify(execFile)("bash", ["-ec", script], { cwd })).stdout, output);
   });
 }

@@ -1,0 +1,117 @@
+package tidegate
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"time"
+	"unicode/utf16"
+)
+
+const maxUnits = 999_999_999_999_999
+
+// Never is the RetryAfter of a denial if no wait helps.
+const Never = time.Duration(math.MaxInt64)
+
+// ErrUnavailable means that no address has answered. Only [Client.Ping] returns it.
+var ErrUnavailable = errors.New("tidegate: the service is unavailable")
+
+// A Request asks for units of a policy for one key.
+type Request struct {
+	Policy string        `json:"policy"`
+	Key    string        `json:"key"`
+	Cost   Cost          `json:"cost,omitempty"` // nil is Units(1)
+	Plan   string        `json:"plan,omitempty"`
+	ID     string        `json:"id,omitempty"` // a repetition with the same ID is charged once
+	TTL    time.Duration `json:"-"`            // only for Reserve: the time after which its permits expire
+}
+
+// A Cost is [Units] or [ByUnit].
+type Cost interface {
+	// amount returns the cost for a limit with this unit, and whether the cost names it.
+	amount(unit string) (int64, bool)
+}
+
+// Units is the same cost for every limit.
+type Units int64
+
+// ByUnit is a cost for each unit, such as ByUnit{"tokens": 1200}. A limit without a unit counts one request.
+type ByUnit map[string]int64
+
+func (u Units) amount(string) (int64, bool) { return int64(u), true }
+
+func (b ByUnit) amount(unit string) (int64, bool) {
+	if unit == "" {
+		return 1, false
+	}
+	amount, ok := b[unit]
+	return amount, ok
+}
+
+// copyOf returns a cost that a call can still read after its caller has left.
+func copyOf(cost Cost) Cost {
+	if amounts, ok := cost.(ByUnit); ok {
+		return maps.Clone(amounts)
+	}
+	return cost
+}
+
+// A Decision admits or denies a request. Its numbers belong to the most restrictive limit.
+type Decision struct {
+	Allowed    bool
+	Key        string
+	Source     string // during an outage "fail-open", "fail-closed" or "fallback"
+	LimitName  string
+	Limit      int64
+	Remaining  int64
+	RetryAfter time.Duration     // the wait after a denial, or Never
+	Delay      time.Duration     // the wait of an admitted request in the queue of a leaky bucket
+	Headers    map[string]string // for the response
+	Denial     *Problem          // the body of the response; nil if the request is admitted
+}
+
+// A Problem has the problem details of RFC 9457. As an error it is a mistake, such as an unknown policy, a wrong
+// argument or a missing right.
+type Problem struct {
+	Type             string   `json:"type"`
+	Title            string   `json:"title"`
+	Status           int      `json:"status"`
+	Detail           string   `json:"detail"`
+	ViolatedPolicies []string `json:"violated-policies,omitempty"`
+}
+
+func (p *Problem) Error() string { return "tidegate: " + p.Detail }
+
+func mistake(format string, values ...any) error {
+	return &Problem{Status: http.StatusBadRequest, Detail: fmt.Sprintf(format, values...)}
+}
+
+func (r Request) validate() error {
+	if length := len(utf16.Encode([]rune(r.Key))); length == 0 || length > 65_536 {
+		return mistake("key must have 1 to 65536 characters, got %d", length)
+	}
+	return validateCost("cost", r.Cost)
+}
+
+func validateCost(name string, cost Cost) error {
+	amounts, _ := cost.(ByUnit)
+	if units, ok := cost.(Units); ok {
+		amounts = ByUnit{"": int64(units)}
+	}
+	for _, amount := range amounts {
+		if amount < 0 || amount > maxUnits {
+			return mistake("%s must be from 0 to %d, got %d", name, int64(maxUnits), amount)
+		}
+	}
+	return nil
+}
+
+// duration converts milliseconds. The result is Never if they exceed its 292 years.
+func duration(ms float64) time.Duration {
+	if ms >= float64(Never.Milliseconds()) {
+		return Never
+	}
+	return time.Duration(math.Ceil(ms)) * time.Millisecond
+}

@@ -1,0 +1,229 @@
+package tidegate
+
+import (
+	"cmp"
+	"fmt"
+	"hash/maphash"
+	"math"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A FailureMode is the answer during an outage.
+type FailureMode string
+
+// The values of a policy's onStoreFailure.
+const (
+	Allow FailureMode = "allow"
+	Deny  FailureMode = "deny"
+	Local FailureMode = "local" // counts in the memory of the process
+)
+
+const (
+	slots        = 65_536
+	problemTypes = "https://iana.org/assignments/http-problem-types#"
+)
+
+type catalog struct {
+	Version, DefaultPolicy string
+	Policies               map[string]policy
+	Limits                 map[string]map[string][]limit // by policy and plan
+}
+
+type policy struct {
+	OnStoreFailure FailureMode
+	Shadow         bool
+}
+
+type limit struct {
+	Name, Algorithm, Unit string
+	Limit                 int64
+	WindowMs              float64
+	Soft                  bool
+}
+
+func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" || l.Algorithm == "adaptive" }
+
+// find returns the name of the policy that decides, and its limits that are not soft.
+func (c *catalog) find(request Request) (string, []limit, error) {
+	name := request.Policy
+	if c.Limits[name] == nil {
+		name = c.DefaultPolicy
+	}
+	if c.Limits[name] == nil {
+		return "", nil, mistake("policy must be a policy of the service, got %q", request.Policy)
+	}
+	limits, ok := c.Limits[name][request.Plan]
+	if !ok {
+		return "", nil, mistake("plan must be a plan of policy %s, got %q", name, request.Plan)
+	}
+	return name, slices.DeleteFunc(slices.Clone(limits), func(l limit) bool { return l.Soft }), nil
+}
+
+type bucketID struct {
+	policy, limit string
+	slot          uint64
+}
+
+// bucket counts one limit for the keys with one hash. A rate.Limiter could not take back a part of a reservation.
+type bucket struct {
+	used float64
+	at   time.Time
+}
+
+// fallback decides without the service.
+type fallback struct {
+	Options
+	seed    maphash.Seed
+	mutex   sync.Mutex
+	buckets map[bucketID]*bucket
+}
+
+func newFallback(options Options) *fallback {
+	return &fallback{Options: options, seed: maphash.MakeSeed(), buckets: map[bucketID]*bucket{}}
+}
+
+func (f *fallback) decide(known *catalog, method string, request Request, isOverload bool) (*Reservation, error) {
+	var settings policy
+	var limits []limit
+	if known != nil {
+		var err error
+		if request.Policy, limits, err = known.find(request); err != nil {
+			return nil, err
+		}
+		settings = known.Policies[request.Policy]
+	}
+	if request.Cost == nil {
+		request.Cost = Units(1)
+	}
+	open := Decision{Allowed: true, Key: request.Key, Source: "fail-open"}
+	open.LimitName, open.Limit, open.Remaining = "unlimited", maxUnits, maxUnits
+	if settings.Shadow || request.Cost == Units(0) {
+		return &Reservation{Decision: open}, nil
+	}
+	for _, l := range limits {
+		if amount, _ := request.Cost.amount(l.Unit); amount > l.Limit {
+			open.LimitName, open.Limit, open.Remaining = l.Name, l.Limit, l.Limit
+			return &Reservation{Decision: open.denied(Never)}, nil
+		}
+	}
+	switch mode := cmp.Or(f.OnServiceFailure, settings.OnStoreFailure); {
+	case isOverload:
+		open.Source = "overload"
+	case mode == Deny:
+		open.Source = "fail-closed"
+	case mode == Local && len(limits) > 0:
+		return f.count(method, request, limits), nil
+	default:
+		return &Reservation{Decision: open}, nil
+	}
+	open.Remaining = 0
+	return &Reservation{Decision: open.denied(time.Second)}, nil
+}
+
+type charge struct {
+	limit
+	*bucket
+	amount, size int64
+}
+
+func (f *fallback) count(method string, request Request, limits []limit) *Reservation {
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	var decisions []Decision
+	var charges []charge
+	for _, l := range limits {
+		amount, _ := request.Cost.amount(l.Unit)
+		size := max(1, l.Limit/int64(f.ExpectedClients))
+		perMs := float64(size) / l.WindowMs
+		b := f.refilled(request, l, perMs)
+		own := Decision{Allowed: true, Key: request.Key, Source: "fallback", LimitName: l.Name, Limit: size}
+		own.Remaining = max(0, size-int64(math.Ceil(b.used)))
+		switch {
+		case amount > size:
+			own = own.denied(time.Second)
+		case amount > own.Remaining:
+			own = own.denied(duration((b.used + float64(amount-size)) / perMs))
+		case method != "check" || !l.hasPermits():
+			own.Remaining -= amount
+			charges = append(charges, charge{l, b, amount, size})
+		}
+		decisions = append(decisions, own)
+	}
+	reservation := &Reservation{Decision: slices.MinFunc(decisions, func(a, b Decision) int {
+		return cmp.Or(cmp.Compare(b.RetryAfter, a.RetryAfter), cmp.Compare(a.Remaining, b.Remaining))
+	})}
+	if !reservation.Allowed {
+		return reservation
+	}
+	for _, c := range charges {
+		c.used += float64(c.amount)
+	}
+	reservation.settle = func(settlement Settlement) (bool, error) {
+		f.correct(charges, settlement.Used)
+		return true, nil
+	}
+	return reservation
+}
+
+func (f *fallback) refilled(request Request, l limit, perMs float64) *bucket {
+	id := bucketID{policy: request.Policy, limit: l.Name}
+	if l.Algorithm != "fair-share" {
+		id.slot = maphash.String(f.seed, request.Key) % slots
+	}
+	b, now := cmp.Or(f.buckets[id], &bucket{}), time.Now()
+	b.used, b.at = max(0, b.used-now.Sub(b.at).Seconds()*1000*perMs), now
+	f.buckets[id] = b
+	return b
+}
+
+func (f *fallback) correct(charges []charge, used Cost) {
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	for _, c := range charges {
+		actual := c.amount
+		if c.hasPermits() {
+			actual = 0
+		} else if used != nil {
+			if amount, ok := used.amount(c.Unit); ok {
+				actual = amount
+			}
+		}
+		c.used = min(max(0, c.used+float64(actual-c.amount)), 2*float64(c.size))
+	}
+}
+
+// denied returns a denial with the headers and the body that the service would write.
+func (d Decision) denied(wait time.Duration) Decision {
+	d.Allowed, d.RetryAfter = false, wait
+	name := fmt.Sprintf("limit %q of %d", d.LimitName, d.Limit)
+	d.Denial = &Problem{
+		Type:             problemTypes + "quota-exceeded",
+		Title:            "Request cannot be satisfied as assigned quota has been exceeded",
+		Status:           http.StatusTooManyRequests,
+		Detail:           "The request costs more than the " + name + " can ever admit; waiting does not help.",
+		ViolatedPolicies: []string{d.LimitName},
+	}
+	if wait == Never {
+		d.Headers = map[string]string{"X-Should-Retry": "false"}
+		return d
+	}
+	seconds := int64(math.Ceil(wait.Seconds()))
+	d.Headers = map[string]string{"Retry-After": fmt.Sprint(seconds)}
+	again := fmt.Sprintf("try again in %d seconds.", seconds)
+	if seconds == 1 {
+		again = "try again in 1 second."
+	}
+	d.Denial.Detail = fmt.Sprintf("The %s has %d left, which is less than the request costs; %s", name, d.Remaining, again)
+	if d.Source != "fallback" {
+		d.Denial = &Problem{
+			Type:   problemTypes + "temporary-reduced-capacity",
+			Title:  "Request cannot be satisfied due to temporary server capacity constraints",
+			Status: http.StatusServiceUnavailable,
+			Detail: "The rate limiter is temporarily unavailable; " + again,
+		}
+	}
+	return d
+}

@@ -1,0 +1,105 @@
+package tidegate
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+)
+
+// A Guard has the options of a middleware whose requests have the type R. Only Policy is required. Its methods are for
+// the authors of middleware.
+type Guard[R any] struct {
+	Policy string
+	Key    func(R) string // the default, also for "", is the client's address
+	Cost   func(R) Cost
+	Plan   func(R) string
+	Skip   func(R) bool // a skipped request is not counted
+	// TrustProxy is the number of proxies that append to X-Forwarded-For. Set it only if clients cannot reach the
+	// server directly.
+	TrustProxy int
+	IPv6Prefix int // the length of the prefix that counts as one client; default 64
+}
+
+// MustBeValid panics if an option is wrong.
+func (g Guard[R]) MustBeValid() {
+	switch {
+	case g.Policy == "":
+		panic(mistake(`Policy must be the name of a policy, got ""`))
+	case g.TrustProxy < 0 || g.TrustProxy > 16:
+		panic(mistake("TrustProxy must be from 0 to 16, got %d", g.TrustProxy))
+	case g.IPv6Prefix != 0 && (g.IPv6Prefix < 32 || g.IPv6Prefix > 128):
+		panic(mistake("IPv6Prefix must be from 32 to 128, got %d", g.IPv6Prefix))
+	}
+}
+
+// A Peer is the origin of a request.
+type Peer struct {
+	Address      string   // of the connection's other end
+	ForwardedFor []string // the values of X-Forwarded-For
+}
+
+// Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
+// settles with its outcome, also after a panic. If Serve returns an error, it has not called respond; it logs a mistake.
+func (g Guard[R]) Serve(
+	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision) Outcome,
+) error {
+	if g.Skip != nil && g.Skip(r) {
+		respond(ctx, Decision{Allowed: true})
+		return nil
+	}
+	reservation, err := g.admit(ctx, client, r, peer)
+	if err != nil {
+		if ctx.Err() == nil {
+			client.remote.Logger.ErrorContext(ctx, "The rate limiter failed.", "policy", g.Policy, "error", err)
+		}
+		return err
+	}
+	if reservation.Delay > 0 {
+		select {
+		case <-time.After(reservation.Delay):
+		case <-ctx.Done():
+			reservation.abandon()
+			return ctx.Err()
+		}
+	}
+	outcome := Other
+	defer func() {
+		if _, err := reservation.Settle(context.WithoutCancel(ctx), Settlement{Outcome: outcome}); err != nil {
+			client.remote.Logger.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
+		}
+	}()
+	outcome = respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
+	return nil
+}
+
+func (g Guard[R]) admit(ctx context.Context, client *Client, r R, peer Peer) (*Reservation, error) {
+	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
+	if request.Key == "" {
+		if forwarded := strings.Join(peer.ForwardedFor, ","); g.TrustProxy > 0 && forwarded != "" {
+			// Each proxy appends its peer. The client may have written the entries before these.
+			entries := strings.Split(forwarded, ",")
+			peer.Address = entries[max(0, len(entries)-g.TrustProxy)]
+		}
+		var err error
+		if request.Key, err = addressKey(peer.Address, cmp.Or(g.IPv6Prefix, 64)); err != nil {
+			return nil, err
+		}
+	}
+	return client.decide(ctx, "admit", request)
+}
+
+func optional[R, T any](option func(R) T, r R) (value T) {
+	if option != nil {
+		value = option(r)
+	}
+	return value
+}
+
+type decisionKey struct{}
+
+// FromContext returns the decision of the innermost middleware or interceptor that has counted the request.
+func FromContext(ctx context.Context) (Decision, bool) {
+	decision, ok := ctx.Value(decisionKey{}).(Decision)
+	return decision, ok
+}

@@ -1,0 +1,270 @@
+package tidegate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/sony/gobreaker/v2"
+)
+
+const (
+	maxInFlight   = 64
+	maxFailures   = 5
+	maxCallBytes  = 500_000
+	maxReplyBytes = 64 << 20
+)
+
+var (
+	errOverload = fmt.Errorf("%w: the client has more calls than the service answers in time", ErrUnavailable)
+	// After these two, the call was certainly not carried out.
+	errNotSent = errors.New("no connection")
+	errRefused = errors.New("HTTP 401")
+)
+
+type call struct {
+	Method string `json:"method"`
+	Body   any    `json:"body"`
+}
+
+type requestBody struct {
+	Request
+	TTL string `json:"ttl,omitempty"`
+}
+
+// hold identifies a reservation in its settlement.
+type hold struct {
+	ID       string          `json:"id"`
+	Requests json.RawMessage `json:"requests"`
+	TTLMs    float64         `json:"ttlMs"`
+}
+
+type answer struct {
+	Result struct {
+		Decision
+		hold
+		RetryAfterMs *float64
+		DelayMs      float64
+		Settled      bool
+	}
+	Headers         map[string]string
+	Denial, Problem *Problem
+}
+
+type reply struct {
+	Answers []answer
+	Catalog *catalog
+	Detail  string // of an error
+	from    *address
+}
+
+// address is one address of the service, behind its circuit breaker.
+type address struct {
+	url     string
+	breaker *gobreaker.CircuitBreaker[reply]
+	last    atomic.Pointer[error] // the end of the last call; nil until the first has ended
+}
+
+type remote struct {
+	Options
+	addresses []*address
+	transport *http.Transport
+	turns     chan struct{}
+	catalog   atomic.Pointer[catalog]
+	answers   atomic.Int64
+}
+
+func newRemote(options Options) *remote {
+	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight)}
+	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
+	// written none of it, unless there is an Idempotency-Key header: never add one.
+	r.transport = &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+		TLSClientConfig:     options.TLS.Clone(),
+		TLSHandshakeTimeout: 10 * time.Second,
+		MaxIdleConnsPerHost: maxInFlight,
+		IdleConnTimeout:     30 * time.Second,
+	}
+	if options.TLS != nil {
+		// An http.Server adds "h2" to a configuration that it shares.
+		r.transport.TLSClientConfig.NextProtos = nil
+	}
+	for _, url := range options.URLs {
+		r.addresses = append(r.addresses, r.newAddress(strings.TrimRight(url, "/")))
+	}
+	return r
+}
+
+func (r *remote) newAddress(url string) *address {
+	a := &address{url: url}
+	hasClosed := false // guarded by the breaker
+	a.breaker = gobreaker.NewCircuitBreaker[reply](gobreaker.Settings{
+		Timeout: time.Second,
+		ReadyToTrip: func(counts gobreaker.Counts) bool {
+			return counts.ConsecutiveFailures >= maxFailures || !hasClosed && counts.TotalSuccesses == 0
+		},
+		OnStateChange: func(_ string, from, to gobreaker.State) {
+			if from == gobreaker.StateClosed {
+				r.Logger.Warn("The Tidegate service is unavailable. Unless another address answers, limits are not "+
+					"enforced as configured. Check that it runs, and the URLs, Token and Deadline of the client.",
+					"url", url, "error", *a.last.Load())
+			} else if to == gobreaker.StateClosed {
+				hasClosed = true
+				r.Logger.Info("The Tidegate service answers again.", "url", url)
+			}
+		},
+	})
+	return a
+}
+
+func (r *remote) reservation(granted answer, from *address) *Reservation {
+	result := granted.Result
+	reservation := &Reservation{Decision: result.Decision}
+	reservation.Headers, reservation.Denial = granted.Headers, granted.Denial
+	reservation.Delay, reservation.RetryAfter = duration(result.DelayMs), Never
+	if result.RetryAfterMs != nil {
+		reservation.RetryAfter = duration(*result.RetryAfterMs)
+	}
+	if result.TTLMs > 0 {
+		reservation.settle = func(settlement Settlement) (bool, error) {
+			body := struct {
+				hold
+				Settlement
+			}{result.hold, settlement}
+			answer, _, err := r.call(call{"settle", body}, from)
+			if errors.Is(err, ErrUnavailable) {
+				return false, nil
+			}
+			return answer.Result.Settled, err
+		}
+	}
+	return reservation
+}
+
+func (r *remote) call(one call, granter *address) (answer, *address, error) {
+	reply, err := r.send([]call{one}, granter)
+	if err != nil {
+		return answer{}, nil, err
+	}
+	switch problem := reply.Answers[0].Problem; {
+	case problem == nil:
+		return reply.Answers[0], reply.from, nil
+	case problem.Status >= http.StatusInternalServerError:
+		return answer{}, nil, ErrUnavailable
+	default:
+		return answer{}, nil, problem
+	}
+}
+
+// send posts the calls to the first address that is available. Only a settlement has a granter, which it tries first.
+func (r *remote) send(calls []call, granter *address) (reply, error) {
+	started, answers := time.Now(), r.answers.Load()
+	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
+	body, err := json.Marshal(map[string]any{"ready": true, "catalogVersion": version, "calls": calls})
+	if err != nil || len(body) > maxCallBytes {
+		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
+	}
+	addresses := r.addresses
+	if granter != nil {
+		// A settlement waits for no turn, because a flood would then keep permits from returning.
+		at := slices.Index(addresses, granter)
+		addresses = slices.Concat(addresses[at:at+1], addresses[:at], addresses[at+1:])
+	} else {
+		// The calls ahead end by their own deadlines.
+		r.turns <- struct{}{}
+		defer func() { <-r.turns }()
+		if time.Since(started) > r.Deadline/2 && r.answers.Load() > answers {
+			return reply{}, errOverload
+		}
+	}
+	for _, a := range addresses {
+		deadline := started.Add(r.Deadline)
+		if a.last.Load() == nil {
+			deadline = started.Add(max(r.Deadline, time.Second))
+		}
+		if time.Now().After(deadline) {
+			break
+		}
+		wasSent := false
+		result, err := a.breaker.Execute(func() (reply, error) {
+			result, err := r.post(a, deadline, body, len(calls))
+			a.last.Store(&err)
+			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRefused)
+			return result, err
+		})
+		if err == nil {
+			return result, nil
+		}
+		if wasSent && len(calls) > 0 {
+			break
+		}
+	}
+	return reply{}, r.outage()
+}
+
+func (r *remote) outage() error {
+	err := ErrUnavailable
+	for _, a := range r.addresses {
+		if last := a.last.Load(); last != nil && *last != nil {
+			err = fmt.Errorf("%w; %s: %v", err, a.url, *last)
+			// Without policies, the fallback would admit everybody for ever.
+			if errors.Is(*last, errRefused) && r.catalog.Load() == nil {
+				return &Problem{Status: http.StatusUnauthorized, Detail: fmt.Sprintf("%s: %v", a.url, *last)}
+			}
+		}
+	}
+	return err
+}
+
+func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (reply, error) {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	var isConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { isConnected.Store(false) },
+		GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
+	})
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+"/v1/batch", bytes.NewReader(body))
+	if err != nil {
+		return reply{}, fmt.Errorf("%w: %v", errNotSent, err)
+	}
+	request.Header.Set("Content-Type", "application/json")
+	if r.Token != "" {
+		request.Header.Set("Authorization", "Bearer "+r.Token)
+	}
+	response, err := r.transport.RoundTrip(request)
+	if err != nil && !isConnected.Load() {
+		return reply{}, fmt.Errorf("%w: %v", errNotSent, err)
+	}
+	if err != nil {
+		return reply{}, err
+	}
+	defer response.Body.Close()
+	result := reply{from: a, Detail: "the response is not from Tidegate"}
+	text, readErr := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
+	err = json.Unmarshal(text, &result)
+	switch status := response.StatusCode; {
+	case status == http.StatusUnauthorized:
+		return reply{}, fmt.Errorf("%w: %s", errRefused, result.Detail)
+	case readErr != nil:
+		return reply{}, readErr
+	case status != http.StatusOK || err != nil || result.Answers == nil || len(result.Answers) != count:
+		return reply{}, fmt.Errorf("HTTP %d: %s", status, result.Detail)
+	}
+	if result.Catalog != nil {
+		r.catalog.Store(result.Catalog)
+	}
+	r.answers.Add(1)
+	return result, nil
+}

@@ -1,0 +1,114 @@
+// Package tidegategrpc limits the calls of a gRPC server.
+//
+// A denial is ResourceExhausted, or Unavailable if the policy denies during an outage. A mistake is logged, and is
+// Internal. The rate-limit headers are sent as trailers.
+package tidegategrpc
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"tidegate"
+)
+
+const maxPushback = 20 * 24 * time.Hour
+
+// Options configure an interceptor. Their functions receive the context of the call: see [grpc.Method] and
+// [metadata.ValueFromIncomingContext].
+type Options = tidegate.Guard[context.Context]
+
+// UnaryServerInterceptor limits unary calls. It panics if an option is wrong.
+func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.UnaryServerInterceptor {
+	options.MustBeValid()
+	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		var response any
+		err := intercept(ctx, client, options, func(ctx context.Context) (err error) {
+			response, err = next(ctx, request)
+			return err
+		})
+		return response, err
+	}
+}
+
+// StreamServerInterceptor limits streams. A stream counts once, and holds its permits until its handler returns. It
+// panics if an option is wrong.
+func StreamServerInterceptor(client *tidegate.Client, options Options) grpc.StreamServerInterceptor {
+	options.MustBeValid()
+	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		return intercept(stream.Context(), client, options, func(ctx context.Context) error {
+			return next(server, admittedStream{stream, ctx})
+		})
+	}
+}
+
+type admittedStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (s admittedStream) Context() context.Context { return s.ctx }
+
+func intercept(ctx context.Context, client *tidegate.Client, options Options, next func(context.Context) error) error {
+	origin := tidegate.Peer{ForwardedFor: metadata.ValueFromIncomingContext(ctx, "x-forwarded-for")}
+	if p, ok := peer.FromContext(ctx); ok {
+		origin.Address = fmt.Sprint(p.Addr)
+	}
+	var result error
+	err := options.Serve(ctx, client, ctx, origin, func(ctx context.Context, decision tidegate.Decision) tidegate.Outcome {
+		_ = grpc.SetTrailer(ctx, metadata.New(decision.Headers))
+		switch {
+		case decision.Allowed:
+			result = next(ctx)
+		case decision.Denial.Status == http.StatusTooManyRequests:
+			result = refuse(ctx, codes.ResourceExhausted, decision.Denial.Detail, decision.RetryAfter)
+		default:
+			result = refuse(ctx, codes.Unavailable, decision.Denial.Detail, decision.RetryAfter)
+		}
+		return outcomeOf(ctx, result)
+	})
+	switch {
+	case err == nil:
+		return result
+	case ctx.Err() != nil:
+		return status.FromContextError(ctx.Err()).Err()
+	}
+	return refuse(ctx, codes.Internal, "The rate limiter failed.", tidegate.Never)
+}
+
+// refuse sends the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also
+// wait beyond its deadline, and then report DeadlineExceeded instead of the denial.
+func refuse(ctx context.Context, code codes.Code, detail string, wait time.Duration) error {
+	ms := wait.Milliseconds()
+	if deadline, ok := ctx.Deadline(); wait > maxPushback || ok && wait >= time.Until(deadline) {
+		ms = -1
+	}
+	_ = grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", strconv.FormatInt(ms, 10)))
+	return status.Error(code, detail)
+}
+
+func outcomeOf(ctx context.Context, err error) tidegate.Outcome {
+	// The caller chooses its deadline, so a call that exceeds it must not lower an adaptive limit.
+	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && time.Until(deadline) <= 0 {
+		return tidegate.Other
+	}
+	end, ok := status.FromError(err)
+	if !ok {
+		end = status.FromContextError(err)
+	}
+	switch end.Code() {
+	case codes.OK:
+		return tidegate.Success
+	case codes.DeadlineExceeded, codes.ResourceExhausted, codes.Unavailable:
+		return tidegate.Overload
+	}
+	return tidegate.Other
+}

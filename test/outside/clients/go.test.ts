@@ -1,0 +1,56 @@
+// The parts of clients/go that are not in the table of cases: its page, its form, and its own tests.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { followPage } from "../../support/follow-page.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+
+const CONFIGURATION = `
+access: { anonymous: { rights: [check, hold, choose] } }
+policies:
+  api:
+    limits: [{ name: api, algorithm: token-bucket, capacity: 3, refill: 1/d }]
+    plans: { pro: [{ algorithm: token-bucket, capacity: 10, refill: 1/d }] }
+  llm: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1/d, unit: tokens }] }
+  jobs: { onStoreFailure: deny, limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
+  queue: { limits: [{ algorithm: leaky-bucket, queue: 2, rate: 1/h }] }
+`;
+
+async function run(command: string, variables = {}): Promise<string> {
+  const options = { cwd: join(ROOT, "clients/go"), env: { ...process.env, ...variables } };
+  const { stdout } = await promisify(execFile)("sh", ["-c", command], options).catch((error) =>
+    assert.fail(error.stdout + error.stderr),
+  );
+  return stdout;
+}
+
+test("docs/start/go.md leads to a 429, without gRPC", () =>
+  followPage("docs/start/go.md", async (terminal, block) => {
+    symlinkSync(ROOT, join(terminal.directory, "tidegate"));
+    await terminal.write("tidegate.yaml", block("policies:"));
+    await terminal.write("main.go", block("package main"));
+    await terminal.run(block("go mod init"));
+    assert.doesNotMatch(await terminal.run("cat go.mod go.sum"), /grpc/);
+    await terminal.start(block("tidegate serve"));
+    await terminal.start(block("go run"), "3000");
+    assert.equal(await terminal.run(block("curl")), block("429\n"));
+  }));
+
+test("the Go client passes gofmt and go vet", async () => {
+  assert.equal(await run("gofmt -l ."), "");
+  await run("go vet . ./internal/...");
+});
+
+test("the Go client passes its own tests", async (t) => {
+  const service = await startTidegate(CONFIGURATION);
+  t.after(() => service.stop());
+  const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
+  await run("go test -count=1 -vet=off -race .", variables);
+  // The interceptors have no state. With -race or vet, all of gRPC would be compiled once more.
+  await run("go test -count=1 -vet=off ./tidegategrpc", variables);
+});
