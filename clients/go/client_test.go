@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -94,6 +95,23 @@ func TestASettlementOutlivesItsContext(t *testing.T) {
 	cancel()
 	reservation.Settle(ctx, tidegate.Settlement{Outcome: tidegate.Overload})
 	testservice.Equal(t, service.NextOutcome(), tidegate.Overload)
+}
+
+func TestATimeoutInABusyProcessIsADenial(t *testing.T) {
+	service := testservice.Start(t)
+	client, _ := tidegate.New(tidegate.Options{URLs: []string{service.URL}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	service.BeforeNextAnswer(func() { <-ctx.Done() })
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for range 8 {
+		go func() {
+			for ctx.Err() == nil {
+			}
+		}()
+	}
+	decision, _ := client.Check(ctx, tidegate.Request{Policy: "api", Key: rand.Text()})
+	testservice.Equal(t, fmt.Sprint(decision.Allowed, " ", decision.Source), "false overload")
 }
 
 // net/http repeats some requests if a connection that it has reused breaks.

@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	errOverload = fmt.Errorf("%w: the client has more calls than the service answers in time", ErrUnavailable)
+	errOverload = fmt.Errorf("%w: the client has more calls than it can make in time", ErrUnavailable)
 	// After these two, the call was certainly not carried out.
 	errNotSent = errors.New("no connection")
 	errRefused = errors.New("HTTP 401")
@@ -71,9 +71,10 @@ type reply struct {
 
 // address is one address of the service, behind its circuit breaker.
 type address struct {
-	url     string
-	breaker *gobreaker.CircuitBreaker[reply]
-	last    atomic.Pointer[error] // the end of the last call; nil until the first has ended
+	url        string
+	breaker    *gobreaker.CircuitBreaker[reply]
+	last       atomic.Pointer[error] // the end of the last call; nil until the first has ended
+	answeredAt atomic.Pointer[time.Time]
 }
 
 type remote struct {
@@ -82,7 +83,7 @@ type remote struct {
 	transport *http.Transport
 	turns     chan struct{}
 	catalog   atomic.Pointer[catalog]
-	answers   atomic.Int64
+	lag       lagMeter
 }
 
 func newRemote(options Options) *remote {
@@ -108,9 +109,11 @@ func newRemote(options Options) *remote {
 
 func (r *remote) newAddress(url string) *address {
 	a := &address{url: url}
+	a.answeredAt.Store(&time.Time{})
 	hasClosed := false // guarded by the breaker
 	a.breaker = gobreaker.NewCircuitBreaker[reply](gobreaker.Settings{
-		Timeout: time.Second,
+		Timeout:    time.Second,
+		IsExcluded: func(err error) bool { return errors.Is(err, errOverload) },
 		ReadyToTrip: func(counts gobreaker.Counts) bool {
 			return counts.ConsecutiveFailures >= maxFailures || !hasClosed && counts.TotalSuccesses == 0
 		},
@@ -169,11 +172,16 @@ func (r *remote) call(one call, granter *address) (answer, *address, error) {
 
 // send posts the calls to the first address that is available. Only a settlement has a granter, which it tries first.
 func (r *remote) send(calls []call, granter *address) (reply, error) {
-	started, answers := time.Now(), r.answers.Load()
 	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
 	body, err := json.Marshal(map[string]any{"ready": true, "catalogVersion": version, "calls": calls})
 	if err != nil || len(body) > maxCallBytes {
 		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
+	}
+	longest := max(r.Deadline, time.Second)
+	started, lag, isQueued := time.Now(), r.lag.read(longest), len(r.turns) == maxInFlight
+	// A late call shows no outage if others were answered while it waited, or if this process was too busy.
+	isOverloaded := func(a *address) bool {
+		return isQueued && a.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
 	}
 	addresses := r.addresses
 	if granter != nil {
@@ -184,14 +192,18 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		// The calls ahead end by their own deadlines.
 		r.turns <- struct{}{}
 		defer func() { <-r.turns }()
-		if time.Since(started) > r.Deadline/2 && r.answers.Load() > answers {
+	}
+	isLate := granter == nil && time.Since(started) > r.Deadline/2
+	for _, a := range addresses {
+		if a.breaker.State() == gobreaker.StateOpen {
+			continue
+		}
+		if isLate && isOverloaded(a) {
 			return reply{}, errOverload
 		}
-	}
-	for _, a := range addresses {
 		deadline := started.Add(r.Deadline)
 		if a.last.Load() == nil {
-			deadline = started.Add(max(r.Deadline, time.Second))
+			deadline = started.Add(longest)
 		}
 		if time.Now().After(deadline) {
 			break
@@ -199,12 +211,15 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		wasSent := false
 		result, err := a.breaker.Execute(func() (reply, error) {
 			result, err := r.post(a, deadline, body, len(calls))
+			if err != nil && time.Now().After(deadline) && isOverloaded(a) {
+				return result, errOverload
+			}
 			a.last.Store(&err)
 			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRefused)
 			return result, err
 		})
-		if err == nil {
-			return result, nil
+		if err == nil || errors.Is(err, errOverload) {
+			return result, err
 		}
 		if wasSent && len(calls) > 0 {
 			break
@@ -265,6 +280,6 @@ func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (r
 	if result.Catalog != nil {
 		r.catalog.Store(result.Catalog)
 	}
-	r.answers.Add(1)
+	a.answeredAt.Store(new(time.Now()))
 	return result, nil
 }
