@@ -40,7 +40,7 @@ type Peer struct {
 }
 
 // Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
-// settles with its outcome, also after a panic. If Serve returns an error, it has not called respond; it logs a mistake.
+// settles with its outcome, also after a panic. After an error it does not call respond. It logs a mistake.
 func (g Guard[R]) Serve(
 	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision) Outcome,
 ) error {
