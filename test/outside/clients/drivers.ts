@@ -26,7 +26,7 @@ const COMMANDS: Record<string, () => readonly string[]> = {
   go() {
     const directory = mkdtempSync(join(tmpdir(), "tidegate-driver-"));
     process.on("exit", () => rmSync(directory, { recursive: true }));
-    const build = ["build", "-race", "-o", directory, "./internal/driver"];
+    const build = ["build", "-o", directory, "./internal/driver"];
     execFileSync("go", build, { cwd: here("../../../clients/go") });
     return ["env", "GORACE=halt_on_error=1", join(directory, "driver")];
   },

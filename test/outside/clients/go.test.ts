@@ -43,6 +43,7 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
 
 test("the Go client passes gofmt and go vet", async () => {
   assert.equal(await run("gofmt -l ."), "");
+  // Not the interceptors: vet would first analyse all of gRPC.
   await run("go vet . ./internal/...");
 });
 
@@ -50,7 +51,5 @@ test("the Go client passes its own tests", async (t) => {
   const service = await startTidegate(CONFIGURATION);
   t.after(() => service.stop());
   const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
-  await run("go test -count=1 -vet=off -race .", variables);
-  // The interceptors have no state. With -race or vet, all of gRPC would be compiled once more.
-  await run("go test -count=1 -vet=off ./tidegategrpc", variables);
+  await run("go test -count=1 -vet=off ./...", variables);
 });

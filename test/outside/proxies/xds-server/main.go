@@ -41,8 +41,8 @@ func main() {
 	})))
 	snapshots := cache.NewSnapshotCache(false, cache.IDHash{}, nil)
 	callbacks := server.CallbackFuncs{StreamRequestFunc: printAnswer}
-	discovery.RegisterAggregatedDiscoveryServiceServer(service, server.NewServer(context.Background(), snapshots,
-		callbacks))
+	xds := server.NewServer(context.Background(), snapshots, callbacks)
+	discovery.RegisterAggregatedDiscoveryServiceServer(service, xds)
 	go service.Serve(must(net.Listen("tcp", address)))
 	fmt.Println("listening")
 	lines := bufio.NewScanner(os.Stdin)
