@@ -82,3 +82,4 @@ export {
   type ReserveHints,
   requestError,
 } from "./policy/request.ts";
+export { DEGRADED_MODES, REMAINING_BOUNDS } from "./ports/telemetry.ts";

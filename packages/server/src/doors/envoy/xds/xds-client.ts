@@ -1,8 +1,9 @@
 // Follows the limits of a control plane, by the state-of-the-world variant of xDS. Each response replaces all limits.
 // They stay while there is no stream.
 
+import { addAbortListener } from "node:events";
 import { messageOf, show } from "tidegate/validation";
-import { inSlices } from "../../../base/timers.ts";
+import { inSlices, within } from "../../../base/timers.ts";
 import type { DoorContext } from "../../door.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
 import type { XdsSettings } from "../xds-settings.ts";
@@ -63,9 +64,7 @@ export class XdsClient {
 
   /** Applies the responses of one stream, and rejects when it ends. */
   async #read(): Promise<void> {
-    const stream = openXdsStream(this.#xds);
-    const close = () => stream.close();
-    this.#signal.addEventListener("abort", close);
+    const stream = openXdsStream(this.#xds, this.#signal);
     const cancelTimer = this.#context.timers.after(SILENCE_MS, () => this.#silent(stream));
     try {
       // A server counts its versions anew after each start, so a new stream names none.
@@ -75,13 +74,15 @@ export class XdsClient {
         cancelTimer();
         const error = await this.#accept(response).then(() => "", messageOf);
         if (error === "") version = response.version;
-        else await this.#reject(response, error);
+        else {
+          this.#report(`version ${show(response.version)} of the limits is rejected (${error})`);
+          await this.#wait(REJECTION_DELAY_MS);
+        }
         stream.send({ version, nonce: response.nonce, error });
       }
     } finally {
       cancelTimer();
-      this.#signal.removeEventListener("abort", close);
-      close();
+      stream.close();
     }
   }
 
@@ -104,13 +105,6 @@ export class XdsClient {
     this.#context.logger.info({ version: response.version, ...sizes }, "received limits by xDS");
   }
 
-  async #reject({ version }: DiscoveryResponse, error: string): Promise<void> {
-    this.#report(
-      `version ${show(version)} of the limits cannot be used, and is rejected (${error})`,
-    );
-    await this.#wait(REJECTION_DELAY_MS);
-  }
-
   /** Shows the warnings, after a failure with its effect. */
   #report(failure?: string): void {
     if (this.#signal.aborted) return;
@@ -120,15 +114,10 @@ export class XdsClient {
     this.#context.node.control.problems.set("xds", problems);
   }
 
-  #wait(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = () => {
-        cancel();
-        this.#signal.removeEventListener("abort", end);
-        resolve();
-      };
-      const cancel = this.#context.timers.after(this.#signal.aborted ? 0 : ms, end);
-      this.#signal.addEventListener("abort", end);
-    });
+  async #wait(ms: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const listener = addAbortListener(this.#signal, () => resolve());
+    await within(ms, this.#context.timers, promise);
+    listener[Symbol.dispose]();
   }
 }
