@@ -40,7 +40,8 @@ export class RuleMetrics {
       if (question === undefined || question.kind === "refund") continue;
       const { entries, cost: hits = 0 } = request.descriptors[index]!;
       const rules: DescriptorRule[] = [];
-      if (question.request.policy !== domain.overridePolicy) findRule(domain.tree, entries, rules);
+      const { policy, limits } = question.request;
+      if (policy !== domain.overridePolicy && !limits) findRule(domain.tree, entries, rules);
       const series = this.#find(request.domain, entries, rules);
       const { decision, isDenied, alternative } = question;
       series.total_hits += hits;

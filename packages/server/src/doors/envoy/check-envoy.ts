@@ -68,7 +68,7 @@ export function withImported(
     .map(([name, options]) => [name, { ...envoy.fileDefaults, ...options }]);
   // Gossip cannot count the limits that Envoy sends. If it sends one, the rules decide, with a warning.
   const usable = Array.from(imported.domains, ([name, domain]) => {
-    const { overridePolicy, ...rules } = domain;
+    const { overridePolicy, shareCounts, ...rules } = domain;
     return [
       name,
       (policies[overridePolicy!]?.coordination ?? coordination) === "gossip" ? rules : domain,
@@ -86,6 +86,8 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     loading.report("envoy.fileDefaults", { wrong: "needs envoy.files or envoy.xds", atKey: true });
   if (xds !== undefined) checkXds(xds, loading);
   for (const [name, domain] of Object.entries(domains)) {
+    if (domain.shareCounts && domain.overridePolicy === undefined)
+      loading.report(["envoy", "domains", name, "shareCounts"], { wrong: "needs overridePolicy" });
     const uses = policyUsesOf(name, domain);
     for (const { path, setting, policy } of uses)
       requirePolicy(settings, [...path, setting], policy, loading);

@@ -94,6 +94,10 @@ const domain = section(
       description:
         "counts the descriptors that carry their own limit. Without it, the rules decide them",
     }),
+    shareCounts: optional(looseFlag, {
+      description:
+        "`true`: such a descriptor uses the count of its rule, if that is a fixed window of the same length",
+    }),
     headers: optional(looseFlag, {
       description: "`false`: responses have neither `RateLimit` nor `RateLimit-Policy`",
     }),

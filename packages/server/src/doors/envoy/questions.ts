@@ -35,7 +35,7 @@ export function questionsOf(
       if (descriptor.limit !== undefined) {
         const question = overrideOf(descriptor, domain, limiter);
         overrides ??= [];
-        if (question.request.limits !== undefined) overrides.push(question);
+        overrides.push(question);
         return question;
       }
     } catch (error) {
@@ -53,15 +53,19 @@ export function questionsOf(
     if (alternative === true) question.alternative = "open";
     return question;
   });
-  if (overrides !== undefined) useLowestOverrides(overrides);
+  if (overrides !== undefined) useLowestOverrides(questions.filter((one) => one !== undefined));
   if (replaced === undefined) return questions;
-  return questions.map((one) => (one && replaced!.includes(one.request.policy) ? undefined : one));
+  return questions.map((one) =>
+    one && replaced!.includes(one.request.policy) && !overrides?.includes(one) ? undefined : one,
+  );
 }
 
-/** Overrides with the same key share a count, so they need the same limit. */
-function useLowestOverrides(overrides: readonly DescriptorCall[]): void {
-  for (const same of Map.groupBy(overrides, ({ request }) => request.key).values()) {
-    const lists = same.map(({ request }) => request.limits!);
+/** Questions with the same policy and key share a count, so they need the same limit. */
+function useLowestOverrides(questions: readonly DescriptorCall[]): void {
+  const groups = Map.groupBy(questions, ({ request }) => `${request.policy} ${request.key}`);
+  for (const same of groups.values()) {
+    const lists = same.flatMap(({ request }) => (request.limits ? [request.limits] : []));
+    if (lists.length === 0) continue;
     const limits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));
     for (const one of same) one.request = { ...one.request, limits };
   }
@@ -85,10 +89,27 @@ function questionOf(
   return { kind, request, hits, decision: undefined, isDenied: false, alternative: undefined };
 }
 
+/** Returns the count of the descriptor's rule, if that is one enforced fixed window of this length. */
+function countOfRule(
+  { entries }: Descriptor,
+  tree: RuleTree,
+  windowMs: number,
+  limiter: Limiter,
+): { policy: string; key: string; name?: string } | undefined {
+  const found = findRule(tree, entries);
+  const { policy, plan, unit } = found?.rule ?? {};
+  if (policy === undefined || (plan ?? unit) !== undefined) return undefined;
+  // A rule with a limit of 0 blocks "*". So it has no limit here, and does not deny the limits that Envoy sends.
+  const { shadow, limits } = limiter.describe(policy, "*");
+  const [limit, second] = limits;
+  if (shadow || second || limit?.algorithm !== "fixed-window") return undefined;
+  return limit.windowMs === windowMs ? { policy, key: found!.key, name: limit.name } : undefined;
+}
+
 /** @throws TidegateError if the domain or its policy accepts no overrides, or if the limit is invalid. */
 function overrideOf(
   descriptor: Descriptor,
-  { overridePolicy }: Domain,
+  { overridePolicy, shareCounts, tree }: IndexedDomain,
   limiter: Limiter,
 ): DescriptorCall {
   const { requests, unit: code, multiplier } = descriptor.limit!;
@@ -101,10 +122,14 @@ function overrideOf(
     );
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", code);
   const window = windowOf(unit, multiplier);
-  // With the window, so that equal entries can have one limit per second and another per day.
-  const key = keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]);
-  const question = questionOf(descriptor, overridePolicy, key);
-  const limits: Limit[] = [{ algorithm: "fixed-window", limit: requests || 1, window }];
+  const windowMs = 1_000 * unit.seconds * multiplier;
+  const { policy, key, name } = (shareCounts && countOfRule(descriptor, tree, windowMs, limiter)) || {
+    policy: overridePolicy,
+    // With the window, so that equal entries can have one limit per second and another per day.
+    key: keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]),
+  };
+  const question = questionOf(descriptor, policy, key);
+  const limits: Limit[] = [{ algorithm: "fixed-window", limit: requests || 1, window, ...(name && { name }) }];
   const request = { ...question.request, limits };
   const isEnforced = enforcesOwnLimit(limiter, request);
   // The limiter has no limit of 0. A peek that is already denied never reaches it.

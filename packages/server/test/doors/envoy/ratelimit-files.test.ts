@@ -8,7 +8,7 @@ import { systemTimers } from "../../../src/base/timers.ts";
 import { importConfig } from "../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { loadConfiguration } from "../../../src/configuration.ts";
-import { requestOf, serveFiles, writeFiles } from "./support.ts";
+import { descriptor, requestOf, serveFiles, writeFiles } from "./support.ts";
 
 const EDGE = `---
 domain: edge
@@ -55,6 +55,30 @@ test("the files keep their meaning", async (context) => {
   }
   assert.equal((await call(requestOf("user=ann"))).responseHeadersToAdd, undefined);
   assert.match(warnings.join(), /^config.edge.yaml:9:\d+: detailed_metric has no effect/);
+});
+
+test("a limit that Envoy sends shares the count and the blocks of a rule with its unit", async (context) => {
+  const yearly = (count: number) => `rate_limit: { unit: year, requests_per_unit: ${count} }`;
+  const rules = `{ key: user, ${yearly(2)} }, { key: guest, ${yearly(0)} },
+    { key: trial, shadow_mode: true, ${yearly(1)} },
+    { key: team, rate_limit: { unit: year, requests_per_unit: 2, name: teams } }`;
+  const { ask, http } = await serveFiles(context, inFile(withRule(rules)));
+  const sent = (entries: string, requestsPerUnit: number, unit = "YEAR") =>
+    descriptor(entries, { limit: { requestsPerUnit, unit } });
+  await http("POST", "/v1/block", { policy: "edge.user", key: "bot", for: "1h" });
+  for (const [descriptors, expected] of [
+    [["user=ann"], /^OK 1$/],
+    [[sent("user=ann", 5)], /^OK 3$/],
+    [["user=ann"], /^OVER_LIMIT 0$/],
+    [[sent("user=ann", 5), "user=ann"], /^OK 1, OK 1$/],
+    [[sent("user=ann", 5, "MONTH")], /^OK 4$/],
+    [[sent("user=bot", 5)], /^OVER_LIMIT/],
+    [["team=a", sent("team=b", 9)], /^OK 1, OK 8$/],
+    [[sent("team=a", 9)], /^OK 7$/],
+    [[sent("guest=a", 5)], /^OK 4$/],
+    [[sent("trial=a", 0)], /^OVER_LIMIT/],
+  ] as const)
+    assert.match(await ask(...descriptors), expected, JSON.stringify(descriptors));
 });
 
 test("each unit comes back in the status", async (context) => {
@@ -195,6 +219,7 @@ for (const [files, expected] of [
     "envoy.fileDefaults.deadline must be",
   ],
   [inSection("fileDefaults: { shadow: true }"), "needs envoy.files"],
+  [inSection("domains: { edge: { shareCounts: true } }"), "shareCounts needs overridePolicy"],
   [inRule("policy: apo"), 'got "apo"; did you mean api'],
   [inRule("policy: jobs"), "without concurrency"],
   [inRule("policy: api, replaces: api"), "the policy of its own rule"],

@@ -211,7 +211,7 @@ const OWN = { limits: [{ algorithm: "token-bucket", capacity: 77, refill: "1/1d"
 
 test("a reload keeps the limits of xDS, and the file's policies and domains go first", async (context) => {
   const defaults = { fileDefaults: { shadow: true } };
-  const { server, service, configure, ask, warnings } = await start(context, {}, defaults);
+  const { server, service, configure, ask, warnings, timers } = await start(context, {}, defaults);
   const limits = edge(rule("user", 5), rule("bot", 0));
   await server.exchange("1", limits);
   const same = { headers: { "x-tenant": "shop" } };
@@ -224,6 +224,8 @@ test("a reload keeps the limits of xDS, and the file's policies and domains go f
   const envoy = { domains, xds: { url: server.url, nodeId: "other" } };
   await service.reload({ configuration: await configure({}, { policies: { own: OWN }, envoy }) });
   await until(() => server.requests.length === 3 && server.streams[0]!.stream.closed);
+  timers.advance(5_000);
+  assert.match(warnings().join(), /^The last limits of xDS stay: .*"other"/);
   await server.exchange("1", limits);
   assert.deepEqual([await ask("user=ann"), await ask("team=a")], ["no limit", "OK 76"]);
   assert.match(warnings().join(), /the domain "edge" of xDS is skipped/);

@@ -115,6 +115,7 @@ export class RatelimitImport {
       const limits = [fixedWindow({ limit: 1, window: "1s" })];
       domains.set(name, {
         overridePolicy: this.#addPolicy(`${name}-overrides`, { limits }),
+        shareCounts: true,
         headers: false,
         chargeDenied: true,
         descriptors: resolveNames(rules, (limit) => {

@@ -22,6 +22,8 @@ const MAX_WARNINGS = 20;
 export interface XdsContext extends Pick<DoorContext, "logger" | "node" | "timers"> {
   /** See RatelimitImport. */
   readonly keepsExtras: boolean;
+  /** They may be from another server. */
+  hasLimits(): boolean;
 }
 
 /** Puts limits in force, and returns warnings about them. It rejects if they change nothing. */
@@ -109,7 +111,7 @@ export class XdsClient {
   #report(failure?: string): void {
     if (this.#signal.aborted) return;
     const effect =
-      this.#accepted > 0 ? "The last limits of xDS stay" : "No limit of xDS is enforced";
+      this.#context.hasLimits() ? "The last limits of xDS stay" : "No limit of xDS is enforced";
     const problems = failure ? [`${effect}: ${failure}`, ...this.#warnings] : this.#warnings;
     this.#context.node.control.problems.set("xds", problems);
   }

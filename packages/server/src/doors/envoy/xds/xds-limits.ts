@@ -11,13 +11,14 @@ import type { XdsSettings } from "../xds-settings.ts";
 import type { XdsContext } from "./xds-client.ts";
 
 export class XdsLimits {
-  readonly #context: XdsContext;
+  readonly #context: Omit<XdsContext, "hasLimits">;
   readonly #amend: Amend<EnvoySettings & CommonSettings>;
   readonly #stopped = new AbortController();
   #following = new AbortController();
   #xds: XdsSettings | undefined;
+  #hasLimits = false;
 
-  constructor(context: XdsContext, amend: Amend<EnvoySettings & CommonSettings>) {
+  constructor(context: Omit<XdsContext, "hasLimits">, amend: Amend<EnvoySettings & CommonSettings>) {
     this.#context = context;
     this.#amend = amend;
   }
@@ -28,12 +29,14 @@ export class XdsLimits {
     this.#following.abort();
     [this.#xds, this.#following] = [xds, new AbortController()];
     this.#context.node.control.problems.set("xds", []);
+    this.#hasLimits &&= xds !== undefined;
     // Otherwise the old limits would return with the section.
     if (xds === undefined) return this.#amend(() => ({}));
     const signal = AbortSignal.any([this.#following.signal, this.#stopped.signal]);
     const { XdsClient } = await import("./xds-client.ts");
     const apply = async (limits: ImportedLimits) => (signal.aborted ? [] : this.#apply(limits));
-    await new XdsClient(this.#context, xds, apply, signal).run();
+    const context = { ...this.#context, hasLimits: () => this.#hasLimits };
+    await new XdsClient(context, xds, apply, signal).run();
   }
 
   stop(): void {
@@ -54,6 +57,7 @@ export class XdsLimits {
       }
       return withImported(file, limits);
     });
+    this.#hasLimits = true;
     return warnings;
   }
 }
