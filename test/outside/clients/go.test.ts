@@ -36,7 +36,7 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
     await terminal.write("main.go", block("package main"));
     await terminal.run(block("go mod init"));
     assert.doesNotMatch(await terminal.run("cat go.mod go.sum"), /grpc/);
-    await terminal.start(block("tidegate serve"));
+    await terminal.start(block("tidegate serve").replace("npx ", ""));
     await terminal.start(block("go run"), "3000");
     assert.equal(await terminal.run(block("curl")), block("429\n"));
   }));
