@@ -123,13 +123,16 @@ function overrideOf(
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", code);
   const window = windowOf(unit, multiplier);
   const windowMs = 1_000 * unit.seconds * multiplier;
-  const { policy, key, name } = (shareCounts && countOfRule(descriptor, tree, windowMs, limiter)) || {
+  const { policy, key, name } = (shareCounts &&
+    countOfRule(descriptor, tree, windowMs, limiter)) || {
     policy: overridePolicy,
     // With the window, so that equal entries can have one limit per second and another per day.
     key: keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]),
   };
   const question = questionOf(descriptor, policy, key);
-  const limits: Limit[] = [{ algorithm: "fixed-window", limit: requests || 1, window, ...(name && { name }) }];
+  const limits: Limit[] = [
+    { algorithm: "fixed-window", limit: requests || 1, window, ...(name && { name }) },
+  ];
   const request = { ...question.request, limits };
   const isEnforced = enforcesOwnLimit(limiter, request);
   // The limiter has no limit of 0. A peek that is already denied never reaches it.

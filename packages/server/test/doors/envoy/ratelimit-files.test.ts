@@ -65,7 +65,7 @@ test("a limit that Envoy sends shares the count and the blocks of a rule with it
   const { ask, http } = await serveFiles(context, inFile(withRule(rules)));
   const sent = (entries: string, requestsPerUnit: number, unit = "YEAR") =>
     descriptor(entries, { limit: { requestsPerUnit, unit } });
-  await http("POST", "/v1/block", { policy: "edge.user", key: "bot", for: "1h" });
+  await http("POST", "/v1/block", { policy: "edge.user", key: "bot", duration: "1h" });
   for (const [descriptors, expected] of [
     [["user=ann"], /^OK 1$/],
     [[sent("user=ann", 5)], /^OK 3$/],

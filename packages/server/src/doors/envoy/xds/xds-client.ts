@@ -110,8 +110,9 @@ export class XdsClient {
   /** Shows the warnings, after a failure with its effect. */
   #report(failure?: string): void {
     if (this.#signal.aborted) return;
-    const effect =
-      this.#context.hasLimits() ? "The last limits of xDS stay" : "No limit of xDS is enforced";
+    const effect = this.#context.hasLimits()
+      ? "The last limits of xDS stay"
+      : "No limit of xDS is enforced";
     const problems = failure ? [`${effect}: ${failure}`, ...this.#warnings] : this.#warnings;
     this.#context.node.control.problems.set("xds", problems);
   }

@@ -18,7 +18,10 @@ export class XdsLimits {
   #xds: XdsSettings | undefined;
   #hasLimits = false;
 
-  constructor(context: Omit<XdsContext, "hasLimits">, amend: Amend<EnvoySettings & CommonSettings>) {
+  constructor(
+    context: Omit<XdsContext, "hasLimits">,
+    amend: Amend<EnvoySettings & CommonSettings>,
+  ) {
     this.#context = context;
     this.#amend = amend;
   }
