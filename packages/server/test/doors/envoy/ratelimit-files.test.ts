@@ -62,10 +62,15 @@ test("a limit that Envoy sends shares the count and the blocks of a rule with it
   const rules = `{ key: user, ${yearly(2)} }, { key: guest, ${yearly(0)} },
     { key: trial, shadow_mode: true, ${yearly(1)} },
     { key: team, rate_limit: { unit: year, requests_per_unit: 2, name: teams } }`;
-  const { ask, http } = await serveFiles(context, inFile(withRule(rules)));
+  const { ask, http } = await serveFiles(context, {
+    "tidegate.yaml":
+      "{ envoy: { files: a.yaml }, access: { anonymous: { rights: [check, block] } } }",
+    "a.yaml": withRule(rules),
+  });
   const sent = (entries: string, requestsPerUnit: number, unit = "YEAR") =>
     descriptor(entries, { limit: { requestsPerUnit, unit } });
-  await http("POST", "/v1/block", { policy: "edge.user", key: "bot", duration: "1h" });
+  const block = { policy: "edge.user", key: "bot", duration: "1h" };
+  assert.equal((await http("POST", "/v1/block", block)).text, "{}");
   for (const [descriptors, expected] of [
     [["user=ann"], /^OK 1$/],
     [[sent("user=ann", 5)], /^OK 3$/],
