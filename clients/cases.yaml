@@ -16,6 +16,12 @@ policies:
   jobs:
     onStoreFailure: local
     limits: [{ name: running, algorithm: concurrency, limit: 1, ttl: 10m }]
+  prompts:
+    onStoreFailure: deny
+    limits: [{ name: tokens, algorithm: token-bucket, capacity: 100, refill: 1/d, unit: tokens }]
+  load:
+    limits: [{ name: load, algorithm: adaptive, target: 1m }]
+  user: *two
   many:
     limits: [{ name: daily, algorithm: token-bucket, capacity: 1000, refill: 1/d }]
 
@@ -77,11 +83,14 @@ cases:
     - { warnings: {}, expect: { count: 0 } }
 
   a token that was never accepted is an error:
-    - open: { token: wrong }
-    - { check: { policy: api }, times: 7, expect: { error: /401/ } }
+    - open: { url: [counted], token: wrong }
+    - { check: { policy: api }, times: 7, expect: { error: /rejects the client .HTTP 401/ } }
     - { ping: {}, expect: { error: /401/ } }
     - serve: { policy: api }
     - { get: {}, expect: { status: 500 } }
+    - service: disconnect
+    - service: await-probe
+    - { check: { policy: api }, times: 2, expect: { error: /401/ } }
 
   TLS with a private authority and a client certificate:
     - open: { url: [secure], token: null, ca: certificate.pem, cert: callers/shop.pem, key: callers/key.pem }
@@ -104,6 +113,8 @@ cases:
     - open: { url: [stranger-200], onServiceFailure: deny }
     - { check: { policy: api }, expect: { source: fail-closed } }
     - open: { url: [stranger-404], onServiceFailure: deny }
+    - { check: { policy: api }, expect: { source: fail-closed } }
+    - open: { url: [stranger-502], onServiceFailure: deny }
     - { check: { policy: api }, expect: { source: fail-closed } }
     - open: { url: [redirect], onServiceFailure: deny }
     - { check: { policy: api }, expect: { source: fail-closed } }
@@ -144,6 +155,9 @@ cases:
     - { check: { policy: api, cost: 3 }, expect: { allowed: false, retryAfterMs: null } }
     - { check: { policy: closed }, expect: { allowed: false, source: fail-closed, retryAfterMs: 1000 } }
     - { check: { policy: closed, cost: 0 }, expect: { allowed: true } }
+    - { check: { policy: prompts, cost: { tokens: 0 } }, expect: { allowed: true } }
+    - { check: { policy: prompts, cost: { tokens: 1, images: 1 } }, expect: { allowed: false, source: fail-closed } }
+    - { check: { policy: tokens, cost: { tokns: 1 } }, expect: { error: /tokns/ } }
     - { check: { policy: trial }, times: 3, expect: { allowed: true } }
     - { check: { policy: shared }, expect: { allowed: true, source: fallback, limit: 2, remaining: 1 } }
     - { check: { policy: shared }, expect: { allowed: true, remaining: 0 } }
@@ -227,6 +241,14 @@ cases:
     - { get: {}, eventually: true, expect: { status: 200 } }
     - { get: { path: /fail }, eventually: true, expect: { status: 500 } }
     - { get: {}, eventually: true, expect: { status: 200 } }
+
+  a user who exceeds an inner limit does not lower an adaptive limit for all:
+    - open: { url: [counted] }
+    - serve: { policy: load, inner: user }
+    - { get: {}, times: 2, expect: { status: 200 } }
+    - { settlement: {}, eventually: true, expect: { outcome: success } }
+    - { get: {}, expect: { status: 429 } }
+    - { settlement: {}, eventually: true, expect: { outcome: other } }
 
   a middleware with a misspelt policy admits nobody:
     - open: {}

@@ -90,7 +90,7 @@ func (c *Client) decide(ctx context.Context, method string, request Request) (*R
 	if err := cmp.Or(ctx.Err(), request.validate()); err != nil {
 		return nil, err
 	}
-	body := requestBody{Request: request}
+	body := requestBody{Request: request, Key: text(request.Key), ID: text(request.ID)}
 	if request.TTL != 0 {
 		body.TTL = fmt.Sprintf("%dms", request.TTL.Milliseconds())
 	}
@@ -142,10 +142,11 @@ const (
 	Other    Outcome = "other"
 )
 
-// A Settlement ends a reservation. Both fields are optional.
+// A Settlement ends a reservation. All fields are optional.
 type Settlement struct {
-	Used    Cost    `json:"used,omitempty"` // replaces the estimate
-	Outcome Outcome `json:"outcome,omitempty"`
+	Used    Cost          `json:"used,omitempty"` // replaces the estimate
+	Outcome Outcome       `json:"outcome,omitempty"`
+	Latency time.Duration `json:"-"` // for an adaptive limit; default: the time since the reservation
 }
 
 // A Reservation is a decision that holds its cost and its permits until it is settled.

@@ -50,6 +50,37 @@ func TestErrorsAreValues(t *testing.T) {
 	testservice.Equal(t, errors.Is(service.Client.Ping(t.Context()), tidegate.ErrUnavailable), true)
 }
 
+func TestBinaryKeysStayDifferent(t *testing.T) {
+	client := testservice.Start(t).Client
+	for _, key := range []string{"\xff", "\xfe", "\uFFFD", `\udcff`, "\xc3", "é"} {
+		reservation, err := client.Reserve(t.Context(), tidegate.Request{Policy: "jobs", Key: key})
+		testservice.Equal(t, err == nil && reservation.Allowed && reservation.Source == "local", true)
+		defer func() {
+			settled, _ := reservation.Settle(t.Context(), tidegate.Settlement{})
+			testservice.Equal(t, settled, true)
+		}()
+	}
+}
+
+func TestTheLatencyEndsWhenTheResponseBegins(t *testing.T) {
+	service := testservice.Start(t)
+	options := tidegate.MiddlewareOptions{Policy: "jobs", Key: func(*http.Request) string { return rand.Text() }}
+	for _, begin := range []func(http.ResponseWriter){
+		func(w http.ResponseWriter) { io.WriteString(w, "begun") },
+		func(w http.ResponseWriter) { w.Write([]byte("begun")) },
+		func(w http.ResponseWriter) { http.NewResponseController(w).Flush() },
+	} {
+		started, begun := time.Now(), time.Duration(0)
+		service.Client.Middleware(options)(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			begin(w)
+			begun = time.Since(started)
+			time.Sleep(begun)
+		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+		testservice.Equal(t, service.NextOutcome(), tidegate.Success)
+		testservice.Equal(t, service.LatencyMs > 0 && service.LatencyMs <= begun.Seconds()*1000, true)
+	}
+}
+
 func TestWrongOptionsAreNamed(t *testing.T) {
 	urls := []string{"http://127.0.0.1:8080"}
 	for name, options := range map[string]tidegate.Options{

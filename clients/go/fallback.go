@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -59,6 +60,17 @@ func (c *catalog) find(request Request) (string, []limit, error) {
 	if !ok {
 		return "", nil, mistake("plan must be a plan of policy %s, got %q", name, request.Plan)
 	}
+	// A misspelt unit would count nothing. An unknown unit alone is no mistake: its limit may have been removed.
+	amounts, _ := request.Cost.(ByUnit)
+	all := slices.Concat(slices.Collect(maps.Values(c.Limits[name]))...)
+	for unit := range amounts {
+		isKnown := slices.ContainsFunc(all, func(l limit) bool { return l.Unit == unit })
+		for _, l := range limits {
+			if _, isGiven := amounts[l.Unit]; !isKnown && !isGiven && l.Unit != "" {
+				return "", nil, mistake("cost must be given in %s, got %q", l.Unit, unit)
+			}
+		}
+	}
 	return name, slices.DeleteFunc(slices.Clone(limits), func(l limit) bool { return l.Soft }), nil
 }
 
@@ -100,7 +112,11 @@ func (f *fallback) decide(known *catalog, method string, request Request, isOver
 	}
 	open := Decision{Allowed: true, Key: request.Key, Source: "fail-open"}
 	open.LimitName, open.Limit, open.Remaining = "unlimited", maxUnits, maxUnits
-	if settings.Shadow || request.Cost == Units(0) {
+	isFree := len(limits) > 0 && !slices.ContainsFunc(limits, func(l limit) bool {
+		amount, _ := request.Cost.amount(l.Unit)
+		return amount > 0
+	})
+	if settings.Shadow || request.Cost == Units(0) || isFree {
 		return &Reservation{Decision: open}, nil
 	}
 	for _, l := range limits {

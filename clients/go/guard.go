@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -40,9 +41,9 @@ type Peer struct {
 }
 
 // Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
-// settles with its outcome, also after a panic. After an error it does not call respond. It logs a mistake.
+// settles with its result, also after a panic. After an error it does not call respond. It logs a mistake.
 func (g Guard[R]) Serve(
-	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision) Outcome,
+	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision) Settlement,
 ) error {
 	if g.Skip != nil && g.Skip(r) {
 		respond(ctx, Decision{Allowed: true})
@@ -63,13 +64,23 @@ func (g Guard[R]) Serve(
 			return ctx.Err()
 		}
 	}
-	outcome := Other
+	// All limits of a request share this: the denial of an inner one is no sign of overload.
+	isDenied, ok := ctx.Value(deniedKey{}).(*atomic.Bool)
+	if !ok {
+		isDenied = new(atomic.Bool)
+		ctx = context.WithValue(ctx, deniedKey{}, isDenied)
+	}
+	isDenied.Store(!reservation.Allowed)
+	end := Settlement{Outcome: Other}
 	defer func() {
-		if _, err := reservation.Settle(context.WithoutCancel(ctx), Settlement{Outcome: outcome}); err != nil {
+		if isDenied.Load() {
+			end.Outcome = Other
+		}
+		if _, err := reservation.Settle(context.WithoutCancel(ctx), end); err != nil {
 			client.remote.Logger.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
 		}
 	}()
-	outcome = respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
+	end = respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
 	return nil
 }
 
@@ -96,7 +107,10 @@ func optional[R, T any](option func(R) T, r R) (value T) {
 	return value
 }
 
-type decisionKey struct{}
+type (
+	decisionKey struct{}
+	deniedKey   struct{}
+)
 
 // FromContext returns the decision of the innermost middleware or interceptor that has counted the request.
 func FromContext(ctx context.Context) (Decision, bool) {

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/sony/gobreaker/v2"
 )
@@ -40,7 +41,26 @@ type call struct {
 
 type requestBody struct {
 	Request
+	Key text   `json:"key"`
+	ID  text   `json:"id,omitempty"`
 	TTL string `json:"ttl,omitempty"`
+}
+
+// text keeps the bytes that are not UTF-8 as lone surrogates (PEP 383). encoding/json would make them all equal.
+type text string
+
+func (t text) MarshalJSON() ([]byte, error) {
+	quoted := []byte{'"'}
+	for at, char := range t {
+		if char == utf8.RuneError && !strings.HasPrefix(string(t[at:]), "\uFFFD") {
+			quoted = fmt.Appendf(quoted, `\udc%02x`, t[at])
+		} else if char < ' ' || char == '"' || char == '\\' {
+			quoted = fmt.Appendf(quoted, `\u%04x`, char)
+		} else {
+			quoted = utf8.AppendRune(quoted, char)
+		}
+	}
+	return append(quoted, '"'), nil
 }
 
 // hold identifies a reservation in its settlement.
@@ -83,6 +103,7 @@ type remote struct {
 	transport *http.Transport
 	turns     chan struct{}
 	catalog   atomic.Pointer[catalog]
+	rejection atomic.Pointer[Problem] // the last status 401
 	lag       lagMeter
 }
 
@@ -118,7 +139,10 @@ func (r *remote) newAddress(url string) *address {
 			return counts.ConsecutiveFailures >= maxFailures || !hasClosed && counts.TotalSuccesses == 0
 		},
 		OnStateChange: func(_ string, from, to gobreaker.State) {
-			if from == gobreaker.StateClosed {
+			if from == gobreaker.StateClosed && errors.Is(*a.last.Load(), errRefused) && r.catalog.Load() == nil {
+				r.Logger.Warn("The Tidegate service rejects the client. Unless another address answers, every call "+
+					"fails. Check the Token or the certificate of the client.", "url", url, "error", *a.last.Load())
+			} else if from == gobreaker.StateClosed {
 				r.Logger.Warn("The Tidegate service is unavailable. Unless another address answers, limits are not "+
 					"enforced as configured. Check that it runs, and the URLs, Token and Deadline of the client.",
 					"url", url, "error", *a.last.Load())
@@ -144,7 +168,8 @@ func (r *remote) reservation(granted answer, from *address) *Reservation {
 			body := struct {
 				hold
 				Settlement
-			}{result.hold, settlement}
+				LatencyMs float64 `json:"latencyMs,omitempty"`
+			}{result.hold, settlement, settlement.Latency.Seconds() * 1000}
 			answer, _, err := r.call(call{"settle", body}, from)
 			if errors.Is(err, ErrUnavailable) {
 				return false, nil
@@ -229,14 +254,14 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 }
 
 func (r *remote) outage() error {
+	// Without policies, the fallback would admit everybody for ever.
+	if rejection := r.rejection.Load(); rejection != nil && r.catalog.Load() == nil {
+		return rejection
+	}
 	err := ErrUnavailable
 	for _, a := range r.addresses {
 		if last := a.last.Load(); last != nil && *last != nil {
 			err = fmt.Errorf("%w; %s: %v", err, a.url, *last)
-			// Without policies, the fallback would admit everybody for ever.
-			if errors.Is(*last, errRefused) && r.catalog.Load() == nil {
-				return &Problem{Status: http.StatusUnauthorized, Detail: fmt.Sprintf("%s: %v", a.url, *last)}
-			}
 		}
 	}
 	return err
@@ -267,11 +292,14 @@ func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (r
 	}
 	defer response.Body.Close()
 	result := reply{from: a, Detail: "the response is not from Tidegate"}
-	text, readErr := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
-	err = json.Unmarshal(text, &result)
+	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
+	err = json.Unmarshal(content, &result)
 	switch status := response.StatusCode; {
 	case status == http.StatusUnauthorized:
-		return reply{}, fmt.Errorf("%w: %s", errRefused, result.Detail)
+		err = fmt.Errorf("%w: %s", errRefused, result.Detail)
+		detail := fmt.Sprintf("the service at %s rejects the client (%v)", a.url, err)
+		r.rejection.Store(&Problem{Status: status, Detail: detail})
+		return reply{}, err
 	case readErr != nil:
 		return reply{}, readErr
 	case status != http.StatusOK || err != nil || result.Answers == nil || len(result.Answers) != count:

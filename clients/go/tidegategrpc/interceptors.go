@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -31,7 +32,7 @@ func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.Unary
 	options.MustBeValid()
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		var response any
-		err := intercept(ctx, client, options, func(ctx context.Context) (err error) {
+		err := intercept(ctx, client, options, func(ctx context.Context, _ func() time.Duration) (err error) {
 			response, err = next(ctx, request)
 			return err
 		})
@@ -44,38 +45,49 @@ func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.Unary
 func StreamServerInterceptor(client *tidegate.Client, options Options) grpc.StreamServerInterceptor {
 	options.MustBeValid()
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		return intercept(stream.Context(), client, options, func(ctx context.Context) error {
-			return next(server, admittedStream{stream, ctx})
+		return intercept(stream.Context(), client, options, func(ctx context.Context, latency func() time.Duration) error {
+			return next(server, admittedStream{stream, ctx, latency})
 		})
 	}
 }
 
 type admittedStream struct {
 	grpc.ServerStream
-	ctx context.Context
+	ctx     context.Context
+	latency func() time.Duration // its first call ends the measurement
 }
 
 func (s admittedStream) Context() context.Context { return s.ctx }
 
-func intercept(ctx context.Context, client *tidegate.Client, options Options, next func(context.Context) error) error {
+// SendMsg ends the latency at the first message, or a long stream would lower an adaptive limit.
+func (s admittedStream) SendMsg(message any) error {
+	s.latency()
+	return s.ServerStream.SendMsg(message)
+}
+
+type handler func(ctx context.Context, latency func() time.Duration) error
+
+func intercept(ctx context.Context, client *tidegate.Client, options Options, next handler) error {
 	origin := tidegate.Peer{ForwardedFor: metadata.ValueFromIncomingContext(ctx, "x-forwarded-for")}
 	if p, ok := peer.FromContext(ctx); ok {
 		origin.Address = fmt.Sprint(p.Addr)
 	}
 	var result error
-	err := options.Serve(ctx, client, ctx, origin, func(ctx context.Context, decision tidegate.Decision) tidegate.Outcome {
+	respond := func(ctx context.Context, decision tidegate.Decision) tidegate.Settlement {
+		started := time.Now()
+		latency := sync.OnceValue(func() time.Duration { return time.Since(started) })
 		_ = grpc.SetTrailer(ctx, metadata.New(decision.Headers))
 		switch {
 		case decision.Allowed:
-			result = next(ctx)
+			result = next(ctx, latency)
 		case decision.Denial.Status == http.StatusTooManyRequests:
 			result = refuse(ctx, codes.ResourceExhausted, decision.Denial.Detail, decision.RetryAfter)
 		default:
 			result = refuse(ctx, codes.Unavailable, decision.Denial.Detail, decision.RetryAfter)
 		}
-		return outcomeOf(ctx, result)
-	})
-	switch {
+		return tidegate.Settlement{Outcome: outcomeOf(ctx, result), Latency: latency()}
+	}
+	switch err := options.Serve(ctx, client, ctx, origin, respond); {
 	case err == nil:
 		return result
 	case ctx.Err() != nil:

@@ -19,6 +19,8 @@ export class RefusedError extends Error {}
 export class Endpoint {
   /** Whether no batch has succeeded or failed yet. */
   isNew = true;
+  /** The message of the last response with status 401. */
+  rejection: string | undefined;
   circuit: Circuit;
   readonly url: string;
   readonly #deadlineMs: number;
@@ -80,6 +82,7 @@ export class Endpoint {
     const reply = parse(text);
     if (status === 200 && reply?.answers?.length === calls.length) return reply as BatchReply;
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;
+    if (status === 401) this.rejection = message;
     throw status === 401 || isRefusal(reply) ? new RefusedError(message) : new Error(message);
   }
 

@@ -24,7 +24,7 @@ import {
   SERVICE_TEXTS,
   withDegraded,
 } from "tidegate/internal";
-import { countedKey, messageOf } from "tidegate/validation";
+import { countedKey } from "tidegate/validation";
 import { Batches, UnavailableError } from "./batches.ts";
 import type { ClientSettings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
@@ -62,6 +62,7 @@ export class Remote {
   /** Whether the fallback has decided a call, and so may hold units. */
   #hasFallenBack = false;
   readonly #settings: ClientSettings;
+  readonly #endpoints: readonly Endpoint[];
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
@@ -79,6 +80,7 @@ export class Remote {
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );
     this.#settings = settings;
+    this.#endpoints = endpoints;
     this.telemetry = createTelemetry();
     this.resender = new Resender({
       timer,
@@ -124,8 +126,11 @@ export class Remote {
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
       // Without policies, the fallback would admit everybody for ever.
-      if (this.mirror.version === undefined && messageOf(error).includes(": HTTP 401: "))
-        throw new TidegateError("INVALID_REQUEST", messageOf(error), { field: "token" });
+      const rejecting = this.#endpoints.find(({ rejection }) => rejection !== undefined);
+      if (rejecting && this.mirror.version === undefined) {
+        const message = `the service at ${rejecting.url} rejects the client (${rejecting.rejection})`;
+        throw new TidegateError("INVALID_REQUEST", message, { field: "token" });
+      }
       this.#hasFallenBack = true;
       return fallback(await Promise.all(requests.map((one) => this.#findDenial(one, error))));
     }

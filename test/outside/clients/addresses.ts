@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setTimeout } from "node:timers/promises";
 import { startService } from "tidegate-server";
 import { loadConfiguration } from "../../../packages/server/src/configuration.ts";
 import { accepted } from "../../../packages/server/test/config/support.ts";
@@ -42,6 +43,7 @@ export async function startAddresses(settings: { policies: object; access: objec
     kill: () => service.stop(),
     start: async () => (service = await restartTidegate(yaml, service.httpPort)),
     disconnect: () => (proxy.isConnected = false),
+    "await-probe": () => setTimeout(1_100),
   };
   return {
     urls,
@@ -98,6 +100,8 @@ function createObstacles(service: string) {
     "stranger-200": (_request, response) => response.end('{"allowed":true}'),
     "stranger-401": (_request, response) => response.writeHead(401).end(),
     "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),
+    "stranger-502": (_request, response) =>
+      response.writeHead(502).end('{"detail":"upstream: HTTP 401: no"}'),
     redirect: (request, response) =>
       response.writeHead(307, { location: service + request.url }).end(),
     // A byte arrives before any timeout of a single read.

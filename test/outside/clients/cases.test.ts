@@ -96,8 +96,13 @@ async function take(run: Run, step: Step): Promise<Fields> {
     assert.ok(length > 1 && length <= most, `${length} calls were sent`);
     return {};
   }
+  if (name === "settlement") {
+    const own = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
+    const calls = own.flatMap((body) => JSON.parse(body).calls);
+    return calls.findLast(({ method }) => method === "settle")?.body ?? {};
+  }
   const fields = { ...given };
-  if (given.policy !== undefined) fields.policy = `${driver.name}.${given.policy}`;
+  for (const field of ["policy", "inner"]) fields[field] &&= `${driver.name}.${given[field]}`;
   if (["check", "reserve", "burst"].includes(name))
     fields.key = String(given.key ?? run.key).repeat(step.repeatKey ?? 1);
   const result = await driver.ask(name, fields);

@@ -90,7 +90,8 @@ class Driver(logging.Handler):
     async def do_release(self):
         self.released.set()
 
-    async def do_serve(self, trustProxy=0, ipv6Prefix=64, **options):
+    async def do_serve(self, trustProxy=0, ipv6Prefix=64, inner=None, **options):
+        self.inner = [{"policy": inner}] if inner else []
         options |= {"trust_proxy": trustProxy, "ipv6_prefix": ipv6Prefix}
         listener = socket.create_server(("127.0.0.1", 0))
         serve = self.serve_flask if KIND == "wsgi" else self.serve_fastapi
@@ -104,7 +105,8 @@ class Driver(logging.Handler):
     def serve_flask(self, listener, options):
         app = flask.Flask(__name__)
         app.config["PROPAGATE_EXCEPTIONS"] = True
-        app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **options)
+        for one in *self.inner, options:
+            app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **one)
         app.add_url_rule("/", "key", lambda: flask.request.environ["tidegate.rate_limit"].key)
         app.add_url_rule("/fail", "fail", lambda: 1 / 0)
         app.add_url_rule("/hold", "hold", self.hold)
@@ -115,7 +117,8 @@ class Driver(logging.Handler):
             return request.state.rate_limit
 
         limit = fastapi.Depends(from_state if KIND == "asgi" else rate_limit(self.client, **options))
-        app = fastapi.FastAPI(dependencies=[limit], exception_handlers={DeniedError: send_denial})
+        inner = [fastapi.Depends(rate_limit(self.client, **one)) for one in self.inner]
+        app = fastapi.FastAPI(dependencies=[limit, *inner], exception_handlers={DeniedError: send_denial})
         if KIND == "asgi":
             app.add_middleware(asgi.RateLimitMiddleware, client=self.client, **options)
 

@@ -50,9 +50,10 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     return { admitted: all.filter(({ allowed }) => allowed).length };
   },
   warnings: async () => ({ count: warnings }),
-  async serve({ trustProxy = 0, ...options }) {
+  async serve({ trustProxy = 0, inner, ...options }) {
     const app = express().set("env", "test").set("trust proxy", trustProxy);
     app.use(rateLimit({ limiter: client, ...options }));
+    if (inner) app.use(rateLimit({ limiter: client, policy: inner }));
     app.get("/", (req, res) => void res.send(req.rateLimit?.key));
     app.get("/fail", () => Promise.reject(new Error("failed")));
     app.get("/hold", (_req, res) => {

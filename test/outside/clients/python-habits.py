@@ -178,6 +178,31 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
                 while not await self.client.check("jobs", key):
                     pass
 
+    async def test_the_latency_ends_when_the_response_begins(self):
+        now = [0]
+
+        async def asgi_app(_scope, _receive, send):
+            now[0] += 2
+            await send({"type": "http.response.start", "status": 200})
+            now[0] += 60
+            await send({"type": "http.response.body", "body": b"1"})
+
+        def wsgi_app(_environ, start):
+            now[0] += 2
+            start("200 OK", [])
+            now[0] += 60
+            return []
+
+        options = {"policy": "jobs", "key": lambda _: "slow reader"}
+        with mock.patch.object(self.client._remote, "call", wraps=self.client._remote.call) as call:
+            with mock.patch.object(asgi, "monotonic", lambda: now[0]):
+                await post(asgi.RateLimitMiddleware(asgi_app, client=self.client, **options), "/", None)
+            self.assertEqual(call.call_args.args[1]["latencyMs"], 2000)
+        with mock.patch.object(Calls.client._remote, "call", wraps=Calls.client._remote.call) as call:
+            with mock.patch.object(wsgi, "time", monotonic=lambda: now[0]):
+                wsgi.RateLimitMiddleware(wsgi_app, client=Calls.client, **options)({}, mock.Mock()).close()
+            self.assertEqual(call.call_args.args[1]["latencyMs"], 2000)
+
     async def test_a_blocked_event_loop_is_no_outage(self):
         client = AsyncClient(URL, deadline=2)
         task = asyncio.create_task(client.check("api", "blocked"))

@@ -20,12 +20,12 @@ import (
 )
 
 type step struct {
-	Do, Token, CA, Cert, Key, Policy, Plan, ID     string
-	URL                                            []string
-	OnServiceFailure                               tidegate.FailureMode
-	DeadlineMs, TTLMs                              time.Duration
-	ExpectedClients, Count, TrustProxy, IPv6Prefix int
-	Cost, Used                                     json.RawMessage
+	Do, Token, CA, Cert, Key, Policy, Inner, Plan, ID string
+	URL                                               []string
+	OnServiceFailure                                  tidegate.FailureMode
+	DeadlineMs, TTLMs                                 time.Duration
+	ExpectedClients, Count, TrustProxy, IPv6Prefix    int
+	Cost, Used                                        json.RawMessage
 }
 
 type fields map[string]any
@@ -143,7 +143,11 @@ func serve(s step) int {
 		IPv6Prefix: s.IPv6Prefix,
 	})
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	go http.Serve(listener, limit(routes))
+	var handler http.Handler = routes
+	if s.Inner != "" {
+		handler = client.Middleware(tidegate.MiddlewareOptions{Policy: s.Inner})(routes)
+	}
+	go http.Serve(listener, limit(handler))
 	return listener.Addr().(*net.TCPAddr).Port
 }
 

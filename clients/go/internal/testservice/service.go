@@ -18,9 +18,10 @@ import (
 // Service is the proxy, with a client that calls it.
 type Service struct {
 	*httptest.Server
-	Client   *tidegate.Client
-	hooks    chan func()
-	outcomes chan tidegate.Outcome
+	Client    *tidegate.Client
+	LatencyMs float64 // of the last settlement; read it after NextOutcome
+	hooks     chan func()
+	outcomes  chan tidegate.Outcome
 }
 
 // Start starts the proxy for the time of a test.
@@ -44,10 +45,14 @@ func Start(t *testing.T) *Service {
 		}
 		var batch struct {
 			Calls []struct {
-				Body struct{ Outcome tidegate.Outcome }
+				Body struct {
+					Outcome   tidegate.Outcome
+					LatencyMs float64
+				}
 			}
 		}
 		if json.Unmarshal(body, &batch) == nil && len(batch.Calls) == 1 && batch.Calls[0].Body.Outcome != "" {
+			s.LatencyMs = batch.Calls[0].Body.LatencyMs
 			s.outcomes <- batch.Calls[0].Body.Outcome
 		}
 		_, _ = io.Copy(w, response.Body)

@@ -68,7 +68,9 @@ class BaseClient:
         except UnavailableError as error:
             return self._fallback.decide(self._remote.catalog, method, request, isinstance(error, OverloadError))
 
-    async def _settle(self, reservation: Decision, used: Cost | None, outcome: Outcome | None) -> bool:
+    async def _settle(
+        self, reservation: Decision, used: Cost | None, outcome: Outcome | None, latency: float | None = None
+    ) -> bool:
         validate_cost("used", used or 0)
         if not reservation._held:
             return False
@@ -76,8 +78,9 @@ class BaseClient:
         if callable(held):
             held(used)
             return True
+        body = present(**held[1], used=used, outcome=outcome, latencyMs=latency and latency * 1000)
         try:
-            _, answer = await self._remote.call("settle", present(**held[1], used=used, outcome=outcome), held[0])
+            _, answer = await self._remote.call("settle", body, held[0])
         except UnavailableError:
             return False
         except TidegateError:
@@ -109,9 +112,19 @@ class Client(BaseClient):
             raise
         self.settle(reservation)
 
-    def settle(self, reservation: Decision, used: Cost | None = None, *, outcome: Outcome | None = None) -> bool:
-        """Replaces the estimate by `used`, and releases the permits. False if nothing was held, or in an outage."""
-        return submit(self._settle(reservation, used, outcome)).result()
+    def settle(
+        self,
+        reservation: Decision,
+        used: Cost | None = None,
+        *,
+        outcome: Outcome | None = None,
+        latency: float | None = None,
+    ) -> bool:
+        """Replaces the estimate by `used`, and releases the permits. False if nothing was held, or in an outage.
+
+        `outcome` and `latency` are for an adaptive limit. The default latency is the time since the reservation.
+        """
+        return submit(self._settle(reservation, used, outcome, latency)).result()
 
     def ping(self) -> None:
         """Raises TidegateError unless an address answers."""
@@ -141,9 +154,16 @@ class AsyncClient(BaseClient):
             raise
         await self.settle(reservation)
 
-    async def settle(self, reservation: Decision, used: Cost | None = None, *, outcome: Outcome | None = None) -> bool:
+    async def settle(
+        self,
+        reservation: Decision,
+        used: Cost | None = None,
+        *,
+        outcome: Outcome | None = None,
+        latency: float | None = None,
+    ) -> bool:
         """See Client.settle(). It goes on if the task is cancelled."""
-        return await asyncio.shield(asyncio.wrap_future(submit(self._settle(reservation, used, outcome))))
+        return await asyncio.shield(asyncio.wrap_future(submit(self._settle(reservation, used, outcome, latency))))
 
     async def ping(self) -> None:
         """See Client.ping()."""

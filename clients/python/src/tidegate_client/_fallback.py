@@ -42,7 +42,7 @@ class Fallback:
             remaining=MAX_UNITS,
             retry_after=0,
         )
-        if policy.get("shadow") or cost == 0:
+        if policy.get("shadow") or cost == 0 or (limits and not any(amount_of(cost, limit) for limit in limits)):
             return admitted
         for limit in limits:
             if amount_of(cost, limit) > limit["limit"]:
@@ -95,6 +95,12 @@ def find_policy(catalog: Json, request: Json) -> tuple[str, Json, list[Json]]:
     limits = catalog["limits"][name].get(request.get("plan", ""))
     if limits is None:
         raise TidegateError(f"plan must be a plan of policy {name}, got {request['plan']!r}")
+    # A misspelt unit would count nothing. An unknown unit alone is no mistake: its limit may have been removed.
+    units = {limit["unit"] for limit in limits if "unit" in limit}
+    if isinstance(cost := request["cost"], dict) and units - cost.keys():
+        known = {limit.get("unit") for plan in catalog["limits"][name].values() for limit in plan}
+        if unknown := cost.keys() - known:
+            raise TidegateError(f"cost must be given in {sorted(units)}, got {sorted(unknown)}")
     return name, catalog["policies"][name], [limit for limit in limits if not limit["soft"]]
 
 

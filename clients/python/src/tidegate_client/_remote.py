@@ -17,6 +17,14 @@ from ._loop import Selector
 MAX_IN_FLIGHT = 64
 MAX_BYTES = 500_000
 MAX_FAILURES = 5
+UNAVAILABLE = (
+    "The Tidegate service at %s is unavailable (%s). Unless another address answers, limits are not enforced as "
+    "configured. Check that the service runs, and the url, token and deadline of the client."
+)
+REJECTED = (
+    "The Tidegate service at %s rejects the client (%s). Unless another address answers, every call fails. Check the "
+    "token or the certificate of the client."
+)
 
 log = logging.getLogger("tidegate_client")
 
@@ -52,17 +60,12 @@ class Address:
             log.info("The Tidegate service at %s answers again.", self.url)
         self.is_new, self.failures = False, 0
 
-    def failed(self, reason: str) -> None:
+    def failed(self, reason: str, is_mistake: bool) -> None:
         self.failures += MAX_FAILURES if self.is_new else 1
         self.is_new, self.reason = False, reason
         if self.failures == MAX_FAILURES:
             self.probe_at = monotonic() + 1
-            log.warning(
-                "The Tidegate service at %s is unavailable (%s). Unless another address answers, limits are not "
-                "enforced as configured. Check that the service runs, and the url, token and deadline of the client.",
-                self.url,
-                reason,
-            )
+            log.warning(REJECTED if is_mistake else UNAVAILABLE, self.url, reason)
 
 
 class Remote:
@@ -75,6 +78,7 @@ class Remote:
         self._ssl = ssl
         self._deadline = deadline
         self._answered_at = 0.0
+        self._rejection = ""
 
     async def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
         """Returns the address that answered, and its answer."""
@@ -117,17 +121,20 @@ class Remote:
                 except (RefusedError, aiohttp.ClientError, OSError, ValueError) as error:
                     if isinstance(error, TimeoutError):
                         shed_if_overloaded()
-                    address.failed(str(error) or "no answer within the deadline")
+                    if is_mistake := isinstance(error, RefusedError) and self.catalog is None:
+                        self._rejection = REJECTED % (address.url, error)
+                    address.failed(str(error) or "no answer within the deadline", is_mistake)
                     if calls and not isinstance(error, RefusedError | aiohttp.ClientConnectorError):
                         break
                 else:
                     address.succeeded()
                     self._answered_at = monotonic()
                     return address.url, answers
-        reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._addresses if one.failures)
         # Without policies, the fallback would admit everybody for ever.
-        is_mistake = self.catalog is None and ": HTTP 401: " in reasons
-        raise (TidegateError if is_mistake else UnavailableError)(f"the service is unavailable ({reasons})")
+        if self._rejection and self.catalog is None:
+            raise TidegateError(self._rejection)
+        reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._addresses if one.failures)
+        raise UnavailableError(f"the service is unavailable ({reasons})")
 
     async def close(self) -> None:
         if pool := self.pools.pop(os.getpid(), None):

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
+from time import monotonic
 from typing import Any, Unpack
 
 from ._client import AsyncClient, outcome_of
@@ -27,17 +28,18 @@ class RateLimitMiddleware:
         if scope["type"] != "http" or self._guard.skip(scope):
             return await self._app(scope, receive, send)
         decision = await self._client._hold("admit", self._guard.fields(scope, *addresses_of(scope)))
+        state = scope.setdefault("state", {})
+        state["rate_limit"] = decision
         if not decision.allowed:
             status, headers, body = denial_of(decision)
             await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
             return await send({"type": "http.response.body", "body": body})
-        scope.setdefault("state", {})["rate_limit"] = decision
-        status = 500
+        status, latency, started = 500, None, monotonic() + decision.delay
 
         async def send_with_headers(message: Message) -> None:
-            nonlocal status
+            nonlocal status, latency
             if message["type"] == "http.response.start":
-                status = message["status"]
+                status, latency = message["status"], max(0, monotonic() - started)
                 message = {**message, "headers": [*message.get("headers", ()), *encoded(decision.headers)]}
             await send(message)
 
@@ -46,7 +48,9 @@ class RateLimitMiddleware:
             await self._app(scope, receive, send_with_headers)
         finally:
             if decision._held:
-                await self._client.settle(decision, outcome=outcome_of(status))
+                # The denial of an inner limit is no sign of overload.
+                outcome = outcome_of(status) if state.get("rate_limit") else "other"
+                await self._client.settle(decision, outcome=outcome, latency=latency)
 
 
 def addresses_of(scope: Scope) -> tuple[str, str]:

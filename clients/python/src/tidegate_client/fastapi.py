@@ -42,6 +42,7 @@ def rate_limit(
             return
         decision = await client._hold("admit", guard.fields(request, *addresses_of(request.scope)))
         if not decision.allowed:
+            request.state.rate_limit = decision
             raise DeniedError(decision)
         for name, value in decision.headers.items():
             response.headers.append(name, value)
@@ -54,6 +55,7 @@ def rate_limit(
             raise
         finally:
             if decision._held:
-                await client.settle(decision, outcome=outcome_of(end))
+                # The denial of a later limit is no sign of overload.
+                await client.settle(decision, outcome="other" if isinstance(end, DeniedError) else outcome_of(end))
 
     return dependency

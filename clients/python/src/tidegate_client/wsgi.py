@@ -31,18 +31,23 @@ class RateLimitMiddleware:
             status, headers, denial = denial_of(decision)
             start_response(f"{status} {HTTPStatus(status).phrase}", list(headers.items()))
             return [denial]
-        status = 500
+        status, latency, started = 500, None, time.monotonic() + decision.delay
 
         def start(line: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
-            nonlocal status
-            status = int(line[:3])
+            nonlocal status, latency
+            status, latency = int(line[:3]), max(0, time.monotonic() - started)
             return start_response(line, [*headers, *decision.headers.items()], exc_info)
+
+        def settle() -> None:
+            # The denial of an inner limit is no sign of overload.
+            outcome = outcome_of(status) if environ.get("tidegate.rate_limit") else "other"
+            self._client.settle(decision, outcome=outcome, latency=latency)
 
         time.sleep(decision.delay)
         if not decision._held:
             return self._app(environ, start)
         with ExitStack() as ending:
-            ending.callback(lambda: self._client.settle(decision, outcome=outcome_of(status)))
+            ending.callback(settle)
             body = self._app(environ, start)
             ending.callback(getattr(body, "close", lambda: None))
             return Closing(body, ending.pop_all().close)

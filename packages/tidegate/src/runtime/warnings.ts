@@ -34,8 +34,8 @@ export const SERVICE_TEXTS = {
   back: "The Tidegate service answers again.",
   unavailable: (node: string, reason: string | undefined) =>
     `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
-    "enforced as configured: the fallback decides, and by default admits all requests. Check that the service runs, " +
-    "and the url, token and deadline of the client.",
+    "enforced as configured: the fallback decides, and by default admits all requests; but if the token was never " +
+    "accepted, every call fails. Check that the service runs, and the url, token and deadline of the client.",
 };
 
 export function memoryFull(policy: string): Warning {
