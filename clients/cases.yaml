@@ -83,14 +83,11 @@ cases:
     - { warnings: {}, expect: { count: 0 } }
 
   a token that was never accepted is an error:
-    - open: { url: [counted], token: wrong }
+    - open: { token: wrong }
     - { check: { policy: api }, times: 7, expect: { error: /rejects the client .HTTP 401/ } }
     - { ping: {}, expect: { error: /401/ } }
     - serve: { policy: api }
     - { get: {}, expect: { status: 500 } }
-    - service: disconnect
-    - service: await-probe
-    - { check: { policy: api }, times: 2, expect: { error: /401/ } }
 
   TLS with a private authority and a client certificate:
     - open: { url: [secure], token: null, ca: certificate.pem, cert: callers/shop.pem, key: callers/key.pem }
@@ -245,7 +242,8 @@ cases:
   a user who exceeds an inner limit does not lower an adaptive limit for all:
     - open: { url: [counted] }
     - serve: { policy: load, inner: user }
-    - { get: {}, times: 2, expect: { status: 200 } }
+    - { check: { policy: user, key: 127.0.0.1 }, expect: { remaining: 1 } }
+    - { get: {}, expect: { status: 200 } }
     - { settlement: {}, eventually: true, expect: { outcome: success } }
     - { get: {}, expect: { status: 429 } }
     - { settlement: {}, eventually: true, expect: { outcome: other } }

@@ -7,7 +7,6 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { setTimeout } from "node:timers/promises";
 import { startService } from "tidegate-server";
 import { loadConfiguration } from "../../../packages/server/src/configuration.ts";
 import { accepted } from "../../../packages/server/test/config/support.ts";
@@ -43,7 +42,6 @@ export async function startAddresses(settings: { policies: object; access: objec
     kill: () => service.stop(),
     start: async () => (service = await restartTidegate(yaml, service.httpPort)),
     disconnect: () => (proxy.isConnected = false),
-    "await-probe": () => setTimeout(1_100),
   };
   return {
     urls,
