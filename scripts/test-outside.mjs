@@ -34,6 +34,8 @@ const CONDA = [
   "etcd=3.4.16",
   "kubernetes-server=1.34.3",
   "kubernetes-client=1.34.3",
+  "kubernetes-helm=4.2.0",
+  "grpcurl=1.9.3",
   "zsh=5.9",
   "fish=4.6.0",
 ];
@@ -46,11 +48,9 @@ const STORES = [
 ];
 const GO = [
   "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0",
-  "helm.sh/helm/v4/cmd/helm@v4.3.2",
   // Reads a Compose file as Docker Compose does. Its program is named cmd.
   "github.com/compose-spec/compose-go/v2/cmd@v2.16.2",
   "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible",
-  "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4",
   "github.com/bojand/ghz/cmd/ghz@v0.93.0",
 ];
 /** For the tests of clients/python. */
