@@ -19,6 +19,7 @@ const BEFORE = [
   new RegExp(`"name": "(${names})",\\s+"version": "`),
   /"packages\/tidegate": \{\s+"version": "/,
   /^(version|appVersion): /,
+  /^version = "/,
   /app\.kubernetes\.io\/version: "/,
   /ln -sfn /,
 ];
