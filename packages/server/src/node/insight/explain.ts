@@ -7,7 +7,7 @@ import {
   isCounted,
   type KeyStatus,
 } from "tidegate";
-import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
+import { describeLimit, hasTrait, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
@@ -17,7 +17,6 @@ import { showOverride } from "./policy-list.ts";
 import { deniedCost, historyNoteOf, type PresentLimit, recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
-const WITHOUT_WINDOW = ["concurrency", "adaptive", "fair-share"];
 
 /**
  * @param asked names a policy that exists. Its default cost is that of the key's denials.
@@ -59,7 +58,7 @@ export async function explain(
       name,
       limit,
       unit,
-      windowMs: WITHOUT_WINDOW.includes(algorithm) ? undefined : windowMs,
+      windowMs: hasWindow(algorithm) ? windowMs : undefined,
       definition: limits[index]!,
     }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
@@ -167,4 +166,8 @@ function freshnessOf(
     return "Read from the store just now. Units that other nodes have leased count as used.";
   const { reachable, nodes, lagMs } = node.readiness.check().gossip!;
   return `From the counts of ${reachable} of ${nodes} nodes, at most ${sayDuration(lagMs)} old.`;
+}
+
+function hasWindow(algorithm: string): boolean {
+  return algorithm !== "fair-share" && !hasTrait([{ algorithm }], "holdsPermits");
 }

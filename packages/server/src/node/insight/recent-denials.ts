@@ -8,6 +8,8 @@ import type { History } from "../history-resources.ts";
 import type { RecentDenials } from "../resources.ts";
 
 type KeyPoints = NonNullable<History["key"]>;
+type DeniedKey = KeyPoints & { readonly cost: number; readonly since: string };
+type StepTimes = { readonly stepMs: number; readonly nowMs: number };
 
 /** A limit of the key as it is now. With regions, `limit` is the part of this region. */
 export interface PresentLimit extends Pick<LimitDescription, "name" | "limit"> {
@@ -109,7 +111,9 @@ export function recentDenials(
 
 /** Returns the most units that the key requested in a window of a limit, as a multiple of that limit. */
 function demandOf(
-  ...[{ limit, windowMs = 0 }, key, { stepMs, nowMs }]: Parameters<typeof factorOf>
+  { limit, windowMs = 0 }: PresentLimit,
+  key: DeniedKey,
+  { stepMs, nowMs }: StepTimes,
 ): number {
   const units = key.points.map((point) => point.units + key.cost * point.denied);
   const rates = key.points.map(({ at }, index) => {
@@ -122,8 +126,8 @@ function demandOf(
 /** Returns by how much a limit was too small, in the step with the most denials. */
 function factorOf(
   { definition, limit, windowMs }: PresentLimit,
-  { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
-  { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
+  { points, denied, cost, since }: DeniedKey,
+  { stepMs, nowMs }: StepTimes,
 ): number {
   // The history has neither the time that permits are held, nor the rate of a share.
   if (windowMs === undefined)
