@@ -15,11 +15,8 @@ import {
 } from "tidegate";
 import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/fixed-window/definition.ts";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
-import {
-  createPolicy,
-  type Policy,
-  type PolicyOptions,
-} from "../../packages/tidegate/src/policy/policy.ts";
+import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
+import type { PolicyOptions } from "../../packages/tidegate/src/policy/policy-options.ts";
 import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 

@@ -8,7 +8,7 @@ import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
 import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
-import type { CoordinationName, PolicyOptions } from "./policy/policy.ts";
+import type { CoordinationName, PolicyOptions } from "./policy/policy-options.ts";
 import type { Clock, SteadyClock } from "./ports/clock.ts";
 import type { Gossip } from "./ports/gossip-context.ts";
 import type { Random } from "./ports/random.ts";

@@ -57,14 +57,14 @@ export {
   type RateLimitHeaders,
   rateLimitHeaders,
 } from "./middleware/core/rate-limit-headers.ts";
+export type { Policy } from "./policy/policy.ts";
 export type {
   CoordinationName,
   OnStoreFailure,
   OverrideOptions,
   Partition,
-  Policy,
   PolicyOptions,
-} from "./policy/policy.ts";
+} from "./policy/policy-options.ts";
 export type { Clock, SteadyClock } from "./ports/clock.ts";
 export type { Random } from "./ports/random.ts";
 export type { Scheduler } from "./ports/scheduler.ts";

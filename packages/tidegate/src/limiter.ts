@@ -3,7 +3,7 @@
 import type { WorkOutcome } from "./algorithms/adaptive/arithmetic.ts";
 import type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 import type { Decision, LimitStatus } from "./decision.ts";
-import type { PolicyOptions } from "./policy/policy.ts";
+import type { PolicyOptions } from "./policy/policy-options.ts";
 import type {
   CheckRequest,
   Cost,

@@ -68,13 +68,8 @@ export { LargeMap } from "./policy/large-map.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
 export { OverrideTable } from "./policy/override-table.ts";
 export { effectText, validateOverride, writtenLimits } from "./policy/overrides.ts";
-export {
-  COORDINATIONS,
-  createPolicy,
-  FAILURE_ANSWERS,
-  MAX_RECORD_MS,
-  PARTITIONS,
-} from "./policy/policy.ts";
+export { createPolicy, MAX_RECORD_MS } from "./policy/policy.ts";
+export { COORDINATIONS, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy-options.ts";
 export {
   MAX_ID_LENGTH,
   MAX_KEY_LENGTH,

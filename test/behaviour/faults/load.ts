@@ -2,7 +2,7 @@
 // ever new keys, and for one that never runs out. Keeps count of all decisions.
 
 import type { Decision, Limiter } from "tidegate";
-import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import {

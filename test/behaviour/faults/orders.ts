@@ -1,6 +1,6 @@
 // Messages between the fault suite and its processes: orders and reports.
 
-import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 
 /** All failure policies. */
 export const MODES: readonly OnStoreFailure[] = ["allow", "deny", "local"];

@@ -1,6 +1,6 @@
 // Rows of the table in docs/measurements/faults.md: the measurements of a fault for each failure policy.
 
-import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { monotonicMs } from "./orders.ts";
 import type { Run } from "./run-fault.ts";
 import {

@@ -1,6 +1,6 @@
 // Runs one fault under the load of all nodes, and collects their reports.
 
-import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { Fault, Heard, Scene } from "./fault.ts";

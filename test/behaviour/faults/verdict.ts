@@ -1,7 +1,7 @@
 // Compares the decisions of a run with the documented failure policies. Nothing here depends on the speed of the
 // machine.
 
-import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import {
   type CircuitEvent,
   HOT_KEY,

@@ -17,13 +17,12 @@ import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
 import type { Overrides } from "../policy/overrides.ts";
 import { createChooser, type Plans } from "../policy/plans.ts";
+import { CANDIDATE, type Policy } from "../policy/policy.ts";
 import {
-  CANDIDATE,
   COORDINATIONS,
   type CoordinationName,
-  type Policy,
   type PolicyOptions,
-} from "../policy/policy.ts";
+} from "../policy/policy-options.ts";
 import { requestError } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import { withoutUnit } from "../ports/parts.ts";

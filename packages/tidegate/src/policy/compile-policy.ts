@@ -7,14 +7,13 @@ import { type FieldName, invalid, pathOf } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { createOverrides, type Overrides } from "./overrides.ts";
 import { createPlans, type Plans } from "./plans.ts";
+import { CANDIDATE, readLimits } from "./policy.ts";
 import {
-  CANDIDATE,
   COORDINATIONS,
   type CoordinationName,
   type PolicyOptions,
   readBase,
-  readLimits,
-} from "./policy.ts";
+} from "./policy-options.ts";
 
 /** A policy as a node applies it. */
 export interface CompiledPolicy {

@@ -4,7 +4,8 @@
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { suffixOf } from "../algorithms/limit-base.ts";
 import { invalid, show } from "../options/problem.ts";
-import { isNever, type NamedLimits, type Policy, type PolicyBase, policyOf } from "./policy.ts";
+import { isNever, type NamedLimits, type Policy, policyOf } from "./policy.ts";
+import type { PolicyBase } from "./policy-options.ts";
 import type { Cost } from "./request.ts";
 
 /** The origin of a list of limits. */

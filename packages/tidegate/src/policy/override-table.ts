@@ -4,7 +4,7 @@ import { canonicalKey } from "../options/address-ranges.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { LargeMap } from "./large-map.ts";
 import { effectText, type Override, readOverride } from "./overrides.ts";
-import type { OverrideOptions } from "./policy.ts";
+import type { OverrideOptions } from "./policy-options.ts";
 
 interface TableEntry extends Override {
   readonly options: OverrideOptions;

@@ -10,7 +10,8 @@ import { KeyPatterns } from "./key-patterns.ts";
 import { couldAdmit, createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
 import { findPlan, jsonOf, type Plans } from "./plans.ts";
-import { type OverrideOptions, readLimits } from "./policy.ts";
+import { readLimits } from "./policy.ts";
+import type { OverrideOptions } from "./policy-options.ts";
 import type { Cost } from "./request.ts";
 
 /** An override, whatever its policy is. */

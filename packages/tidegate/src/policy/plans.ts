@@ -7,7 +7,8 @@ import { didYouMean, joinWords, optionError, validateName } from "../options/opt
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
-import { type PolicyOptions, readLimits } from "./policy.ts";
+import { readLimits } from "./policy.ts";
+import type { PolicyOptions } from "./policy-options.ts";
 import type { LimitChoice } from "./request.ts";
 import { requestError } from "./request.ts";
 

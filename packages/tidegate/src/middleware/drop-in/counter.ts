@@ -10,7 +10,7 @@ import { TidegateError } from "../../errors.ts";
 import type { CheckRequest, Limiter } from "../../limiter.ts";
 import { MAX_DURATION_MS } from "../../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../../options/options.ts";
-import type { PolicyOptions } from "../../policy/policy.ts";
+import type { PolicyOptions } from "../../policy/policy-options.ts";
 import type { Store } from "../../ports/store.ts";
 
 /** Options of all drop-in stores. */

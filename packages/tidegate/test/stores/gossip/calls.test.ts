@@ -11,7 +11,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "../../../src/index.ts";
-import type { PolicyOptions } from "../../../src/policy/policy.ts";
+import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 
 const DAY_US = 86_400_000_000;

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
-import type { PolicyOptions } from "../../../src/policy/policy.ts";
+import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { Cluster } from "./cluster.ts";
 
 const KEYS = {

@@ -8,7 +8,7 @@ import {
   type Limiter,
   type PeerChange,
 } from "../../../src/index.ts";
-import type { PolicyOptions } from "../../../src/policy/policy.ts";
+import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import { gossip } from "../../../src/stores/gossip/index.ts";
 

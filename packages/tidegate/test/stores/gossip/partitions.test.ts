@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { isLong, onlyLong } from "../../../../../test/support/size.ts";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
-import type { Partition } from "../../../src/policy/policy.ts";
+import type { Partition } from "../../../src/policy/policy-options.ts";
 import { Cluster } from "./cluster.ts";
 import { ask } from "./load.ts";
 

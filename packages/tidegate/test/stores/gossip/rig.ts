@@ -2,7 +2,8 @@
 
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import type { Limit } from "../../../src/index.ts";
-import { createPolicy, type Policy, type PolicyOptions } from "../../../src/policy/policy.ts";
+import { createPolicy, type Policy } from "../../../src/policy/policy.ts";
+import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
 import { encodeDemand } from "../../../src/stores/gossip/demand.ts";
 import { createClusterView, type NodeContext } from "../../../src/stores/gossip/node-context.ts";

@@ -12,7 +12,8 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
-import { createPolicy, type OnStoreFailure } from "../../../src/policy/policy.ts";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";
 import { FailureAnswers } from "../../../src/stores/guarded/failure-answers.ts";
 import { hardLimit } from "../../support/any-limit.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

@@ -1,0 +1,152 @@
+// The options of a policy and of its overrides, as an application writes them.
+
+import type { Limit } from "../algorithms/algorithms.ts";
+import { validateOptions, validatePolicyName } from "../options/options.ts";
+
+/**
+ * How nodes share a count.
+ * - "local": each node counts alone, in its memory.
+ * - "central": one shared store decides.
+ * - "hybrid": each node decides in its memory, with units leased from the shared store.
+ * - "gossip": each node decides in its memory and sends its counts to the other nodes.
+ */
+export type CoordinationName = "local" | "central" | "hybrid" | "gossip";
+
+/** All coordinations. */
+export const COORDINATIONS: readonly CoordinationName[] = ["local", "central", "hybrid", "gossip"];
+
+/**
+ * Limits that a node enforces while it cannot reach other nodes.
+ * - "full": the whole limit, shared with the nodes it can reach. Each side of a partition may admit the full limit.
+ * - "share": only the share that the node had before. All nodes together never exceed the limit.
+ */
+export type Partition = "full" | "share";
+
+/** All values of `partition`. */
+export const PARTITIONS: readonly Partition[] = ["full", "share"];
+
+/** Decision if the store does not answer: admit, deny, or decide in this node's memory by its share of the limits. */
+export type OnStoreFailure = "allow" | "deny" | "local";
+
+/** All values of `onStoreFailure`. */
+export const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "local"];
+
+/** Options of a policy. */
+export interface PolicyOptions {
+  /** One to eight limits. A request is admitted if all of them admit it. */
+  readonly limits: readonly Limit[];
+  /**
+   * Other lists of limits, by name. A request or an override chooses one in place of `limits`. Counts follow the names
+   * of the limits, so a key keeps its month if its plan changes.
+   */
+  readonly plans?: Readonly<Record<string, readonly Limit[]>>;
+  /**
+   * Limits to try beside `limits`. They count the same requests, except those of keys with an override, and deny none.
+   * `telemetry.candidateDecided` and `peek` have their decisions.
+   */
+  readonly candidate?: readonly Limit[];
+  /** Default: the limiter's `coordination`. */
+  readonly coordination?: CoordinationName;
+  /** Other limits for some keys. The most specific override that matches a key and has not ended applies. */
+  readonly overrides?: readonly OverrideOptions[];
+  /** Decisions have `nearLimit` once this share of a limit is used: "80%", or a number up to 1; default 0.8. */
+  readonly nearLimit?: number | string;
+  /** Decides, counts and reports, but admits every request at once. */
+  readonly shadow?: boolean;
+  /**
+   * For "local" and "central" only: how long a denial blocks its key, e.g. "15m". Requests during the block do not
+   * extend it. Default: the limits alone decide.
+   */
+  readonly blockFor?: string | number;
+  /** How long the `id` of a request is remembered, "1ms" to "1d"; default "1m". */
+  readonly idTtl?: string | number;
+  /**
+   * Timeout of a store call, "1ms" to "1s"; default "50ms". After it, `onStoreFailure` decides. Ignored if the limiter
+   * has no shared store; rejected if this policy sets `coordination` to "local" or "gossip".
+   */
+  readonly deadline?: string | number;
+  /**
+   * Decision if the store does not answer in time; default "allow". Ignored and rejected in the same cases as
+   * `deadline`.
+   */
+  readonly onStoreFailure?: OnStoreFailure;
+  /**
+   * For "hybrid" only: back-off for a key after the store granted less than a node wanted, "10ms" to "10s"; default
+   * "100ms". A shorter interval follows the limit more closely; a longer one calls the store less often.
+   */
+  readonly syncInterval?: string | number;
+  /** For "hybrid" only: fraction of the unclaimed units that the store adds to a lease, 0 to 1; default 0.25. */
+  readonly leaseFraction?: number;
+  /**
+   * For "hybrid" only: fraction of a limit that all nodes together may admit before the store has answered, 0 to 1;
+   * default 0. The overshoot is repaid as debt.
+   */
+  readonly maxOvershoot?: number;
+  /** For "gossip" only: limits enforced while other nodes are unreachable; default "full". */
+  readonly partition?: Partition;
+  /**
+   * Splits the limits between regions, by a weight for each region name, 1 to 1,000. Each region enforces its part
+   * alone, with a store of its own or by gossip within the region. Default: all nodes share the limits.
+   */
+  readonly regions?: Readonly<Record<string, number>>;
+}
+
+/** Exception for some keys of a policy. Set `plan` or `limits` or both, or else `unlimited` or `blocked`. */
+export interface OverrideOptions {
+  /** A key, an address range such as "10.0.0.0/8", or a pattern with one `*` for any run of characters: "vip-*". */
+  readonly key: string;
+  /** One of the policy's `plans`. It applies whichever plan or limits the request has. */
+  readonly plan?: string;
+  /**
+   * Each replaces the limit of the same name, or is added; the other limits stay in force. A limit without a name
+   * replaces the one with the same unit and the nearest window.
+   */
+  readonly limits?: readonly Limit[];
+  /** Whether only `limits` apply, and no other limit stays in force. */
+  readonly only?: boolean;
+  /** Always admits, and counts nothing. */
+  readonly unlimited?: boolean;
+  /** Always denies. */
+  readonly blocked?: boolean;
+  /** When the override ends: "2027-01-31T12:00:00Z", with Z or an offset, or milliseconds since the epoch. */
+  readonly until?: string | number;
+}
+
+const OPTIONS: readonly string[] = [
+  "limits",
+  "plans",
+  "coordination",
+  "overrides",
+  "nearLimit",
+  "shadow",
+  "blockFor",
+  "idTtl",
+  "deadline",
+  "onStoreFailure",
+  "syncInterval",
+  "leaseFraction",
+  "maxOvershoot",
+  "partition",
+  "regions",
+  "candidate",
+];
+
+/** Settings that apply to all keys of a policy, with or without an override. */
+export type PolicySettings = Omit<
+  PolicyOptions,
+  "limits" | "plans" | "candidate" | "coordination" | "overrides"
+>;
+
+/** The options of a policy, as a node in `region` applies it. */
+export interface PolicyBase {
+  readonly name: string;
+  readonly settings: PolicySettings & Pick<PolicyOptions, "limits">;
+  readonly region: string;
+}
+
+/** @throws TidegateError INVALID_OPTION if the name is invalid, or an option is unknown. */
+export function readBase(name: string, options: PolicyOptions, region: string): PolicyBase {
+  validatePolicyName(name);
+  validateOptions(["policies", name], options, OPTIONS);
+  return { name, settings: options, region };
+}
