@@ -108,9 +108,9 @@ services:
   load:
     <<: [*hardened, *image]
     profiles: [load]
-    command: >-
-      load api --rate 500 --keys 1000 --hot 20 --duration 5m
-      --url grpc://tidegate-1:8081 --url grpc://tidegate-2:8081
+    entrypoint: [node, /load.mjs]
+    command: 300 http://tidegate-1:8080 http://tidegate-2:8080
+    volumes: ["./deploy/compose/load.mjs:/load.mjs:ro"]
     mem_limit: 256m
     healthcheck: { disable: true }
     depends_on:

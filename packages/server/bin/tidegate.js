@@ -37,7 +37,7 @@ function checkVersion(fromSource) {
   const [major, minor] = process.versions.node.split(".").map(Number);
   if (major > NEEDED[0] || (major === NEEDED[0] && minor >= NEEDED[1])) return;
   const remedy = fromSource
-    ? "In this repository, `npm start` and `npm run tidegate -- demo` use one that fits."
+    ? "In this repository, `npm start` and `npm run tidegate` use one that fits."
     : "Install a newer one from https://nodejs.org.";
   console.error(
     `tidegate needs Node.js ${NEEDED.join(".")} or later, and this is ${process.versions.node} ` +

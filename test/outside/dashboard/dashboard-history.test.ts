@@ -117,15 +117,18 @@ test("three clicks find who was refused at 03:00, by which limit, and whether Re
   await see(page, "This key has no history in this range");
 });
 
-test("a key whose costly requests are denied is not green, and its override admits them", async (t) => {
+test("a key whose costly requests are denied is not green, and its form opens with the limit in force", async (t) => {
   const node = await startNode(t);
   for (let round = 0; round < 3; round += 1) await check(node, "costly", 2);
   const page = await openDashboard(t, node, "key?policy=api&key=costly&cost=1");
   await see(page.locator(".verdict.bad"), /^Admitted/);
   await see(page.locator(".verdict h2"), /2 of .*3/);
   await press(page, "Override limits");
+  const capacity = page.getByLabel("Capacity");
+  assert.equal(await capacity.inputValue(), "3");
+  await capacity.fill("8");
   await save(page);
-  assert.ok((await check(node, "costly", 0)).limit > 3);
+  assert.equal((await check(node, "costly", 0)).limit, 8);
 });
 
 test("a past range shows who shadow mode would deny, and the denials without a key", async (t) => {

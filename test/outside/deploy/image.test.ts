@@ -172,16 +172,11 @@ test("the volume keeps a block for the next container, also with a token and tra
 
 test("every command works", async (t) => {
   await serve(t);
-  const redis = await startRedis();
-  t.after(() => redis.stop());
   const example = "/opt/tidegate/packages/server/tidegate.example.yaml";
   const commands = [
     "--version",
     "check api user:42",
     `config check ${example}`,
-    `demo --seconds 5 --redis ${redis.url}`,
-    "load api --requests 200",
-    "load api --requests 200 --url http://127.0.0.1:8080",
     "simulate failover",
   ];
   for (const command of commands) {

@@ -11,11 +11,7 @@ import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { type RedisServer, startRedis } from "../../support/redis-server.ts";
-import {
-  startTidegate,
-  TIDEGATE_COMMAND,
-  type TidegateProcess,
-} from "../../support/tidegate-process.ts";
+import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
 import { anchorsOf } from "../../tidy/document-rules.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import {
@@ -131,15 +127,11 @@ describe("with a Prometheus", () => {
   });
 
   test("the load of Compose has a client that is limited", () => {
-    const { command } = parse(read("compose.yaml")).services.load;
-    const [own] = command.split(" --url");
-    const urls = services.flatMap(({ grpcPort }) => ["--url", `grpc://127.0.0.1:${grpcPort}`]);
-    const { stdout, stderr } = spawnSync(
-      process.execPath,
-      [TIDEGATE_COMMAND, ...own.split(/\s+/), ...urls, "--requests", "3000", "--json"],
-      { encoding: "utf8" },
-    );
-    const { denied } = JSON.parse(stdout || assert.fail(stderr));
+    const urls = services.map(({ httpPort }) => `http://127.0.0.1:${httpPort}`);
+    const args = [`${ROOT}deploy/compose/load.mjs`, "6", ...urls];
+    const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+    const { denied, failed } = JSON.parse(stdout || assert.fail(stderr));
+    assert.equal(failed, 0);
     assert.ok(denied > 0);
   });
 });

@@ -54,12 +54,18 @@ test("three services share one count by gossip", () =>
     }
   }));
 
-test("the service and Redis report the five figures for sizing", (t) =>
+test("ghz and autocannon load the service, and it and Redis report the five figures for sizing", (t) =>
   followPage("docs/operations.md", async (terminal, block) => {
     const redis = await startRedis();
     t.after(redis.stop);
     await redis.client.set("key", "db0 is listed only if it has a key");
     await terminal.start(`TIDEGATE_STORE=${redis.url} tidegate serve`, "8082");
+    const ghz = await terminal.run(block("ghz").replace("150000", "500"));
+    assert.match(ghz, /\[OK\] +500 responses/);
+    const autocannon = block("autocannon").replace("--duration 30", "--amount 500");
+    assert.match(await terminal.run(`exec 2>&1\n${autocannon}`), /Latency/);
+    const metrics = await terminal.run("curl -s localhost:8082/metrics");
+    assert.match(metrics, /^rate_limiter_request_total\{policy="api",allowed="true".*\} 1000$/m);
     const output = await terminal.run(
       block("redis-cli INFO").replace("INFO", `-p ${redis.port} $&`),
     );

@@ -11,18 +11,15 @@ import { ROOT, read } from "../../tidy/repository-files.ts";
 import { isExempt, outputOf, programsOf } from "./programs.ts";
 
 const REDIS = "redis://127.0.0.1:6379";
-const DEMO = /tidegate (-- )?demo/g;
-const NEEDS_SERVICE = /:808[012]|tidegate (?!(-- )?(config|demo|simulate))/;
+const DEMO = /npm run demo/g;
+const NEEDS_SERVICE = /:808[012]|tidegate (?!(-- )?(config|simulate))/;
 
 /** Names the service, turns HTTP errors into failures, and shortens long runs. */
 function adapt(script: string): string {
   return script
     .replace(/tidegate (check|ready)/g, "$& --url http://127.0.0.1:8080")
-    .replace(/tidegate (-- )?load/g, "$& --url grpc://127.0.0.1:8081")
     .replace(/\bcurl /g, "$&--fail-with-body ")
-    .replace(/--requests \d+|--duration \d+s/g, "--requests 20")
-    .replace(/p99=\d+ms/g, "p99=60s")
-    .replace(DEMO, "$& --seconds 5");
+    .replace(DEMO, "$& -- --seconds 5");
 }
 
 /** Rejects if an example fails, or prints another output than the page shows. */

@@ -36,7 +36,7 @@ export async function askService(
   path: string,
   { method, json, isProbe }: ServiceRequest = {},
 ): Promise<ServiceResponse> {
-  const base = readUrl(url, /^https?:$/)?.href.replace(/\/+$/, "");
+  const base = readUrl(url)?.href.replace(/\/+$/, "");
   if (base === undefined) {
     const right = "an address without user or password, such as http://127.0.0.1:8080";
     throw new CommandError(`--url must be ${right}, got "${redactText(url)}"`);
@@ -76,11 +76,11 @@ export function refusalError({ url, status, body }: ServiceResponse): CommandErr
   );
 }
 
-/** Returns undefined unless the text is a URL with a host and one of the protocols, and without user or password. */
-export function readUrl(text: string, protocols: RegExp): URL | undefined {
+/** Returns undefined unless the text is a URL of HTTP or HTTPS with a host, and without user or password. */
+function readUrl(text: string): URL | undefined {
   const url = URL.parse(text);
   if (url === null || url.host === "" || url.username + url.password !== "") return undefined;
-  return protocols.test(url.protocol) ? url : undefined;
+  return /^https?:$/.test(url.protocol) ? url : undefined;
 }
 
 function connectionError(base: string, { code, message }: NodeJS.ErrnoException): CommandError {
@@ -99,7 +99,7 @@ function connectionError(base: string, { code, message }: NodeJS.ErrnoException)
 }
 
 /** Returns undefined if the text is no JSON. */
-export function parseJson(text: string): unknown {
+function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

@@ -22,10 +22,7 @@ export interface Context {
 /** The exit codes of all commands. */
 export const EXIT = {
   ok: 0,
-  /**
-   * `check`: denied. `serve`: could not start. `demo`: the limit was not kept. `simulate`: a check of the report
-   * failed. `load`: a goal was missed.
-   */
+  /** `check`: denied. `serve`: could not start. `simulate`: a check of the report failed. */
   failed: 1,
   /** Wrong usage or configuration, or no response. */
   unusable: 2,

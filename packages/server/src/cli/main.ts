@@ -21,7 +21,7 @@ export async function main(): Promise<void> {
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
     // A service runs on without its banner.
     if (isService) return;
-    // `tidegate demo | head` closes the pipe early. That is no error.
+    // `tidegate top | head` closes the pipe early. That is no error.
     if (error.code === "EPIPE") process.exit();
     process.stderr.write(`tidegate: cannot write the output: ${error.message}\n`);
     process.exit(EXIT.unusable);

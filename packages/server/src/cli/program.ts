@@ -5,7 +5,7 @@ import { Argument, Command, Option } from "commander";
 import { readVersion } from "../base/version.ts";
 import { addAdminCommands } from "./admin/admin-commands.ts";
 import { type Context, HELP_HINT, UsageError } from "./context.ts";
-import { collect, MAX_UNITS, parseCost, parsePercent, wholeNumber } from "./option-values.ts";
+import { MAX_UNITS, parseCost, parsePercent, wholeNumber } from "./option-values.ts";
 
 const EXAMPLES = `
 Examples:
@@ -13,16 +13,12 @@ Examples:
   tidegate serve --config limits.yaml             serve that file
   tidegate check login user:42                    send a check to the local service; exit 0 allowed, 1 denied
   tidegate check api user:42 --cost 5 --json      take five units, print the answer as JSON
-  tidegate check --every api=user:42 --every org=org:7
-                                                  take from both keys, or from neither
   tidegate explain login user:42                  show why a key is denied, and until when
   tidegate override set api user:42 --limit "token-bucket capacity=500 refill=50/s" --for 2h --reason "ticket 4711"
                                                   raise the limit of one key, on all nodes
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
   tidegate token new                              make a token for a caller
-  tidegate demo                                   watch three nodes share one limit, and then lose their Redis
-  tidegate load api --rate 3000                   send 3,000 checks per second for 10 s, and show latencies
   tidegate recommend access.log                   show whom each of several limits would refuse
   tidegate simulate --list                        list the scenarios of this package
   tidegate simulate redis-killed --html page.html compare configurations while Redis is down
@@ -31,21 +27,8 @@ Environment variables override the file: TIDEGATE_STORE, TIDEGATE_COORDINATION, 
 TIDEGATE_EXPECTED_NODES, TIDEGATE_HOST, TIDEGATE_HTTP_PORT, TIDEGATE_GRPC_PORT, TIDEGATE_ADMIN_PORT, TIDEGATE_LOG_LEVEL,
 TIDEGATE_DRAIN_TIMEOUT. TIDEGATE_CONFIG is the path of the file.
 
-Commands that call a service send the token in TIDEGATE_TOKEN. With https:// or grpcs:// in --url, they trust the
+Commands that call a service send the token in TIDEGATE_TOKEN. With https:// in --url, they trust the
 authority in the file TIDEGATE_CA, and present the client certificate in the files TIDEGATE_CERT and TIDEGATE_KEY.
-`;
-
-const LOAD_NOTES = `
-Latency starts at the scheduled time of a request, so it includes each stall of the service.
-
-Examples:
-  tidegate load --rate 3000 --requests 110000     110,000 requests, 3,000 a second
-  tidegate load api --duration 1m --hot 20        a fifth of the requests from one client, which is soon limited
-  tidegate load --url http://127.0.0.1:8080       over HTTP
-  tidegate load --url grpc://127.0.0.1:8081 --url grpc://127.0.0.1:8091
-                                                  two services in turn
-  tidegate load --goal p99=5ms --goal errors=0 --json > load.json
-                                                  a check in CI
 `;
 
 const COMPLETION_NOTES = `
@@ -80,8 +63,6 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addReady(program, context, done);
   addConfig(program, context, done);
   addToken(program, context, done);
-  addDemo(program, context, done);
-  addLoad(program, context, done);
   addSimulate(program, context, done);
   addRecommend(program, context, done);
   addCompletion(program, context);
@@ -109,37 +90,20 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
 }
 
 function addCheck(program: Command, context: Context, done: (code: number) => void): void {
-  // Options that choose another kind of request than a check. Only one can be used at a time.
-  const kinds = [
-    new Option("--peek", "return the current state and take nothing"),
-    new Option(
-      "--every <policy=key>",
-      "one of several requests that are allowed together or not at all; repeat it",
-    ).argParser(collect),
-  ];
-  const command = program
+  program
     .command("check")
     .description(
       "Send one request to a running service. Exits with 0 allowed, 1 denied, 2 no answer.",
     )
-    .argument("[policy]", 'name of the policy; "" is the default policy')
-    .argument("[key]", "key to count for, such as user:42")
-    .option(
-      "--cost <units>",
-      "such as 5 or tokens=1200,images=1 (default: 1); with --every, for each key",
-      parseCost,
-    )
+    .argument("<policy>", 'name of the policy; "" is the default policy')
+    .argument("<key>", "key to count for, such as user:42")
+    .option("--cost <units>", "such as 5 or tokens=1200,images=1 (default: 1)", parseCost)
     .option("--plan <plan>", "a plan of the policy; needs the right choose")
     .option("--priority <priority>", "normal or high, for an adaptive limit; high needs choose")
-    .option("--id <id>", "id of the request; a retry with the same id is charged once");
-  for (const kind of kinds) {
-    const others = kinds.filter((other) => other !== kind);
-    command.addOption(kind.conflicts(others.map((other) => other.attributeName())));
-  }
-  command
+    .option("--peek", "return the current state and take nothing")
     .option("--url <url>", "address of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")
-    .action(async (policy: string | undefined, key: string | undefined, options) => {
+    .action(async (policy: string, key: string, options) => {
       const { check } = await import("./check/check.ts");
       done(await check({ ...options, policy, key }, context));
     });
@@ -187,65 +151,6 @@ function addToken(program: Command, context: Context, done: (code: number) => vo
     .action(async () => {
       const { newToken } = await import("./token/token-new.ts");
       done(newToken(context));
-    });
-}
-
-function addDemo(program: Command, context: Context, done: (code: number) => void): void {
-  program
-    .command("demo")
-    .description(
-      "Watch several nodes share one limit, and keep answering while their Redis is killed and frozen. Starts the " +
-        "redis-server of the PATH or of TIDEGATE_REDIS_SERVER. Exits with 0, or 1 if the limit was not kept.",
-    )
-    .option("--redis <url>", "use this Redis, and cut the connections to it instead of killing it")
-    .option("--seconds <count>", "duration", wholeNumber(5, 3_600), 20)
-    .option("--nodes <count>", "number of nodes", wholeNumber(1, 50), 3)
-    .action(async (options) => {
-      const { demo } = await import("./demo/demo.ts");
-      done(await demo(options, context));
-    });
-}
-
-function addLoad(program: Command, context: Context, done: (code: number) => void): void {
-  program
-    .command("load")
-    .description(
-      "Send checks to a running service at a steady rate, and show answers and latencies. The checks take units of " +
-        "their keys, load:1 and up. Exits with 0, 1 if a goal was missed, or 2 if the service cannot be tested.",
-    )
-    .argument("[policy]", 'name of the policy; "" is the default policy', "api")
-    .option("--rate <count>", "requests per second", wholeNumber(1, 1_000_000), 1_000)
-    .option("--duration <time>", "duration, such as 30s (default: 10s without --requests)")
-    .option("--requests <count>", "number of requests", wholeNumber(1, MAX_UNITS))
-    .option(
-      "--url <url>",
-      "gRPC or HTTP address of the service; repeat it to take turns (default: grpc://127.0.0.1:8081)",
-      collect,
-    )
-    .option("--keys <count>", "number of keys, chosen at random", wholeNumber(1, MAX_UNITS), 1_000)
-    .option("--hot <percent>", "percentage of requests for key load:1", wholeNumber(0, 100), 0)
-    .option(
-      "--cost <units>",
-      "units that each request takes (default: 1)",
-      wholeNumber(0, MAX_UNITS),
-    )
-    .option("--concurrency <count>", "most requests in flight", wholeNumber(1, 10_000), 50)
-    .option(
-      "--connections <count>",
-      "gRPC connections to each address (default: 1)",
-      wholeNumber(1, 1_000),
-    )
-    .option(
-      "--goal <figure=most>",
-      "figure that must not be exceeded, such as p99=5ms; repeat it for more. Figures are average, p50, p95, p99, " +
-        "max, errors and denied (default: errors=0)",
-      collect,
-    )
-    .option("--json", "print the summary as JSON, and all else on standard error")
-    .addHelpText("after", LOAD_NOTES)
-    .action(async (policy: string, options) => {
-      const { load } = await import("./load/load-command.ts");
-      done(await load({ ...options, policy }, context));
     });
 }
 

@@ -250,10 +250,7 @@ const recentDenials = resource(
     cost: about(v.number(), "The cost of the last request that this limit denied, in its unit"),
     since: time("The first denial in the range"),
     summary: text("These facts in words, without the time, and any gaps of the history"),
-    remedy: text("The change that would admit such requests, in one sentence"),
-    raised: v.optional(
-      listOf(limitData, "That change as the limits of an override, if limits can do it"),
-    ),
+    remedy: v.optional(text("Advice, if a higher limit would not have admitted the requests")),
   },
   "The denials of the key in the range, or around the denial of an id. Absent without any",
 );

@@ -19,7 +19,7 @@ import { eventually } from "../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { hashToken } from "../../src/access/token.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { execute, runHere } from "../cli/support.ts";
+import { runHere } from "../cli/support.ts";
 import { accepted, POLICIES } from "../config/support.ts";
 import {
   createGrpcClient,
@@ -269,8 +269,8 @@ test("a stop closes connections without a handshake, and answers calls in flight
   await drained;
 });
 
-test("check, load and ready work with a token and mutual TLS, and name what is missing", async (context) => {
-  const { http, grpc, directory } = await start(context, mutual() + ACCESS);
+test("check and ready work with a token and mutual TLS, and name what is missing", async (context) => {
+  const { http, directory } = await start(context, mutual() + ACCESS);
   const https = `https://127.0.0.1:${http.port}`;
   const environment = {
     TIDEGATE_TOKEN: "shop",
@@ -290,14 +290,6 @@ test("check, load and ready work with a token and mutual TLS, and name what is m
     /TIDEGATE_KEY must name a valid PEM/,
   );
   assert.match((await check({}, https.replace("s", ""))).stderr, /with https:\/\/ in --url/);
-  const urls = ["--url", https, "--url", `grpcs://127.0.0.1:${grpc.port}`];
-  const load = await execute(["load", "--requests", "4", ...urls], {
-    environment,
-    directory: FIXTURES,
-  });
-  assert.deepEqual([load.code, load.stderr], [0, ""]);
-  const plain = await runHere(["load", "--url", `grpc://127.0.0.1:${grpc.port}`]);
-  assert.match(plain.stderr, /TLS, write grpcs:/);
   const ready = await runHere(["ready"], { TIDEGATE_HTTP_PORT: String(http.port) }, directory);
   assert.equal(ready.stdout, "ready\n");
 });

@@ -17,7 +17,6 @@ const QUESTIONS: readonly (readonly [
   said: string,
 ])[] = [
   [[...NAMED, "--cost", "0"], ["check", { ...A, cost: 0 }], `allowed, ${LEFT}`],
-  [[...NAMED, "--id", "a b"], ["check", A, { id: "a b" }], `allowed, ${LEFT}`],
   [["", "user:42"], ["check", { key: "user:42" }], `allowed, ${LEFT}`],
   [
     ["api", "é&=?#%", "--peek", "--cost", "2"],
@@ -30,18 +29,6 @@ const QUESTIONS: readonly (readonly [
     `would be allowed, ${LEFT}`,
   ],
   [["", "a", "--peek"], ["peek", { key: "a" }], `would be allowed, ${LEFT}`],
-  [
-    ["--every", "api=user:42", "--every", "=a=b", "--cost", "2", "--id", "all"],
-    [
-      "check",
-      [
-        { ...A, cost: 2 },
-        { key: "a=b", cost: 2 },
-      ],
-      { id: "all" },
-    ],
-    "allowed, 99 of 100 remaining, full again in 100 ms (api for user:42)",
-  ],
 ];
 
 for (const [args, asked, said] of QUESTIONS) {
@@ -161,13 +148,6 @@ const ANSWERS: readonly (readonly [
     1,
     "denied, and no wait helps: 200 is above the limit of 100 (api)",
   ],
-  [
-    ["--every", "api=a", "--every", "org=org:7"],
-    "check",
-    decisionWith({ ...denied, policy: "org", key: "org:7", limitName: "hour" }),
-    1,
-    "denied, retry in 2 s (org for org:7, hour: 0 of 100 remaining)",
-  ],
 ];
 
 for (const [args, method, answer, code, said] of ANSWERS) {
@@ -213,20 +193,9 @@ test("--json prints the answer of the service, with the same exit code", async (
 
 // The exit code is never 1, which means a denial, and no request is sent.
 const MISTAKES: readonly (readonly [readonly string[], string])[] = [
-  [
-    ["--peek", "--every", "a=b"],
-    "option '--peek' cannot be used with option '--every <policy=key>'",
-  ],
   [[...NAMED, "--cost", "-1"], "It must be a whole number from 0 to 999999999999999."],
-  [[...NAMED, "--peek", "--id", "a"], "--id cannot be used with --peek"],
   [["api", "--peek"], "missing required argument 'key'"],
   [["--peek"], "missing required argument 'policy'"],
-  [
-    ["api", "a", "--every", "a=b"],
-    "--every contains the policies and keys: leave POLICY and KEY out",
-  ],
-  [["--every", "user:42"], '--every must be POLICY=KEY, such as api=user:42, got "user:42"'],
-  [["--every", "api="], '--every must be POLICY=KEY, such as api=user:42, got "api="'],
 ];
 
 for (const [args, expected] of MISTAKES) {

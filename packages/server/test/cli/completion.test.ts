@@ -11,7 +11,7 @@ const rows: readonly (readonly [string, readonly string[]])[] = [
   ["co", ["config", "completion", NO_FILES]],
   ["config ", ["check", "import", "help", NO_FILES]],
   ["override re", ["remove", NO_FILES]],
-  ["demo --", ["--redis", "--seconds", "--nodes", "--help", NO_FILES]],
+  ["serve --", ["--config", "--banner", "--help", NO_FILES]],
   ["policy set api --limit x --n", ["--no-candidate", NO_FILES]],
   ["completion ", ["bash", "zsh", "fish", NO_FILES]],
   ["serve --config ", [FILES]],

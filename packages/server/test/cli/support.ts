@@ -34,6 +34,8 @@ export interface RunOptions {
   readonly environment?: Readonly<Record<string, string>>;
   readonly directory?: string;
   readonly nodeOptions?: readonly string[];
+  /** Another program than bin/tidegate.js. */
+  readonly file?: string;
 }
 
 /** Options of Node with which a command takes its standard output and standard error for a terminal. */
@@ -43,7 +45,8 @@ export const AS_TERMINAL = [
 
 /** Starts bin/tidegate.js. */
 export function start(args: readonly string[], options: RunOptions = {}): Running {
-  const child = spawn(process.execPath, [...(options.nodeOptions ?? []), BIN, ...args], {
+  const { nodeOptions = [], file = BIN } = options;
+  const child = spawn(process.execPath, [...nodeOptions, file, ...args], {
     cwd: options.directory ?? tmpdir(),
     env: { PATH: process.env.PATH, TMPDIR: tmpdir(), ...options.environment },
     stdio: ["ignore", "pipe", "pipe"],

@@ -7,7 +7,6 @@ import { parseTime } from "../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import type { Explanation } from "../../src/node/resources.ts";
 import { at, createClock, startRecording } from "../node/history/support.ts";
-import { gossipWith } from "../node/peers/support.ts";
 import { runHere } from "./support.ts";
 
 const NIGHT = `--from ${at("02:55")} --to ${at("03:10")}`;
@@ -41,85 +40,15 @@ test("explain leads with the real denials, although a request of cost 1 would pa
   const { run, send, jump } = await start(context, YEARLY);
   await send("a", 6, 5);
   jump(at("09:00"));
-  const [facts, remedy, command, , next] = (await run(`explain api a ${NIGHT}`)).split("\n");
+  const [facts, gap, next] = (await run(`explain api a ${NIGHT}`)).split("\n");
   assert.equal(
     facts,
     'Since 2027-02-02T03:00:00Z, 4 of 6 requests were denied by the limit "yearly", at a cost of 5.',
   );
-  assert.match(remedy!, /would admit them: 40 per year/);
-  assert.match(
-    command!,
-    /override set api a --limit "calendar-window limit=40 per=year name=yearly"/,
-  );
+  assert.equal(gap, "", "no higher limit is proposed");
   assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
   assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Admitted/);
   assert.match(await run(`explain api a --from ${at("08:00")}`), /^Admitted/);
-});
-
-const LIMITS: Limit[] = [
-  YEARLY,
-  { algorithm: "token-bucket", capacity: 12, refill: "1,000/36500d" },
-  { algorithm: "sliding-log", limit: 3, window: "1d" },
-  { algorithm: "leaky-bucket", rate: "1/d", queue: 7 },
-];
-
-for (const limit of LIMITS) {
-  test(`${limit.algorithm}: the proposed limit admits the same requests`, async (context) => {
-    const { send, explain, override } = await start(context, limit);
-    assert.ok((await send("a", 6, 5)) > 0);
-    await override({ key: "b", limits: (await explain("a")).recent!.raised! });
-    assert.equal(await send("b", 6, 5), 0);
-  });
-}
-
-test("a short limit is raised by the rate of the denials, not by their number", async (context) => {
-  const { send, explain, jump } = await start(context, {
-    algorithm: "sliding-log",
-    limit: 4,
-    window: "10s",
-  });
-  await send("a", 24, 5);
-  jump(at("03:05"));
-  // 24 denials of 5 units in a minute are 20 units in ten seconds.
-  assert.deepEqual((await explain("a")).recent!.raised, [
-    { algorithm: "sliding-log", limit: 30, window: "10s", name: "api" },
-  ]);
-});
-
-test("the proposed command raises each limit that the requests exceed, and only once", async (context) => {
-  const log = (name: string, limit: number, window: "1d" | "2d" | "3d") =>
-    ({ algorithm: "sliding-log", name, limit, window }) as const;
-  const limits = [log("first", 10, "1d"), log("next", 20, "2d"), log("wide", 99, "3d")];
-  const soft = { ...log("soft", 1, "3d"), soft: true };
-  const { run, send, explain, override, jump } = await start(context, YEARLY, {
-    policies: { api: { limits: [...limits, soft] } },
-  });
-  await send("a", 6, 5);
-  jump(at("03:02"));
-  assert.match(
-    await run(`explain api a ${NIGHT}`),
-    /same window need more.\n.* --limit "[^"]*first[^"]*" --limit "[^"]*next[^"]*" --for/,
-  );
-  const raised = (await explain("a")).recent!.raised!;
-  for (const key of ["a", "b"]) await override({ key, limits: raised });
-  assert.equal(await send("b", 6, 5), 0);
-  assert.match(await run(`explain api a ${NIGHT}`), /got an override since.*denial.\n\n/);
-  jump(at("03:05"));
-  await send("a", 9, 5);
-  assert.ok((await explain("a")).recent!.raised);
-});
-
-test("the proposed limit admits the same requests in a region with a small part", async (context) => {
-  const limits: Limit[] = [{ algorithm: "fixed-window", limit: 40, window: "36500d" }];
-  const { send, explain, override } = await start(context, YEARLY, {
-    ...gossipWith({ members: [] }),
-    region: "eu",
-    coordination: "gossip",
-    policies: { api: { limits, regions: { eu: 1, us: 9 } } },
-  });
-  assert.equal(await send("a", 20), 16);
-  await override({ key: "b", limits: [(await explain("a")).recent!.raised!].flat() });
-  assert.equal(await send("b", 20), 0);
 });
 
 test("explain looks at the last 15 minutes by the clock of the service", async (context) => {
@@ -140,15 +69,14 @@ test("no control character of a key reaches the terminal, also as JSON", async (
       assert.ok((await run(line + json)).includes('"\\u001b\\u009b\\u202e\\u2028\\udb40\\udc41"'));
 });
 
-test("a block gets no raised limit, and a stranger's key no place in a command", async (context) => {
+test("denials of a blocked key come with the way to lift the block", async (context) => {
   const { run, send, override } = await start(context, YEARLY);
   await override({ key: "bad", blocked: true });
-  await Promise.all([send("bad", 2), send("$(x)*", 3, 5)]);
+  await send("bad", 2);
   assert.match(
     await run(`explain api bad ${NIGHT}`),
     /2 of 2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
   );
-  assert.match(await run(`explain api $(x)* ${NIGHT}`), /override set api KEY /);
 });
 
 test("denials for several reasons are not all blamed on one", async (context) => {
@@ -204,8 +132,6 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
     large.recent!.summary,
     '3 of 5 requests were denied by the limit "budget", at a cost of 500 tokens.',
   );
-  // 2,500 tokens were wanted.
-  assert.partialDeepStrictEqual(large.recent!.raised, [{ limit: 3_400, unit: "tokens" }]);
   assert.deepEqual([large.cost, large.limitName], [{ tokens: 500 }, "budget"]);
   assert.deepEqual(
     large.limits.map(({ windowMs }) => windowMs !== undefined),

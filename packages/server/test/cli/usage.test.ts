@@ -17,7 +17,14 @@ test("--version prints the package's version", async () => {
 test("help lists every command with examples, also without a command", async () => {
   const help = await runHere(["--help"]);
   assert.equal(help.code, 0);
-  for (const word of ["serve", "check", "config", "demo", "Examples:", "TIDEGATE_DEFAULT_POLICY"]) {
+  for (const word of [
+    "serve",
+    "check",
+    "config",
+    "explain",
+    "Examples:",
+    "TIDEGATE_DEFAULT_POLICY",
+  ]) {
     assert.ok(help.stdout.includes(word), word);
   }
   assert.deepEqual(await runHere([]), help);
@@ -41,18 +48,7 @@ const mistakes: readonly (readonly [string, readonly string[], RegExp])[] = [
     /--url must be an address without user or password, such as http/,
   ],
   ["config alone", ["config"], /check <file>/],
-  ["nodes", ["demo", "--nodes", "0"], /It must be a whole number from 1 to 50/],
   ["shell", ["completion", "csh"], /Allowed choices are bash, zsh, fish/],
-  [
-    "redis",
-    ["demo", "--redis", "localhost"],
-    /^tidegate: --redis must be a Redis address such as redis:/,
-  ],
-  [
-    "redis in memory",
-    ["demo", "--redis", "memory"],
-    /--redis must be the address of a Redis, or left out/,
-  ],
 ];
 
 for (const [name, args, expected] of mistakes) {

@@ -1,6 +1,5 @@
 // Formats the answers of the admin API for a terminal.
 
-import type { Limit } from "tidegate";
 import { printable, sayDuration, sayNumber } from "../../base/words.ts";
 import type {
   ChangeEntry,
@@ -40,23 +39,13 @@ export function writeExplanation(explanation: Explanation): string {
   )}`;
 }
 
-function sayRecent({ policy, key, summary }: Explanation, recent: RecentDenials): string {
-  const limits = recent.raised?.map((limit) => `--limit "${writeLimit(limit)}"`).join(" ");
-  // A key comes from a stranger. In a command it could run code, or be a pattern.
-  const safe = /^\w[\w.:@-]*$/.test(key) ? key : "KEY";
-  const command = `  tidegate override set ${policy} ${safe} ${limits} --for 2h --reason "..."`;
+function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
   return [
     `Since ${sayTime(recent.since)}, ${recent.summary}`,
-    recent.remedy,
-    ...(recent.raised ? [command] : []),
+    ...(recent.remedy ? [recent.remedy] : []),
     "",
     `The next request: ${summary}`,
   ].join("\n");
-}
-
-/** Returns a limit as `--limit` takes it. */
-export function writeLimit({ algorithm, ...options }: Limit): string {
-  return [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {

@@ -5,7 +5,12 @@ import { MAX_UNITS } from "tidegate/validation";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import { EXIT } from "../context.ts";
 import type { Paint } from "../paint.ts";
-import type { CheckQuestion } from "./check-question.ts";
+
+/** The options of the command that affect its output. */
+interface CheckFlags {
+  readonly cost: Cost | undefined;
+  readonly peek: boolean | undefined;
+}
 
 /** Output and exit code of the command. */
 export interface Said {
@@ -14,9 +19,9 @@ export interface Said {
 }
 
 /** Describes the body of a response. Returns undefined if the body does not fit the request. */
-export function sayBody(question: CheckQuestion, body: unknown, paint: Paint): Said | undefined {
+export function sayBody(asked: CheckFlags, body: unknown, paint: Paint): Said | undefined {
   if (typeof body !== "object" || body === null || !isDecision(body)) return undefined;
-  const { text, code } = sayDecision(question, body, paint);
+  const { text, code } = sayDecision(asked, body, paint);
   return { text: [text, ...sayLimits(body)].join("\n"), code };
 }
 
@@ -25,26 +30,20 @@ function isDecision(body: object): body is Decision {
   return typeof allowed === "boolean" && [limit, remaining, resetAfterMs].every(Number.isFinite);
 }
 
-function sayDecision({ kind, fields }: CheckQuestion, decision: Decision, paint: Paint): Said {
-  const would = kind === "peek" ? "would be " : "";
+function sayDecision({ cost = 1, peek }: CheckFlags, decision: Decision, paint: Paint): Said {
+  const would = peek ? "would be " : "";
   if (decision.allowed) {
-    return { text: sayAllowed(`${would}allowed`, decision, kind, paint), code: EXIT.ok };
+    return { text: sayAllowed(`${would}allowed`, decision, paint), code: EXIT.ok };
   }
   const denied = paint("red", `${would}denied`);
-  const { cost = 1 } = fields as { cost?: Cost };
-  return { text: sayDenied(denied, decision, cost, kind), code: EXIT.failed };
+  return { text: sayDenied(denied, decision, cost), code: EXIT.failed };
 }
 
-function sayAllowed(
-  verb: string,
-  decision: Decision,
-  kind: CheckQuestion["kind"],
-  paint: Paint,
-): string {
+function sayAllowed(verb: string, decision: Decision, paint: Paint): string {
   const { delayMs = 0, soft, nearLimit, shadow } = decision;
   if (decision.source === "fail-open") {
     const why = paint("yellow", "not counted, because the store does not answer");
-    return `${paint("green", verb)}, ${why} (${sayWhose(decision, kind)})`;
+    return `${paint("green", verb)}, ${why} (${sayWhose(decision)})`;
   }
   const parts = [
     `${paint("green", verb)}${delayMs > 0 ? ` after a wait of ${sayDuration(delayMs)}` : ""}`,
@@ -55,17 +54,12 @@ function sayAllowed(
     ...(isUnlimited(decision) ? ["no limit"] : [sayLeft(decision)]),
     ...(nearLimit && !shadow ? [paint("yellow", "near the limit")] : []),
   ];
-  return `${parts.join(", ")}${sayReset(decision)} (${sayWhose(decision, kind)})`;
+  return `${parts.join(", ")}${sayReset(decision)} (${sayWhose(decision)})`;
 }
 
-function sayDenied(
-  denied: string,
-  decision: Decision,
-  cost: Cost,
-  kind: CheckQuestion["kind"],
-): string {
+function sayDenied(denied: string, decision: Decision, cost: Cost): string {
   const { retryAfterMs, resetAfterMs, limit } = decision;
-  const of = sayWhose(decision, kind);
+  const of = sayWhose(decision);
   if (isBlocked(decision)) {
     const endMs = retryAfterMs ?? resetAfterMs;
     const end = endMs === 0 ? "" : ` for ${sayDuration(endMs)}`;
@@ -103,12 +97,11 @@ function sayLeft({ remaining, limit }: Pick<Decision, "remaining" | "limit">): s
   return `${sayNumber(remaining)} of ${sayNumber(limit)} remaining`;
 }
 
-/** Returns policy and limit, and with `--every` also the key. */
-function sayWhose(decision: Decision, kind: CheckQuestion["kind"]): string {
-  const { policy, key, limitName } = decision;
+/** Returns the policy, and the limit if it has a name of its own. */
+function sayWhose(decision: Decision): string {
+  const { policy, limitName } = decision;
   const own = limitName === policy || isBlocked(decision) || isUnlimited(decision);
-  const whose = kind === "every" ? `${policy} for ${key}` : policy;
-  return own ? whose : `${whose}, ${limitName}`;
+  return own ? policy : `${policy}, ${limitName}`;
 }
 
 /** Returns whether the key is blocked. Only then is its limit 0. */

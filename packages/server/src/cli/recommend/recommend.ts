@@ -6,7 +6,7 @@ import type { Limit } from "tidegate";
 import { messageOf, parseDuration, show, validateName } from "tidegate/validation";
 import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
 import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
-import { quote, writeLimit } from "../admin/admin-report.ts";
+import { quote } from "../admin/admin-report.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { callersOf, type Rung, replayLadder, stepsOf } from "./ladder.ts";
 
@@ -101,4 +101,9 @@ function writeLadder(
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");
   return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;
+}
+
+/** Returns a limit as `--candidate` takes it. */
+function writeLimit({ algorithm, ...options }: Limit): string {
+  return [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
 }

@@ -6,6 +6,7 @@ import {
   type Decision,
   isCounted,
   type KeyStatus,
+  type Limit,
 } from "tidegate";
 import { describeLimit, hasTrait, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
@@ -14,7 +15,7 @@ import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
-import { deniedCost, historyNoteOf, type PresentLimit, recentDenials } from "./recent-denials.ts";
+import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
 
@@ -54,16 +55,15 @@ export async function explain(
       applied?.plan === undefined ? { plan, limits: ownLimits } : {},
     )
     .limits.slice(0, limits.length)
-    .map(({ name, limit, algorithm, unit, windowMs }, index) => ({
+    .map(({ name, algorithm, unit, windowMs }, index) => ({
       name,
-      limit,
+      algorithm,
       unit,
       windowMs: hasWindow(algorithm) ? windowMs : undefined,
       definition: limits[index]!,
     }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
-  const recent =
-    history && recentDenials(history, present, toMs(node.timers.timestamp()), override?.origin?.at);
+  const recent = history && recentDenials(history, present);
   const freshness = isFixed
     ? "The override decides; no count is needed."
     : freshnessOf(node, decision, coordination) + (own.length > 0 ? ADAPTIVE : "");
@@ -99,7 +99,7 @@ export async function explain(
 
 function outlookOf(
   decision: KeyStatus,
-  limits: readonly Pick<PresentLimit, "definition" | "windowMs">[],
+  limits: readonly { definition: Limit; windowMs?: number | undefined }[],
 ): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;

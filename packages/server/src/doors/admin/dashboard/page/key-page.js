@@ -37,11 +37,7 @@ export function KeyPage({ query }) {
   const { policy, key, revision, override, candidate, denial, recent } = data;
   const limitName = recent?.limitName ?? (data.allowed ? undefined : data.limitName);
   const exceeded = data.limits.findIndex(({ name }) => name === limitName);
-  const limits = data.definitions.map((limit, index) => {
-    const raised = recent?.raised?.find(({ name }) => name === data.limits[index]?.name);
-    return raised ? { ...raised, name: limit.name } : limit;
-  });
-  const draft = { policy, key, revision, exceeded, limits };
+  const draft = { policy, key, revision, exceeded, limits: data.definitions };
   const existing = override?.key === key ? override : undefined;
   const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "admit" : "deny"}</span>`;
   const buttons = html`

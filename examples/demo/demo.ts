@@ -1,13 +1,8 @@
-// `tidegate demo`: nodes share one limit in a Redis. Then it is killed, started again, frozen and thawed, and three
+// The demo: nodes share one limit in a Redis. Then it is killed, started again, frozen and thawed, and three
 // policies show how they do without it. The demo leaves nothing behind.
 
 import { randomUUID } from "node:crypto";
 import type { CircuitState, Limiter } from "tidegate";
-import { systemTimers, type Timers, within } from "../../base/timers.ts";
-import { sayDuration } from "../../base/words.ts";
-import { type Context, EXIT, type Output } from "../context.ts";
-import { createPaint, type Paint } from "../paint.ts";
-import { stopSignal } from "../stop-signal.ts";
 import { cutConnectionsTo } from "./cut-redis.ts";
 import { type FailingRedis, startOwnRedis } from "./failing-redis.ts";
 import { closeNodes, openNodes } from "./nodes.ts";
@@ -21,6 +16,8 @@ import {
   UP,
 } from "./report.ts";
 import { SHARED, shareLimit } from "./shared-limit.ts";
+import { paint, sayDuration } from "./terminal.ts";
+import { within } from "./timers.ts";
 import {
   BURST,
   CHECKS_PER_SECOND,
@@ -32,7 +29,7 @@ import {
 
 export interface DemoOptions {
   /** An address. If left out, the demo starts a redis-server. */
-  readonly redis?: string;
+  readonly redis: string | undefined;
   readonly nodes: number;
   readonly seconds: number;
 }
@@ -40,49 +37,42 @@ export interface DemoOptions {
 /** The faults, at equal distances. */
 const FAULTS = ["kill", "revive", "freeze", "thaw"] as const;
 
-/** Runs the show until it is over or stopped. Returns 1 if the limit was not kept. Throws without a Redis. */
-export async function demo(
-  options: DemoOptions,
-  { stdout, environment }: Context,
-  timers: Timers = systemTimers,
-  stopped: Promise<void> = stopSignal(),
-): Promise<number> {
+/** Runs the show until it is over or stopped. Returns whether the limit was kept. Throws without a Redis. */
+export async function demo(options: DemoOptions, stopped: Promise<void>): Promise<boolean> {
   const { redis: given, nodes } = options;
   let redis: FailingRedis | undefined;
   let limiters: Limiter[] = [];
   try {
-    redis = given === undefined ? await startOwnRedis(environment) : await cutConnectionsTo(given);
+    redis = given === undefined ? await startOwnRedis() : await cutConnectionsTo(given);
     const circuits = new Array<CircuitState>(nodes).fill("closed");
     limiters = await openNodes(
       { redis: redis.url, shownAs: given, nodes },
       { ...SHARED, ...policiesFor(nodes) },
-      timers,
       (node) => ({
         circuitChanged({ state }) {
           circuits[node] = state;
         },
       }),
     );
-    const paint = createPaint(stdout, environment);
-    const screen = createScreen(stdout);
+    const screen = createScreen(process.stdout);
     const who = nodes === 1 ? "One node uses" : `${nodes} nodes share`;
     screen.write(`
   ${paint("bold", `${who} a Redis that will fail`)}: ${redis.name}.
   A node is a limiter in this process, with its own connection.`);
     // A new key for each run, because a given Redis may still have the counts of the last one.
     const key = `demo:${randomUUID()}`;
-    const { isKept, text } = await shareLimit(limiters, key, timers, paint);
-    screen.write(`${text}\n${introduceFaults(options, paint)}`);
-    await play({ ...options, redis, limiters, key, circuits, timers, stopped, screen, paint });
-    return isKept ? EXIT.ok : EXIT.failed;
+    const { isKept, text } = await shareLimit(limiters, key);
+    screen.write(`${text}\n${introduceFaults(options)}`);
+    await play({ ...options, redis, limiters, key, circuits, stopped, screen });
+    return isKept;
   } finally {
-    await closeNodes(limiters, timers);
+    await closeNodes(limiters);
     const farewell = await redis?.close();
-    if (limiters.length > 0) stdout.write(`  ${farewell}\n`);
+    if (limiters.length > 0) console.log(`  ${farewell}`);
   }
 }
 
-function introduceFaults({ nodes, seconds }: DemoOptions, paint: Paint): string {
+function introduceFaults({ nodes, seconds }: DemoOptions): string {
   const checks = CHECKS_PER_SECOND * nodes;
   return `
   ${paint("bold", "2. Redis fails.")} Three policies each get ${checks} checks per second, and allow ${checks / 2} \
@@ -91,7 +81,7 @@ function introduceFaults({ nodes, seconds }: DemoOptions, paint: Paint): string 
      or local (each node enforces its share of the limit). A node whose circuit is open does not wait
      for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
 
-${sayHeader(paint)}`;
+${sayHeader()}`;
 }
 
 interface Stage {
@@ -99,17 +89,15 @@ interface Stage {
   readonly limiters: readonly Limiter[];
   readonly key: string;
   readonly circuits: readonly CircuitState[];
-  readonly timers: Timers;
   readonly stopped: Promise<void>;
   readonly seconds: number;
   readonly screen: Screen;
-  readonly paint: Paint;
 }
 
 /** Runs the traffic and the faults, then writes a line for each phase between two faults. */
 async function play(stage: Stage): Promise<void> {
-  const { redis, limiters, key, circuits, timers, stopped, seconds, screen, paint } = stage;
-  const startedMs = timers.now();
+  const { redis, limiters, key, circuits, stopped, seconds, screen } = stage;
+  const startedMs = performance.now();
   const phases: Period[] = [];
   let state = UP;
   let phase = { tally: new DemoTally(), fromMs: startedMs };
@@ -120,15 +108,15 @@ async function play(stage: Stage): Promise<void> {
     screen.write(`  ${paint("yellow", "*")} ${paint("bold", sentence)}`);
   };
   const endPhase = () => {
-    const nowMs = timers.now();
+    const nowMs = performance.now();
     const lastedS = (nowMs - phase.fromMs) / 1_000;
     phases.push({ redis: state, circuits: "", seconds: lastedS, tally: phase.tally });
     phase = { tally: new DemoTally(), fromMs: nowMs };
   };
-  const stopTraffic = startTraffic(limiters, key, timers, (...answer) => {
+  const stopTraffic = startTraffic(limiters, key, (...answer) => {
     for (const tally of [second, phase.tally, all]) tally.add(...answer);
     if (backMs === undefined || answer[1].source !== "store") return;
-    event(`Redis decides again, ${sayDuration(timers.now() - backMs)} after it came back.`);
+    event(`Redis decides again, ${sayDuration(performance.now() - backMs)} after it came back.`);
     backMs = undefined;
   });
   const faultAt = (count: number) =>
@@ -136,32 +124,32 @@ async function play(stage: Stage): Promise<void> {
   try {
     let fromMs = startedMs;
     for (let count = 1; count <= seconds; count += 1) {
-      const isStopped = await within(1_000, timers, stopped);
+      const isStopped = await within(1_000, stopped);
       if (isStopped) break;
-      const lastedS = (timers.now() - fromMs) / 1_000;
+      const lastedS = (performance.now() - fromMs) / 1_000;
       const period = {
         redis: state,
         circuits: sayCircuits(circuits),
         seconds: lastedS,
         tally: second,
       };
-      screen.writeSecond(sayPeriod(`${count} s`, period, paint));
-      [second, fromMs] = [new DemoTally(), timers.now()];
+      screen.writeSecond(sayPeriod(`${count} s`, period));
+      [second, fromMs] = [new DemoTally(), performance.now()];
       const fault = faultAt(count);
       if (fault === undefined) continue;
       const sentence = await redis[fault]();
       endPhase();
       state = fault === "kill" || fault === "freeze" ? redis.states[fault] : UP;
-      backMs = state === UP ? timers.now() : undefined;
+      backMs = state === UP ? performance.now() : undefined;
       event(sentence);
     }
   } finally {
     await stopTraffic();
   }
   endPhase();
-  const lines = phases.map((one) => sayPeriod(`${one.seconds.toFixed(1)} s`, one, paint));
+  const lines = phases.map((one) => sayPeriod(`${one.seconds.toFixed(1)} s`, one));
   screen.write(`\n  ${paint("bold", "Answers per second:")}\n${lines.join("\n")}\n`);
-  screen.write(sayVerdict(all, paint));
+  screen.write(sayVerdict(all));
 }
 
 interface Screen {
@@ -170,8 +158,8 @@ interface Screen {
   writeSecond(line: string): void;
 }
 
-function createScreen(output: Output): Screen {
-  const isLive = output.isTTY === true && (output.columns ?? 0) > LINE_WIDTH;
+function createScreen(output: NodeJS.WriteStream): Screen {
+  const isLive = output.isTTY && output.columns > LINE_WIDTH;
   let isOpen = false;
   return {
     write(text) {

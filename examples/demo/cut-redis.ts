@@ -3,12 +3,12 @@
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
 import { optionError, parseRedisUrl, redactRedisUrl, withPath } from "tidegate/validation";
-import { CommandError } from "../context.ts";
 import type { FailingRedis } from "./failing-redis.ts";
+import { DemoError } from "./terminal.ts";
 
 /**
  * Starts a proxy in front of a Redis.
- * @throws TidegateError if the address is wrong, CommandError if it is not that of a single server without TLS.
+ * @throws TidegateError if the address is wrong, DemoError if it is not that of a single server without TLS.
  */
 export async function cutConnectionsTo(url: string): Promise<FailingRedis> {
   const { host, port, login, database } = readUrl(url);
@@ -80,7 +80,7 @@ function readUrl(url: string) {
   if (url === "memory") throw optionError("--redis", "the address of a Redis, or left out", url);
   const { kind, tls, nodes, username = "", password, database } = parseUrl(url);
   if (kind !== "single" || tls) {
-    throw new CommandError(
+    throw new DemoError(
       `--redis must be one server without TLS, such as redis://127.0.0.1:6379, got "` +
         `${redactRedisUrl(url)}": the demo puts a proxy in front of it`,
     );

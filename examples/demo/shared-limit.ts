@@ -1,10 +1,8 @@
 // The first part of the demo: all nodes race for one limit. They count alone first, for comparison, and then in Redis.
 
+import { setTimeout } from "node:timers/promises";
 import { createLimiter, type Limiter, type PolicyOptions, slidingLog } from "tidegate";
-import type { Timers } from "../../base/timers.ts";
-import { sayNumber } from "../../base/words.ts";
-import { CommandError } from "../context.ts";
-import type { Paint } from "../paint.ts";
+import { DemoError, paint, sayNumber } from "./terminal.ts";
 
 const LIMIT = 100;
 const REQUESTS_PER_NODE = 150;
@@ -25,18 +23,17 @@ export const SHARED: Readonly<Record<string, PolicyOptions>> = {
 
 /**
  * Runs the race. Returns its description, and whether the nodes together admitted exactly the limit.
- * @throws CommandError if Redis keeps leaving checks without an answer.
+ * @throws DemoError if Redis keeps leaving checks without an answer.
  */
 export async function shareLimit(
   limiters: readonly Limiter[],
   key: string,
-  timers: Pick<Timers, "after">,
-  paint: Paint,
+  recoveryMs = RECOVERY_MS,
 ) {
   const loners = limiters.map(() => createLimiter({ policies: SHARED }));
-  const alone = await race(loners, key, timers);
+  const alone = await race(loners, key, recoveryMs);
   await Promise.all(loners.map((limiter) => limiter.close()));
-  const shared = await race(limiters, key, timers);
+  const shared = await race(limiters, key, recoveryMs);
   const isKept = sum(shared) === LIMIT;
   const verdict = isKept ? paint("green", "exactly the limit") : paint("red", "NOT the limit");
   const say = (counts: number[]) => `${counts.join(" + ")} = ${sayNumber(sum(counts))} allowed`;
@@ -53,14 +50,14 @@ to each node, all nodes at once.
 async function race(
   limiters: readonly Limiter[],
   key: string,
-  timers: Pick<Timers, "after">,
+  recoveryMs: number,
 ): Promise<number[]> {
   for (let attempt = 1; attempt <= ATTEMPTS; attempt += 1) {
     const counts = await Promise.all(limiters.map((one) => countAllowed(one, `${key}:${attempt}`)));
     if (counts.every((count) => count !== undefined)) return counts;
-    await new Promise<void>((resolve) => timers.after(RECOVERY_MS, resolve));
+    await setTimeout(recoveryMs);
   }
-  throw new CommandError(
+  throw new DemoError(
     `Redis did not answer a check within ${DEADLINE}, so the limit cannot be verified.\n` +
       "Use a Redis that is up, or try again when this machine is less busy.",
   );

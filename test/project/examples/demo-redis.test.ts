@@ -1,15 +1,15 @@
-// `tidegate demo --redis` on a real Redis.
+// The demo with --redis, on a real Redis.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
-import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
-import { execute, type Outcome, start } from "./support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { startDemo } from "./start-demo.ts";
 
 /** Runs the first part of the demo, and stops it like Ctrl-C. */
-async function firstPart(...args: string[]): Promise<Outcome> {
-  const running = start(["demo", ...args]);
+async function firstPart(...args: string[]) {
+  const running = startDemo(args);
   await eventually(() => assert.match(running.stdout(), /2\. Redis fails/, running.stderr()));
   running.child.kill("SIGINT");
   return running.ended;
@@ -38,7 +38,7 @@ test("a Redis that refuses writes is reported", {
   t.after(() => redis.stop());
   // Like a full Redis: it responds to pings, and refuses writes.
   await redis.client.config("SET", "maxmemory", "1");
-  const full = await execute(["demo", "--redis", redis.url]);
+  const full = await startDemo(["--redis", redis.url]).ended;
   assert.equal(full.code, 2);
   assert.match(full.stderr, /cannot be used: .*OOM/);
 });
@@ -47,15 +47,15 @@ test("the error names a missing Redis password", { skip: onlyLong || withoutRedi
   const redis = await startRedis();
   t.after(() => redis.stop());
   await redis.client.config("SET", "requirepass", "hunter2");
-  const refused = await execute(["demo", "--redis", redis.url]);
+  const refused = await startDemo(["--redis", redis.url]).ended;
   const remedy =
     "Pass it as redis://user:password@host:6379, or without the user if Redis has none.\n";
   assert.deepEqual(refused, {
     code: 2,
     stdout: "",
-    stderr: `tidegate: --redis ${redis.url} cannot be used: it requires a password.\n${remedy}`,
+    stderr: `demo: --redis ${redis.url} cannot be used: it requires a password.\n${remedy}`,
   });
-  const wrong = await execute(["demo", "--redis", redis.url.replace("//", "//:hunter3@")]);
+  const wrong = await startDemo(["--redis", redis.url.replace("//", "//:hunter3@")]).ended;
   assert.equal(wrong.code, 2);
   assert.ok(wrong.stderr.endsWith(remedy), wrong.stderr);
   assert.doesNotMatch(wrong.stderr, /hunter3/);

@@ -1,6 +1,6 @@
 // Measures the time in which this process was due to run, but did not: the evidence that the machine is busy.
 
-import type { Timers } from "../../base/timers.ts";
+import { every } from "./timers.ts";
 
 const BEAT_MS = 1;
 /** A timer fires this late on an idle machine too. */
@@ -14,7 +14,7 @@ export interface StallWatch {
 
 /** Adds up the delays of a fast timer. Processor time of this process is no stall, so slow code gets no excuse. */
 export function watchStalls(
-  timers: Pick<Timers, "now" | "every">,
+  timers = { now: () => performance.now(), every },
   processorMs = usedProcessorMs,
 ): StallWatch {
   const readIdleMs = () => timers.now() - processorMs();

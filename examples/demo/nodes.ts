@@ -5,10 +5,8 @@ import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { redactRedisUrl } from "tidegate/validation";
-import { redactText } from "tidegate-schema";
-import { type Timers, within } from "../../base/timers.ts";
-import { sayDuration } from "../../base/words.ts";
-import { CommandError } from "../context.ts";
+import { DemoError, sayDuration } from "./terminal.ts";
+import { within } from "./timers.ts";
 
 const CONNECT_DEADLINE_MS = 3_000;
 /** A faster failure is a refusal. A slower one may be due to a busy machine, and is retried. */
@@ -24,12 +22,11 @@ export interface NodesOptions {
 
 /**
  * Opens a limiter for each node.
- * @throws CommandError if Redis does not answer in time.
+ * @throws DemoError if Redis does not answer in time.
  */
 export async function openNodes(
   options: NodesOptions,
   policies: Readonly<Record<string, PolicyOptions>>,
-  timers: Timers,
   telemetryOf: (node: number) => Telemetry,
 ): Promise<Limiter[]> {
   const { redis, nodes, shownAs = redis } = options;
@@ -39,32 +36,30 @@ export async function openNodes(
   });
   let failure = "";
   for (let attempt = 1; attempt <= ATTEMPTS; attempt += 1) {
-    const startedMs = timers.now();
+    const startedMs = performance.now();
     const pings = Promise.all(limiters.map((limiter) => limiter.ping()));
     try {
-      if (await within(CONNECT_DEADLINE_MS, timers, pings)) return limiters;
+      if (await within(CONNECT_DEADLINE_MS, pings)) return limiters;
       failure = `no answer within ${sayDuration(CONNECT_DEADLINE_MS)}`;
     } catch (error) {
       failure = sayFailure((error as Error).message);
     }
-    if (timers.now() - startedMs < TIMEOUT_MS_MIN) break;
+    if (performance.now() - startedMs < TIMEOUT_MS_MIN) break;
   }
-  closeNodes(limiters, timers);
+  closeNodes(limiters);
   const remedy = /password/.test(failure)
     ? "Pass it as redis://user:password@host:6379, or without the user if Redis has none."
     : "Is Redis running there? Without --redis, the demo starts a redis-server of its own.";
-  throw new CommandError(
-    `--redis ${redactRedisUrl(shownAs)} cannot be used: ${failure}.\n${remedy}`,
-  );
+  throw new DemoError(`--redis ${redactRedisUrl(shownAs)} cannot be used: ${failure}.\n${remedy}`);
 }
 
 /** Closes the nodes, but does not wait for a store that hangs. */
-export async function closeNodes(limiters: readonly Limiter[], timers: Timers): Promise<void> {
+export async function closeNodes(limiters: readonly Limiter[]): Promise<void> {
   const closing = Promise.allSettled(limiters.map((limiter) => limiter.close()));
-  await within(CONNECT_DEADLINE_MS, timers, closing);
+  await within(CONNECT_DEADLINE_MS, closing);
 }
 
 function sayFailure(message: string): string {
   if (message.includes("NOAUTH")) return "it requires a password";
-  return redactText(message).replace(/\.+$/, "");
+  return message.replace(/\.+$/, "");
 }

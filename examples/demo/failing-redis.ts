@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { CommandError, type Context } from "../context.ts";
+import { DemoError } from "./terminal.ts";
 
 /** A Redis for the demo, with methods that cause its faults. */
 export interface FailingRedis {
@@ -25,11 +25,11 @@ export interface FailingRedis {
 
 /**
  * Starts a redis-server on a free port of the loopback.
- * @throws CommandError if it is not installed or does not start.
+ * @throws DemoError if it is not installed or does not start.
  */
-export async function startOwnRedis(environment: Context["environment"]): Promise<FailingRedis> {
+export async function startOwnRedis(): Promise<FailingRedis> {
   const port = await freePort();
-  let server = await startServer(environment, port);
+  let server = await startServer(port);
   const end = async () => {
     server.child.kill("SIGKILL");
     await server.ended;
@@ -43,7 +43,7 @@ export async function startOwnRedis(environment: Context["environment"]): Promis
       return `kill -9 ${server.child.pid}: Redis and its counts are gone.`;
     },
     async revive() {
-      server = await startServer(environment, port);
+      server = await startServer(port);
       return `Redis runs again, without data, as process ${server.child.pid}.`;
     },
     freeze() {
@@ -67,22 +67,19 @@ interface RedisProcess {
 }
 
 /** Starts TIDEGATE_REDIS_SERVER if it is set, or else the first of redis-server and valkey-server that is installed. */
-async function startServer(
-  environment: Context["environment"],
-  port: number,
-): Promise<RedisProcess> {
-  const { TIDEGATE_REDIS_SERVER: given } = environment;
+async function startServer(port: number): Promise<RedisProcess> {
+  const { TIDEGATE_REDIS_SERVER: given } = process.env;
   for (const program of given ? [given] : ["redis-server", "valkey-server"]) {
     try {
-      return await run(program, port, environment);
+      return await run(program, port);
     } catch (error) {
       if (given || (error as NodeJS.ErrnoException).code !== "ENOENT") {
         const message = `${program} did not start: ${(error as Error).message}`;
-        throw new CommandError(message);
+        throw new DemoError(message);
       }
     }
   }
-  throw new CommandError(
+  throw new DemoError(
     `the demo needs a Redis, and neither redis-server nor valkey-server is on the PATH. Get one of these:
   apt-get install redis-server    on Debian and Ubuntu
   brew install redis              on macOS
@@ -93,9 +90,9 @@ TIDEGATE_REDIS_SERVER names a redis-server that is not on the PATH.`,
 }
 
 /** Runs a server that stores nothing on disk. Resolves when it accepts connections. */
-function run(program: string, port: number, env: Context["environment"]): Promise<RedisProcess> {
+function run(program: string, port: number): Promise<RedisProcess> {
   const args = `--port ${port} --bind 127.0.0.1 --appendonly no --save`.split(" ");
-  const child = spawn(program, [...args, "", "--dir", tmpdir()], { env });
+  const child = spawn(program, [...args, "", "--dir", tmpdir()]);
   const kill = () => child.kill("SIGKILL");
   process.once("exit", kill);
   return new Promise((resolve, reject) => {

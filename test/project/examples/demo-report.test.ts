@@ -1,4 +1,4 @@
-// The statements of `tidegate demo` are true: about the limit, the answers, and the blame for late ones.
+// The statements of the demo are true: about the limit, the answers, and the blame for late ones.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,17 +10,12 @@ import {
   type Source,
   slidingLog,
 } from "tidegate";
-import { sayCircuits, sayPeriod, sayVerdict } from "../../src/cli/demo/report.ts";
-import { SHARED, shareLimit } from "../../src/cli/demo/shared-limit.ts";
-import { watchStalls } from "../../src/cli/demo/stalls.ts";
-import { DemoTally } from "../../src/cli/demo/traffic.ts";
-import type { Paint } from "../../src/cli/paint.ts";
-import { decisionWith } from "../service-support.ts";
+import { sayCircuits, sayPeriod, sayVerdict } from "../../../examples/demo/report.ts";
+import { SHARED, shareLimit } from "../../../examples/demo/shared-limit.ts";
+import { watchStalls } from "../../../examples/demo/stalls.ts";
+import { DemoTally } from "../../../examples/demo/traffic.ts";
+import { decisionWith } from "../../../packages/server/test/service-support.ts";
 
-const plain: Paint = (_color, text) => text;
-const atOnce = {
-  after: (_ms: number, work: () => void) => clearImmediate.bind(null, setImmediate(work)),
-};
 const answerFrom = (source: Source) =>
   decisionWith({ allowed: false, limit: 30, remaining: 0, source });
 
@@ -33,7 +28,7 @@ for (const [limit, isKept, verdict] of [
     const limiter = createLimiter({
       policies: { shared: { limits: [slidingLog({ limit, window: "1h" })] } },
     });
-    const result = await shareLimit([limiter, limiter], "key", atOnce, plain);
+    const result = await shareLimit([limiter, limiter], "key", 0);
     assert.equal(result.isKept, isKept);
     assert.ok(result.text.endsWith(`= ${limit} allowed: ${verdict}`), result.text);
   });
@@ -46,14 +41,14 @@ test("a race with a missing answer starts again with a new key", async () => {
     calls += 1;
     return calls === 20 ? answerFrom("fail-closed") : real.check(request);
   };
-  const { isKept } = await shareLimit([{ check } as unknown as Limiter], "key", atOnce, plain);
+  const { isKept } = await shareLimit([{ check } as unknown as Limiter], "key", 0);
   assert.equal(isKept, true);
 });
 
 test("without an answer from Redis, the demo does not judge the limit", async () => {
   const limiter = { check: async () => answerFrom("fail-closed") } as unknown as Limiter;
   await assert.rejects(
-    shareLimit([limiter], "key", atOnce, plain),
+    shareLimit([limiter], "key", 0),
     /Redis did not answer a check within 1s, so the limit cannot be verified/,
   );
 });
@@ -67,7 +62,7 @@ test("a line shows the answers per second and their most frequent source", () =>
   }
   const say = (label: string, redis: string, seconds: number, states: CircuitState[]) => {
     const circuits = sayCircuits(states);
-    return sayPeriod(label, { redis, circuits, seconds, tally }, plain);
+    return sayPeriod(label, { redis, circuits, seconds, tally });
   };
   assert.match(
     say("7 s", "killed", 1, ["closed", "open", "half-open"]),
@@ -107,14 +102,12 @@ for (const [name, answers, expected, mark] of verdicts) {
     const tally = new DemoTally();
     for (const [tookMs, stalledMs] of answers)
       tally.add("deny", answerFrom("store"), { tookMs, stalledMs });
-    const text = sayVerdict(tally, plain);
+    const text = sayVerdict(tally);
     assert.deepEqual(
       [KEPT, BUSY, MISSED].filter((pattern) => pattern.test(text)),
       expected,
     );
-    assert.ok(
-      sayPeriod("", { redis: "up", circuits: "", seconds: 1, tally }, plain).endsWith(mark),
-    );
+    assert.ok(sayPeriod("", { redis: "up", circuits: "", seconds: 1, tally }).endsWith(mark));
   });
 }
 

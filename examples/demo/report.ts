@@ -1,8 +1,7 @@
-// The lines of `tidegate demo`: one for each second, one for each phase, and a verdict on the time of the answers.
+// The lines of the demo: one for each second, one for each phase, and a verdict on the time of the answers.
 
 import type { CircuitState } from "tidegate";
-import { sayDuration, sayNumber } from "../../base/words.ts";
-import type { Paint } from "../paint.ts";
+import { paint, sayDuration, sayNumber } from "./terminal.ts";
 import { DEADLINE_MS, type DemoTally, MODES, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
@@ -23,7 +22,7 @@ export interface Period {
 }
 
 /** Returns the two lines above the columns. */
-export function sayHeader(paint: Paint): string {
+export function sayHeader(): string {
   const columns = MODES.map(() => " yes   no by".padEnd(MODE_WIDTH)).join("");
   const modes = MODES.map((mode) => mode.padEnd(MODE_WIDTH)).join("");
   const lines = [
@@ -34,7 +33,7 @@ export function sayHeader(paint: Paint): string {
 }
 
 /** Returns one line: for each policy the answers per second, and the source of most of them. */
-export function sayPeriod(label: string, period: Period, paint: Paint): string {
+export function sayPeriod(label: string, period: Period): string {
   const { redis, circuits, seconds, tally } = period;
   const perSecond = (count: number) => String(Math.round(count / seconds)).padStart(4);
   const cells = MODES.map((mode) => {
@@ -64,10 +63,7 @@ export function sayCircuits(states: readonly CircuitState[]): string {
 }
 
 /** Compares the time of all answers with the deadline. It blames the machine only for the stalls that were measured. */
-export function sayVerdict(
-  { answers, slowest, stalled, missed, ownMs }: DemoTally,
-  paint: Paint,
-): string {
+export function sayVerdict({ answers, slowest, stalled, missed, ownMs }: DemoTally): string {
   const deadline = `the deadline of ${DEADLINE_MS} ms`;
   const lines = [
     `All ${sayNumber(answers)} checks got an answer. The slowest took ${sayDuration(slowest.tookMs)}.`,

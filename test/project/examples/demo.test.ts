@@ -1,16 +1,15 @@
-// `tidegate demo` with a real Redis: the limit, the faults, the answers, and no process or connection left behind.
+// The demo with a real Redis: the limit, the faults, the answers, and no process or connection left behind.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
-import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
-import { execute, start } from "./support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { startDemo } from "./start-demo.ts";
 
 const REDIS_SERVER = process.env.TIDEGATE_REDIS_SERVER;
 const environment: Record<string, string> =
   REDIS_SERVER === undefined ? {} : { TIDEGATE_REDIS_SERVER: REDIS_SERVER };
-const demo = (...args: string[]) => ["demo", ...args];
 
 function lives(pid: string): boolean {
   try {
@@ -46,7 +45,7 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
   test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", {
     skip: onlyLong,
   }, async () => {
-    const { code, stdout, stderr } = await execute(demo("--seconds", "8"), { environment });
+    const { code, stdout, stderr } = await startDemo(["--seconds", "8"], environment).ended;
     assert.deepEqual([code, stderr], [0, ""]);
     assertInOrder(stdout, [
       /3 nodes share a Redis that will fail: redis-server on port \d+, process \d+\./,
@@ -70,7 +69,7 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
   });
 
   test("Ctrl-C stops the demo and its redis-server", async () => {
-    const running = start(demo("--seconds", "3600", "--nodes", "1"), { environment });
+    const running = startDemo(["--seconds", "3600", "--nodes", "1"], environment);
     const pid = await eventually(() => {
       const match = /process (\d+)[\s\S]* 1 s up/.exec(running.stdout());
       assert.ok(match, running.stdout() + running.stderr());
@@ -93,8 +92,8 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
     await redis.client.config("SET", "requirepass", "p@ss");
     await redis.client.auth("p@ss");
     const url = redis.url.replace("//", "//:p%40ss@");
-    const args = demo("--seconds", "8", "--nodes", "2", "--redis", `${url}/3`);
-    const { code, stdout, stderr } = await execute(args);
+    const args = ["--seconds", "8", "--nodes", "2", "--redis", `${url}/3`];
+    const { code, stdout, stderr } = await startDemo(args).ended;
     assert.deepEqual([code, stderr], [0, ""]);
     assert.ok(!stdout.includes("p%40ss") && !stdout.includes("p@ss"));
     assertInOrder(stdout, [
@@ -121,13 +120,13 @@ const refused: readonly (readonly [string, readonly string[], Record<string, str
     "no redis-server",
     [],
     {},
-    /^tidegate: the demo needs a Redis.*apt-get install.*brew install.*docker run.*--redis redis:/s,
+    /^demo: the demo needs a Redis.*apt-get install.*brew install.*docker run.*--redis redis:/s,
   ],
   [
     "a redis-server that does not exist",
     [],
     { TIDEGATE_REDIS_SERVER: "/nowhere/redis-server" },
-    /^tidegate: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
+    /^demo: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
   ],
   [
     "a Cluster",
@@ -142,16 +141,16 @@ const refused: readonly (readonly [string, readonly string[], Record<string, str
     "unreachable Redis",
     ["--redis", "redis://:hunter2@127.0.0.1:1"],
     {},
-    /^tidegate: --redis redis:\/\/\*\*\*@127\.0\.0\.1:1 cannot be used: .*\nIs Redis running there\? Without --redis/,
+    /^demo: --redis redis:\/\/\*\*\*@127\.0\.0\.1:1 cannot be used: .*\nIs Redis running there\? Without --redis/,
   ],
+  ["no nodes", ["--nodes", "0"], {}, /whole number from 1 to 50/],
+  ["an unknown option", ["--node", "2"], {}, /Unknown option '--node'.*Usage:/s],
   ["too short a time", ["--seconds", "4"], {}, /whole number from 5 to 3600/],
 ];
 
 for (const [name, args, given, expected] of refused) {
   test(`rejects: ${name}`, async () => {
-    const { code, stdout, stderr } = await execute(demo(...args), {
-      environment: { PATH: "/nowhere", ...given },
-    });
+    const { code, stdout, stderr } = await startDemo(args, { PATH: "/nowhere", ...given }).ended;
     assert.deepEqual([code, stdout], [2, ""]);
     assert.match(stderr, expected);
     assert.doesNotMatch(stderr, /hunter2/);

@@ -1,4 +1,4 @@
-// The traffic of `tidegate demo`: every node checks every policy 20 times a second. A tally counts the answers.
+// The traffic of the demo: every node checks every policy 20 times a second. A tally counts the answers.
 
 import {
   type Decision,
@@ -7,8 +7,8 @@ import {
   type Source,
   tokenBucket,
 } from "tidegate";
-import type { Timers } from "../../base/timers.ts";
 import { watchStalls } from "./stalls.ts";
+import { every } from "./timers.ts";
 
 /** The policies, each named after its `onStoreFailure`. */
 export const MODES = ["allow", "deny", "local"] as const;
@@ -68,18 +68,17 @@ export class DemoTally {
 export function startTraffic(
   limiters: readonly Limiter[],
   key: string,
-  timers: Timers,
   answered: (mode: Mode, decision: Decision, timing: DemoTiming) => void,
 ): () => Promise<unknown> {
   const inFlight = new Set<Promise<void>>();
-  const stalls = watchStalls(timers);
+  const stalls = watchStalls();
   const check = async (limiter: Limiter, mode: Mode) => {
-    const [stalledMs, startedMs] = [stalls.totalMs(), timers.now()];
+    const [stalledMs, startedMs] = [stalls.totalMs(), performance.now()];
     const decision = await limiter.check({ policy: mode, key });
-    const tookMs = timers.now() - startedMs;
+    const tookMs = performance.now() - startedMs;
     answered(mode, decision, { tookMs, stalledMs: stalls.totalMs() - stalledMs });
   };
-  const cancel = timers.every(1_000 / CHECKS_PER_SECOND, () => {
+  const cancel = every(1_000 / CHECKS_PER_SECOND, () => {
     for (const limiter of limiters) {
       for (const mode of MODES) {
         const checked = check(limiter, mode).finally(() => inFlight.delete(checked));
