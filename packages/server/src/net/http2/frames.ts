@@ -65,3 +65,5 @@ export function writeUint32(buffer: Buffer, at: number, value: number): void {
   buffer[at + 2] = value >>> 8;
   buffer[at + 3] = value;
 }
+
+export const protocolError = (reason: string) => new Http2Error(ERROR.protocol, reason);
