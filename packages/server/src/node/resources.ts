@@ -163,7 +163,7 @@ const policyTraffic = resource(
   {
     policy: text(),
     ...outcomes.entries,
-    distinctKeys: count("An estimate"),
+    distinctKeys: count("An estimate, with a standard error of 9 %"),
     mostDenied: listOf(keyCount, "Up to 20 keys, by denied requests"),
     mostUsed: listOf(keyCount, "By units taken"),
     mostCandidateDenied: listOf(keyCount, "By requests that the candidate would deny"),

@@ -3,7 +3,7 @@
 import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
 import type { ClaimLog } from "tidegate-quota";
-import { inSlices, lastOf, mapSteps, type Timers } from "../base/timers.ts";
+import { inSlices, lastOf, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
@@ -16,14 +16,14 @@ import { openHistory } from "./history/open-history.ts";
 import type { Recorder } from "./history/recorder.ts";
 import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
-import type { TrafficReport } from "./traffic/traffic.ts";
+import type { PolicyTally } from "./traffic/tally.ts";
 
 export interface NodeReport {
   readonly status: NodeStatus;
   /** Whether the node has shed calls in the last minute. */
   readonly isOverloaded: boolean;
-  /** By policy, for those with traffic. */
-  readonly traffic: Readonly<Record<string, TrafficReport>>;
+  /** The last minute of each policy with requests. */
+  readonly tallies: readonly PolicyTally[];
 }
 
 export interface ServiceNode extends WatchedLimiter {
@@ -159,11 +159,7 @@ async function writeReport(
   { control, telemetry, overload, readiness, storeName, timers }: NodeParts,
   identity: Pick<NodeStatus, "name" | "startedAt">,
 ): Promise<NodeReport> {
-  const traffic: Record<string, TrafficReport> = {};
-  const steps = mapSteps([...telemetry.policies], ([name, policy]) => {
-    if (policy.traffic !== undefined) traffic[name] = policy.traffic.report();
-  });
-  await inSlices(steps, timers);
+  const tallies = await inSlices(telemetry.tallies("lastMinute"), timers);
   const held = [...((await lastOf(telemetry.heldUnits(), timers)) ?? [])];
   const leases = Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy)));
   const { revision, fileHash } = control.policies;
@@ -178,5 +174,5 @@ async function writeReport(
     problems: control.problems.all(),
     problemsSince: control.problems.since,
   };
-  return { status, traffic, isOverloaded: overload.isRecent };
+  return { status, tallies, isOverloaded: overload.isRecent };
 }

@@ -2,7 +2,7 @@
 // stored steps. Parts wait in memory while that fails. No check waits for any of this.
 
 import { createHmac } from "node:crypto";
-import { messageOf } from "tidegate/validation";
+import { countedKey, messageOf } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import { drawBytes } from "../../base/random.ts";
 import { inSlices, mapSteps, type Timers, within } from "../../base/timers.ts";
@@ -11,7 +11,7 @@ import type { Logger } from "../../telemetry/logger.ts";
 import type { StepPage, StepStore } from "../cluster/cluster.ts";
 import type { Readiness } from "../readiness.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import type { PolicyTally } from "../traffic/tally.ts";
+import { type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
 import type { HistorySettings } from "./history-settings.ts";
 import {
   addSteps,
@@ -40,8 +40,8 @@ const MAX_REASON = 200;
 interface HistoryPart {
   readonly number: number;
   readonly minuteMs: number;
-  /** The packed tallies. */
-  readonly text: Promise<string>;
+  /** A step with the tallies. It is packed if it must wait behind another part. */
+  readonly traffic: Promise<Step | string>;
   /** Not packed, so that an outage gets its end while the part waits. */
   readonly spans: readonly Span[];
   /** The store may have the part, so it must not change. */
@@ -92,8 +92,8 @@ export class Recorder {
   /** Returns a key as the history keeps it. */
   keyOf(key: string): string {
     const { keys, secret } = this.#options.settings;
-    if (keys !== "hashed") return key;
-    return `hash:${createHmac("sha256", secret!).update(key).digest("hex").slice(0, 16)}`;
+    if (keys !== "hashed") return countedKey(key);
+    return `hash:${createHmac("sha256", secret!).update(countedKey(key)).digest("hex").slice(0, 16)}`;
   }
 
   /** Returns steps with all that this node has not written yet. If the store fails, they have only that. */
@@ -184,8 +184,8 @@ export class Recorder {
     this.#lastMinuteMs = part.minuteMs;
     this.#number = part.number;
     const last = this.#parts.at(-1);
-    const isJoined = last?.minuteMs === part.minuteMs && !last.isSent;
-    this.#parts.push(isJoined ? this.#join(this.#parts.pop()!, part) : part);
+    const joined = last?.minuteMs === part.minuteMs && !last.isSent ? this.#parts.splice(-1) : [];
+    this.#parts.push(last === undefined ? part : this.#packParts([...joined, part]));
     if (this.#parts.length > MAX_PARTS) this.#parts.shift();
   }
 
@@ -195,24 +195,25 @@ export class Recorder {
     for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
     const steps = mapSteps(tallies, (tally) => ({
       ...tally,
-      keys: (settings.keys === "off" ? [] : tally.keys).map((one) => ({
+      keys: (settings.keys === "off" ? [] : trimKeys(tally, TALLY_KEYS).keys).map((one) => ({
         ...one,
         key: this.keyOf(one.key),
-        denials: one.denials && { ...one.denials, sinceMs },
+        candidateDenied: undefined,
+        sinceMs: one.denials && sinceMs,
       })),
     }));
     return {
       number: this.#number + 1,
       minuteMs: startOf(sinceMs, MINUTE_MS),
-      text: inSlices(steps, timers).then((kept) => pack({ ...EMPTY, tallies: kept }, timers)),
+      traffic: inSlices(steps, timers).then((kept) => ({ ...EMPTY, tallies: kept })),
       spans: [...this.#spans],
     };
   }
 
-  #join(first: HistoryPart, second: HistoryPart): HistoryPart {
-    const steps = Promise.all([first.text.then(unpack), second.text.then(unpack)]);
-    const spans = [...new Set([...first.spans, ...second.spans])];
-    return { ...second, spans, text: steps.then((both) => this.#packSum(both)) };
+  /** Joins parts of one minute into a packed one. */
+  #packParts(parts: readonly HistoryPart[]): HistoryPart {
+    const traffic = Promise.all(parts.map(trafficOf)).then((steps) => this.#packSum(steps));
+    return { ...parts.at(-1)!, spans: [...new Set(parts.flatMap((one) => one.spans))], traffic };
   }
 
   async #packSum(steps: readonly Step[]): Promise<string> {
@@ -220,8 +221,12 @@ export class Recorder {
     return pack(await inSlices(addSteps(steps), timers), timers);
   }
 
-  async #stepOf({ text, spans, number }: HistoryPart): Promise<Step> {
-    return { ...(await unpack(await text)), spans, writers: [[this.#writer, number]] };
+  async #stepOf(part: HistoryPart): Promise<Step> {
+    return {
+      ...(await trafficOf(part)),
+      spans: part.spans,
+      writers: [[this.#writer, part.number]],
+    };
   }
 
   #isIn({ writers }: Step, { number }: HistoryPart): boolean {
@@ -264,4 +269,9 @@ export class Recorder {
   #now(): number {
     return toMs(this.#options.timers.timestamp());
   }
+}
+
+async function trafficOf(part: HistoryPart): Promise<Step> {
+  const traffic = await part.traffic;
+  return typeof traffic === "string" ? unpack(traffic) : traffic;
 }

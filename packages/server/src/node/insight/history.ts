@@ -1,6 +1,5 @@
 // Answers a question about the past, from the steps of this node, of Redis and of the peers.
 
-import { countedKey } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
 import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
@@ -10,24 +9,17 @@ import type { ServiceNode } from "../service-node.ts";
 import {
   addKeys,
   addTallies,
-  distinctKeysOf,
+  emptyTally,
+  highestKeys,
   type KeyTally,
   type PolicyTally,
   sumOf,
+  totalsOf,
 } from "../traffic/tally.ts";
 
 const MAX_STEPS = 180;
 /** Steps in one call to Redis or to a peer. */
 const PAGE_STEPS = 24;
-const SHOWN_KEYS = 20;
-const NO_TRAFFIC = {
-  allowed: 0,
-  denied: 0,
-  degraded: 0,
-  candidateDenied: 0,
-  deniedBy: [],
-  sketch: "",
-};
 
 export interface HistoryQuestion {
   readonly fromMs: number;
@@ -79,7 +71,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const key =
     asked.key === undefined || names.length === 0
       ? undefined
-      : findKey(seriesOf(names[0]!), times, recorder.keyOf(countedKey(asked.key)));
+      : findKey(seriesOf(names[0]!), times, recorder.keyOf(asked.key));
   return { ...head, policies, key: key && { ...key, key: asked.key! }, events, gaps: [...gaps] };
 }
 
@@ -139,18 +131,8 @@ async function collect(
   return steps;
 }
 
-function totalsOf(tally: Omit<PolicyTally, "policy" | "keys"> = NO_TRAFFIC) {
-  const { allowed, denied, degraded, candidateDenied, shadowDenied = 0 } = tally;
-  const deniedBy = Object.fromEntries(tally.deniedBy);
-  return {
-    allowed,
-    denied,
-    degraded,
-    candidateDenied,
-    shadowDenied,
-    deniedBy,
-    distinctKeys: distinctKeysOf(tally),
-  };
+function showTotals(tally: PolicyTally) {
+  return { ...totalsOf(tally), deniedBy: Object.fromEntries(tally.deniedBy) };
 }
 
 type TallyByStep = readonly (PolicyTally | undefined)[];
@@ -158,26 +140,24 @@ type TallyByStep = readonly (PolicyTally | undefined)[];
 function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistory {
   const total = addTallies(series.filter((one) => one !== undefined));
   const denialsOf = ({ denied, shadowDenied = 0 }: KeyTally | PolicyTally) => denied + shadowDenied;
-  const highest = (count: "denied" | "shadowDenied" | "units") =>
-    total.keys
-      .filter((one) => one[count])
-      .sort((a, b) => b[count]! - a[count]! || (a.key < b.key ? -1 : 1))
-      .slice(0, SHOWN_KEYS)
-      .map(showKey);
   return {
     policy: total.policy,
-    ...totalsOf(total),
-    mostDenied: highest("denied"),
-    mostShadowDenied: highest("shadowDenied"),
+    ...showTotals(total),
+    mostDenied: highestKeys(total, "denied").map(showKey),
+    mostShadowDenied: highestKeys(total, "shadowDenied").map(showKey),
     deniedWithoutKey: denialsOf(total) - sumOf(total.keys, denialsOf),
-    mostUsed: highest("units"),
-    points: times.map((at, index) => ({ at, ...totalsOf(series[index]) })),
+    mostUsed: highestKeys(total, "units").map(showKey),
+    points: times.map((at, index) => ({
+      at,
+      ...showTotals(series[index] ?? emptyTally(total.policy)),
+    })),
   };
 }
 
-function showKey({ key, units, allowed, denied, shadowDenied = 0, denials }: KeyTally): HistoryKey {
+function showKey(tally: KeyTally): HistoryKey {
+  const { key, units, allowed, denied, shadowDenied = 0, denials, sinceMs } = tally;
   const { limitName, cost } = denials ?? {};
-  const since = denials && toIso(denials.sinceMs);
+  const since = sinceMs === undefined ? undefined : toIso(sinceMs);
   const isMixed = (denials && denials.lead < denied) || undefined;
   return { key, units, allowed, denied, shadowDenied, limitName, isMixed, cost, since };
 }

@@ -3,9 +3,16 @@
 import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
 import { sayFirst } from "../../base/words.ts";
-import type { ClusterStatus, NodeStatus } from "../resources.ts";
+import type { ClusterStatus, NodeStatus, PolicyTraffic } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
-import { addTraffic } from "../traffic/traffic.ts";
+import {
+  addTallies,
+  emptyTally,
+  highestKeys,
+  type KeyCountName,
+  type PolicyTally,
+  totalsOf,
+} from "../traffic/tally.ts";
 
 type IsShown = (policy: string) => boolean;
 
@@ -27,12 +34,13 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   }
   reports.push(await node.report());
   const nodes = reports.map(({ status }) => status).sort((a, b) => (a.name < b.name ? -1 : 1));
-  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) => {
-    const own = reports.flatMap((one) =>
-      Object.hasOwn(one.traffic, policy) ? one.traffic[policy]! : [],
-    );
-    return addTraffic(policy, own);
-  });
+  const tallies = Map.groupBy(
+    reports.flatMap((one) => one.tallies),
+    (one) => one.policy,
+  );
+  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) =>
+    showTraffic(addTallies(tallies.get(policy) ?? [emptyTally(policy)])),
+  );
   const traffic = await inSlices(steps, node.timers);
   if (unknownNodes.length > 0)
     degraded.push(
@@ -57,6 +65,23 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
       );
     }
     return { ...common, degraded: [...outage, ...degraded], traffic: shown };
+  };
+}
+
+export function showTraffic(tally: PolicyTally): PolicyTraffic {
+  const highest = (count: KeyCountName) =>
+    highestKeys(tally, count).map((one) => ({
+      key: one.key,
+      count: one[count]!,
+      ...(count === "denied" && { limitName: one.denials!.limitName }),
+    }));
+  return {
+    policy: tally.policy,
+    ...totalsOf(tally),
+    mostDenied: highest("denied"),
+    mostUsed: highest("units"),
+    mostCandidateDenied: highest("candidateDenied"),
+    mostShadowDenied: highest("shadowDenied"),
   };
 }
 

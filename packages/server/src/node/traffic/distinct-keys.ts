@@ -1,10 +1,7 @@
 // Estimates the number of different keys in the last minute, in constant memory and without storing a key. Uses one
 // HyperLogLog for each ten seconds. Source: Flajolet et al., "HyperLogLog", 2007, with its small-range correction.
 
-const INDEX_BITS = 12;
-const REGISTERS = 1 << INDEX_BITS;
-const RANK_BITS = 32 - INDEX_BITS;
-const FOLDED_BITS = 5;
+const REGISTERS = 4_096;
 export const GENERATIONS = 7;
 /** Interval between calls of `rotate`. The estimate then covers the last 60 to 70 seconds. */
 export const ROTATE_EVERY_MS = 10_000;
@@ -26,9 +23,7 @@ export class DistinctKeys {
   }
 
   addHash(hash: number): void {
-    const index = hash >>> RANK_BITS;
-    const rank = Math.clz32((hash << INDEX_BITS) | (1 << (INDEX_BITS - 1))) + 1;
-    if (rank > this.#registers[index]!) this.#registers[index] = rank;
+    addToSketch(this.#registers, hash);
   }
 
   /** Drops the oldest ten seconds and starts the next ten. */
@@ -38,36 +33,28 @@ export class DistinctKeys {
     this.#registers.fill(0);
   }
 
-  /** Returns the registers of the last minute. */
-  sketch(): Uint8Array {
-    const sketch = new Uint8Array(REGISTERS);
-    for (const registers of this.#generations) raise(sketch, registers);
-    return sketch;
-  }
-
-  /** Counts the keys of another node's sketch. */
-  addSketch(sketch: Uint8Array): void {
-    raise(this.#registers, sketch);
-  }
-
   /** Returns the estimate as a whole number. */
   estimate(): number {
-    return estimateOf(this.sketch());
+    return estimateOf(unionOf(this.#generations));
   }
+}
 
-  /** Returns the current ten seconds in 128 registers, with an error of 9 %. Each is a character, from "0" upwards. */
-  smallSketch(): string {
-    const small = Buffer.alloc(REGISTERS >> FOLDED_BITS, "0");
-    for (let index = 0; index < REGISTERS; index += 1) {
-      const rank = this.#registers[index]!;
-      if (rank === 0) continue;
-      // The last bits of the index become the first bits of the rank.
-      const bits = index << (32 - FOLDED_BITS);
-      const code = 48 + (bits === 0 ? FOLDED_BITS + rank : Math.clz32(bits) + 1);
-      if (code > small[index >> FOLDED_BITS]!) small[index >> FOLDED_BITS] = code;
-    }
-    return small.toString("latin1");
+/** Counts the hash of a key. The number of registers is a power of two. */
+export function addToSketch(registers: Uint8Array, hash: number): void {
+  const indexBits = 31 - Math.clz32(registers.length);
+  const index = hash >>> (32 - indexBits);
+  const rank = Math.clz32((hash << indexBits) | (1 << (indexBits - 1))) + 1;
+  if (rank > registers[index]!) registers[index] = rank;
+}
+
+/** Returns the sketch of the keys that are in any of these. They have the same size, or are empty. */
+export function unionOf(sketches: readonly Uint8Array[]): Uint8Array {
+  const union = new Uint8Array(sketches.find(({ length }) => length > 0)?.length ?? 0);
+  for (const registers of sketches) {
+    for (let index = 0; index < registers.length; index += 1)
+      union[index] = Math.max(union[index]!, registers[index]!);
   }
+  return union;
 }
 
 export function estimateOf(registers: Uint8Array): number {
@@ -80,12 +67,6 @@ export function estimateOf(registers: Uint8Array): number {
   }
   const raw = ((0.7213 / (1 + 1.079 / length)) * length * length) / sum;
   return Math.round(raw <= 2.5 * length && zeros > 0 ? length * Math.log(length / zeros) : raw);
-}
-
-function raise(registers: Uint8Array, others: Uint8Array): void {
-  for (let index = 0; index < REGISTERS; index += 1) {
-    if (others[index]! > registers[index]!) registers[index] = others[index]!;
-  }
 }
 
 /** FNV-1a over pairs of UTF-16 code units. The finalizer of MurmurHash3 makes all bits depend on all units. */

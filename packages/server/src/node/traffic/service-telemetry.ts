@@ -130,6 +130,7 @@ export class PolicyCounts {
 }
 
 interface WatchedPolicy {
+  readonly name: string;
   readonly own: PolicyCounts;
   /** Receives its events: `own`, or the counters of all other policies. */
   counts: PolicyCounts;
@@ -140,9 +141,9 @@ interface WatchedPolicy {
   overflows: number;
 }
 
-function watch(facts: PolicyFacts): WatchedPolicy {
+function watch(name: string, facts: PolicyFacts): WatchedPolicy {
   const own = new PolicyCounts(facts);
-  return { own, counts: own, traffic: undefined, requests: 0, overflows: 0 };
+  return { name, own, counts: own, traffic: undefined, requests: 0, overflows: 0 };
 }
 
 /** Counts the events of the library in memory. */
@@ -154,7 +155,7 @@ export class ServiceTelemetry implements Telemetry {
   readonly circuits: StoreCircuits;
   readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #unknown = watch(factsOf({ limits: [] }, "local"));
+  readonly #unknown = watch("", factsOf({ limits: [] }, "local"));
   readonly #busiest = new BusiestPolicies();
   /** Counts for the policies without series of their own. Undefined until there is one. */
   #others: PolicyCounts | undefined;
@@ -190,7 +191,7 @@ export class ServiceTelemetry implements Telemetry {
       this.#busiest.delete(name);
       return;
     }
-    const policy = this.policies.get(name) ?? watch(facts);
+    const policy = this.policies.get(name) ?? watch(name, facts);
     if (!this.policies.has(name)) this.#busiest.add(name);
     this.policies.set(name, policy);
     policy.own.facts = facts;
@@ -200,9 +201,7 @@ export class ServiceTelemetry implements Telemetry {
   /** Call this every ten seconds. */
   rotate(): void {
     this.keys.rotate();
-    const tallies = [...this.policies].flatMap(
-      ([name, { traffic }]) => traffic?.rotate(this.rotated && name) ?? [],
-    );
+    const tallies = [...this.policies.values()].flatMap(({ traffic }) => traffic?.rotate() ?? []);
     this.rotated?.(tallies);
     this.#rotations += 1;
     if (this.#rotations % ROTATIONS_PER_ROUND !== 0) return;
@@ -213,9 +212,9 @@ export class ServiceTelemetry implements Telemetry {
     }
   }
 
-  /** Returns the traffic since the last rotation. */
-  *tallies(): Steps<PolicyTally[]> {
-    const all = yield* mapSteps([...this.policies], ([name, { traffic }]) => traffic?.tally(name));
+  /** Returns the traffic since the last rotation, or that of the last minute. */
+  *tallies(period: "tally" | "lastMinute" = "tally"): Steps<PolicyTally[]> {
+    const all = yield* mapSteps([...this.policies.values()], ({ traffic }) => traffic?.[period]());
     return all.filter((one) => one !== undefined);
   }
 
@@ -248,14 +247,10 @@ export class ServiceTelemetry implements Telemetry {
     const { key } = decision;
     const hash = hashOf(key);
     const traffic = trafficOf(policy);
-    const { keys, outcomes, top } = traffic;
     this.keys.addHash(hash);
-    keys?.addHash(hash);
-    if (IS_DEGRADED[index]) outcomes.degraded += 1;
-    if (decision.allowed) {
-      outcomes.allowed += 1;
-      top?.mostUsed.add(key, hash, cost);
-    } else {
+    if (IS_DEGRADED[index]) traffic.outcomes.degraded += 1;
+    if (decision.allowed) traffic.allow(key, hash, cost);
+    else {
       traffic.deny(key, hash, REASONS[index] ?? decision.limitName, cost);
       this.denialLog?.add(decision, byUnit ?? cost);
     }
@@ -271,11 +266,7 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   alsoCharged(policy: string, key: string, cost: number): void {
-    const { keys, outcomes, top } = trafficOf(this.#find(policy));
-    const hash = hashOf(key);
-    keys?.addHash(hash);
-    outcomes.allowed += 1;
-    top?.mostUsed.add(key, hash, cost);
+    trafficOf(this.#find(policy)).allow(key, hashOf(key), cost);
   }
 
   quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
@@ -283,7 +274,8 @@ export class ServiceTelemetry implements Telemetry {
     policy.requests += allowed + denied;
     policy.counts.quota.allowed += allowed;
     policy.counts.quota.denied += denied;
-    trafficOf(policy).addQuota(key, { allowed, denied });
+    if (allowed > 0) trafficOf(policy).allow(key, hashOf(key), allowed, allowed);
+    if (denied > 0) trafficOf(policy).deny(key, hashOf(key), "(quota)", 1, denied);
   }
 
   candidateDecided(decision: Decision): void {
@@ -372,6 +364,6 @@ export class ServiceTelemetry implements Telemetry {
 }
 
 function trafficOf(policy: WatchedPolicy): Traffic {
-  policy.traffic ??= new Traffic(policy.counts === policy.own);
+  policy.traffic ??= new Traffic(policy.name, policy.counts === policy.own);
   return policy.traffic;
 }

@@ -1,26 +1,35 @@
-// The traffic of a policy in some period, as the history keeps it. Tallies can be added in any order.
+// The traffic of a policy in some period, for the status and the history. Tallies can be added in any order.
 
-import { estimateOf } from "./distinct-keys.ts";
-import type { KeyDenials } from "./top-keys.ts";
+import { estimateOf, unionOf } from "./distinct-keys.ts";
 
-/** The most keys of a tally, by denials and by units. */
+/** The most keys of a tally in the history, by denials and by units. */
 export const TALLY_KEYS = { denied: 20, used: 10 };
 /** Callers may name their own limits, so the names are bounded. */
-export const MAX_LIMIT_NAMES = 16;
-export const OTHER_LIMITS = "(other)";
+const MAX_LIMIT_NAMES = 16;
+const OTHER_LIMITS = "(other)";
+
+/** The denials of a key. `limitName` is chosen by vote(); `lead` is its lead. */
+export interface KeyDenials {
+  readonly limitName: string;
+  readonly lead: number;
+  /** Of the last denial by that limit, in its unit. */
+  readonly cost: number;
+}
 
 export interface KeyTally {
   readonly key: string;
   readonly units: number;
   readonly allowed: number;
   readonly denied: number;
-  /** Absent if 0, to save bytes. */
+  /** These two are absent if 0, to save bytes. */
   readonly shadowDenied?: number | undefined;
+  readonly candidateDenied?: number | undefined;
   /** The units and the denials of both kinds, less what `trimKeys` has subtracted. */
   readonly useScore: number;
   readonly denialScore: number;
-  /** The recorder sets `sinceMs`. */
-  readonly denials?: (KeyDenials & { readonly sinceMs: number }) | undefined;
+  readonly denials?: KeyDenials | undefined;
+  /** The start of the ten seconds with its first denial. Only the history sets it. */
+  readonly sinceMs?: number | undefined;
 }
 
 export interface PolicyTally {
@@ -31,9 +40,35 @@ export interface PolicyTally {
   readonly candidateDenied: number;
   readonly shadowDenied?: number;
   readonly deniedBy: readonly (readonly [limitName: string, count: number])[];
-  /** See DistinctKeys.smallSketch(). Empty for a policy without details. */
+  /** The distinct keys, by sketchToText(). Empty for a policy without details. */
   readonly sketch: string;
   readonly keys: readonly KeyTally[];
+}
+
+export function emptyTally(policy: string): PolicyTally {
+  return { policy, ...noOutcomes(), deniedBy: [], sketch: "", keys: [] };
+}
+
+export function noOutcomes() {
+  return { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0, shadowDenied: 0 };
+}
+
+/** Adds to the denials of a limit, or to those of all other limits if there are too many names. */
+export function countDenials(
+  deniedBy: Map<string, number>,
+  limitName: string,
+  count: number,
+): void {
+  const name =
+    deniedBy.has(limitName) || deniedBy.size < MAX_LIMIT_NAMES ? limitName : OTHER_LIMITS;
+  deniedBy.set(name, (deniedBy.get(name) ?? 0) + count);
+}
+
+/** Finds the limit of most denials, by the majority vote of Boyer and Moore. */
+export function vote(earlier: KeyDenials, later: KeyDenials): KeyDenials {
+  if (earlier.limitName === later.limitName) return { ...later, lead: earlier.lead + later.lead };
+  const lead = earlier.lead - later.lead;
+  return lead >= 0 ? { ...earlier, lead } : { ...later, lead: -lead };
 }
 
 export function groupBy<Item>(items: readonly Item[], nameOf: (item: Item) => string): Item[][] {
@@ -48,15 +83,8 @@ export function sumOf<Item>(items: readonly Item[], count: (item: Item) => numbe
 export function addTallies(all: readonly PolicyTally[]): PolicyTally {
   if (all.length === 1) return all[0]!;
   const deniedBy = new Map<string, number>();
-  for (const [own, count] of all.flatMap((one) => one.deniedBy)) {
-    const name = deniedBy.has(own) || deniedBy.size < MAX_LIMIT_NAMES ? own : OTHER_LIMITS;
-    deniedBy.set(name, (deniedBy.get(name) ?? 0) + count);
-  }
-  const registers: number[] = [];
-  for (const { sketch } of all) {
-    for (let index = 0; index < sketch.length; index += 1)
-      registers[index] = Math.max(registers[index] ?? 0, sketch.charCodeAt(index));
-  }
+  for (const [name, count] of all.flatMap((one) => one.deniedBy))
+    countDenials(deniedBy, name, count);
   const keys = all.flatMap((one) => one.keys);
   return {
     policy: all[0]!.policy,
@@ -66,30 +94,23 @@ export function addTallies(all: readonly PolicyTally[]): PolicyTally {
     candidateDenied: sumOf(all, (one) => one.candidateDenied),
     shadowDenied: sumOf(all, (one) => one.shadowDenied ?? 0),
     deniedBy: [...deniedBy],
-    sketch: String.fromCharCode(...registers),
+    sketch: sketchToText(unionOf(all.map(({ sketch }) => sketchFromText(sketch)))),
     keys: groupBy(keys, (one) => one.key).map((same) => same.reduce(addKeys)),
   };
 }
 
 export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
-  let denials = a.denials ?? b.denials;
-  if (a.denials && b.denials) {
-    const [most, least] = a.denials.lead > b.denials.lead ? [a, b] : [b, a];
-    const { limitName, lead } = most.denials!;
-    const sign = limitName === least.denials!.limitName ? 1 : -1;
-    const sinceMs = Math.min(a.denials.sinceMs, b.denials.sinceMs);
-    const { cost } = b.denials.limitName === limitName ? b.denials : a.denials;
-    denials = { limitName, lead: lead + sign * least.denials!.lead, cost, sinceMs };
-  }
   return {
     key: a.key,
     units: a.units + b.units,
     allowed: a.allowed + b.allowed,
     denied: a.denied + b.denied,
     shadowDenied: (a.shadowDenied ?? 0) + (b.shadowDenied ?? 0) || undefined,
+    candidateDenied: (a.candidateDenied ?? 0) + (b.candidateDenied ?? 0) || undefined,
     useScore: a.useScore + b.useScore,
     denialScore: a.denialScore + b.denialScore,
-    denials,
+    denials: a.denials && b.denials ? vote(a.denials, b.denials) : (a.denials ?? b.denials),
+    sinceMs: a.sinceMs && b.sinceMs ? Math.min(a.sinceMs, b.sinceMs) : (a.sinceMs ?? b.sinceMs),
   };
 }
 
@@ -101,7 +122,9 @@ export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTal
   const denied = tally.keys
     .filter((one) => one.denied > 0 || one.shadowDenied)
     .sort((a, b) => b.denialScore - a.denialScore || b.denied - a.denied);
-  const used = tally.keys.toSorted((a, b) => b.useScore - a.useScore || b.units - a.units);
+  const used = tally.keys
+    .filter((one) => one.units > 0)
+    .sort((a, b) => b.useScore - a.useScore || b.units - a.units);
   const kept = new Set([...denied.slice(0, most.denied), ...used.slice(0, most.used)]);
   const keys = Array.from(kept, (one) => ({
     ...one,
@@ -111,6 +134,40 @@ export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTal
   return { ...tally, keys };
 }
 
-export function distinctKeysOf({ sketch }: Pick<PolicyTally, "sketch">): number {
-  return sketch === "" ? 0 : estimateOf(Buffer.from(sketch, "latin1").map((code) => code - 48));
+/** The counts by which keys are ranked. */
+export const KEY_COUNTS = ["denied", "units", "candidateDenied", "shadowDenied"] as const;
+export type KeyCountName = (typeof KEY_COUNTS)[number];
+
+/** Returns the keys with the highest count of a kind; by default as many as the answers show. */
+export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 20): KeyTally[] {
+  return keys
+    .filter((one) => one[count])
+    .sort((a, b) => b[count]! - a[count]! || (a.key < b.key ? -1 : 1))
+    .slice(0, most);
+}
+
+/** Returns the figures that the status and the history both show. */
+export function totalsOf(tally: PolicyTally) {
+  const { allowed, denied, degraded, candidateDenied, shadowDenied = 0 } = tally;
+  return {
+    allowed,
+    denied,
+    degraded,
+    candidateDenied,
+    shadowDenied,
+    distinctKeys: distinctKeysOf(tally),
+  };
+}
+
+export function distinctKeysOf({ sketch }: PolicyTally): number {
+  return sketch === "" ? 0 : estimateOf(sketchFromText(sketch));
+}
+
+/** Each register becomes a character, from "0" upwards. */
+export function sketchToText(registers: Uint8Array): string {
+  return String.fromCharCode(...registers.map((rank) => rank + 48));
+}
+
+function sketchFromText(text: string): Uint8Array {
+  return Buffer.from(text, "latin1").map((code) => code - 48);
 }

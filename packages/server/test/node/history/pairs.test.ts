@@ -122,6 +122,27 @@ test("peers that share a directory count its steps once", async (context) => {
   });
 });
 
+test("each of three peers shows the history of all", async (context) => {
+  const { timers } = createClock(at("03:00"));
+  const policies = { api: POLICIES.api! };
+  const start = (members: string[]) =>
+    startRecording(
+      context,
+      { policies, coordination: "gossip", ...gossipWith({ members }) },
+      timers,
+    );
+  const first = await start([]);
+  const members = [`127.0.0.1:${first.service.addresses.peers?.port}`];
+  const nodes = [first, await start(members), await start(members)];
+  for (const node of nodes) for (let count = 0; count < 10; count += 1) await node.check("a", 0);
+  await eventually(async () => {
+    for (const node of nodes) {
+      const { policies: shown, gaps } = await node.history();
+      assert.deepEqual([shown[0]!.allowed, gaps], [30, []]);
+    }
+  });
+});
+
 test("a damaged step in Redis is reported and replaced", {
   skip: withoutRedis,
 }, async (context) => {

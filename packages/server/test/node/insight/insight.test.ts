@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { hashOf } from "../../../src/node/traffic/distinct-keys.ts";
-import { highestCounts, TopKeys } from "../../../src/node/traffic/top-keys.ts";
+import { addKeys } from "../../../src/node/traffic/tally.ts";
+import { TopKeys } from "../../../src/node/traffic/top-keys.ts";
 import { startNode } from "../../doors/admin/support.ts";
 import { createHttpClient, createManualTimers, POLICIES } from "../../service-support.ts";
 
@@ -13,20 +14,32 @@ test("heavy keys are found among 200,000 others, and never counted too high", ()
     add(`rare:${index}`);
     if (index % 10 === 0) add(`heavy:${(index / 10) % 20}`);
   }
-  assert.equal(top.list().length, 512);
-  for (const { key, count } of highestCounts(top.list(), 20)) {
+  assert.equal(top.highest(1_000).length, 512);
+  for (const key of top.highest(20)) {
+    const { count } = top.find(key, hashOf(key));
     assert.ok(key.startsWith("heavy:") && count > 950 && count <= 1_000, `${key} ${count}`);
   }
 });
 
 test("a key has the limit of most of its denials, over all intervals and nodes", () => {
-  const parts = [3, 4, 2].map((count) => ({
+  const parts = [3, 4, 2].map((count) => {
+    const denials = { limitName: count === 4 ? "daily" : "burst", lead: count, cost: 1 };
+    return {
+      key: "a",
+      units: 0,
+      allowed: 0,
+      denied: count,
+      useScore: 0,
+      denialScore: count,
+      denials,
+    };
+  });
+  assert.partialDeepStrictEqual(addKeys(addKeys(parts[0]!, parts[1]!), parts[2]!), {
     key: "a",
-    count,
-    limitName: count === 4 ? "daily" : "burst",
-  }));
-  assert.deepEqual(highestCounts(parts, 1), [{ key: "a", count: 9, limitName: "burst" }]);
-  assert.equal(highestCounts(parts.slice(0, 2), 1)[0]!.limitName, "daily");
+    denied: 9,
+    denials: { limitName: "burst" },
+  });
+  assert.equal(addKeys(parts[0]!, parts[1]!).denials!.limitName, "daily");
 });
 
 test("keys leave the lists after a minute", async (context) => {

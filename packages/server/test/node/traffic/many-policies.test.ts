@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { showTraffic } from "../../../src/node/insight/status.ts";
 import { MAX_OWN_SERIES } from "../../../src/node/traffic/busiest-policies.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
-import { addTraffic } from "../../../src/node/traffic/traffic.ts";
 import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
@@ -110,8 +110,8 @@ test("the status has the last minute of every policy, and the keys of the busies
   const minutes = [];
   for (let minute = 0; minute < 3; minute += 1) {
     node.deny(LAST, 10);
-    const report = node.telemetry.policies.get(LAST)!.traffic!.report();
-    const { denied, mostDenied, distinctKeys } = addTraffic(LAST, [report]);
+    const tally = node.telemetry.policies.get(LAST)!.traffic!.lastMinute()!;
+    const { denied, mostDenied, distinctKeys } = showTraffic(tally);
     minutes.push([denied, mostDenied.length, distinctKeys]);
     node.passMinute();
   }
