@@ -77,4 +77,5 @@ export {
   type ReserveHints,
   requestError,
 } from "./policy/request.ts";
+export { type CountedFeature, type CounterName, listCounters } from "./ports/counters.ts";
 export { DEGRADED_MODES, REMAINING_BOUNDS } from "./ports/telemetry.ts";

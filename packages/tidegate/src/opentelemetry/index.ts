@@ -76,14 +76,13 @@ export function openTelemetry(options: OpenTelemetryOptions): Telemetry {
       if (operation !== "ping")
         seriesOf("redis_operations_total", { operation, status }).value += 1;
     },
-    evicted: (policy) => add("memory_evictions_total", policy),
-    overflowed(policy) {
-      add("memory_overflow_total", policy);
-      if (!hasOverflowed) warned(memoryFull(policy));
+    count(name, policy) {
+      add(`${name}_total`, policy);
+      if (name !== "memory_overflow" || hasOverflowed) return;
       hasOverflowed = true;
+      warned(memoryFull(policy));
     },
     leased: ({ policy, kind, units }) => add("lease_units_total", policy, { event: kind }, units),
-    leaseAwaited: (policy) => add("lease_waits_total", policy),
     answeredLate: ({ policy }) => add("late_answers_total", policy),
     gossipWatched: (status) => watchGossip(meter, status),
   };

@@ -1,6 +1,7 @@
 // The series under one value of the label `policy`.
 
 import type { Decision, Source } from "../decision.ts";
+import { listCounters } from "../ports/counters.ts";
 import { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";
 import type { SeriesOf } from "./instruments.ts";
 
@@ -10,8 +11,7 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
   const hits = of("hits_total");
   const soft = of("soft_limited_total");
   const near = of("near_limit_total");
-  of("memory_evictions_total");
-  of("memory_overflow_total");
+  for (const [name, { needs }] of listCounters()) if (needs === undefined) of(`${name}_total`);
   // OpenTelemetry has no observable histogram. These gauges are the series that Prometheus stores for one.
   const buckets = REMAINING_BOUNDS.map((le) => of("token_bucket_size_bucket", { le: `${le}` }));
   const lastBucket = of("token_bucket_size_bucket", { le: "+Inf" });

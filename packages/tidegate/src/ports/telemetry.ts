@@ -17,17 +17,16 @@ export interface Telemetry {
   adapted?(policy: string, key: string, adaptation: Adaptation): void;
   /** The store was called: "evalsha", "eval" or "ping". */
   storeCalled?(operation: string, status: "ok" | "error"): void;
-  /** The memory store evicted a key that was not being limited, to stay within `maxBytes`. */
-  evicted?(policy: string): void;
   /**
-   * The memory store had no room for a new key, since all sampled keys were being limited. Such keys share 65,536
-   * counts. If no telemetry of the store has this method, the store emits one process warning.
+   * An event of a policy that is only counted. Its metric is `rate_limiter_NAME_total`.
+   * - "memory_evictions": the memory store evicted a key that was not being limited, to stay within `maxBytes`.
+   * - "memory_overflow": it had no room for a new key, since all sampled keys were being limited. Such keys share
+   *   65,536 counts. If no telemetry of the store has this method, the store emits one process warning.
+   * - "lease_waits": a check waits for a lease, because this node has too few units of its key.
    */
-  overflowed?(policy: string): void;
+  count?(name: "memory_evictions" | "memory_overflow" | "lease_waits", policy: string): void;
   /** A lease was granted, given back or lost. */
   leased?(event: LeaseEvent): void;
-  /** A check waits for a lease, because this node has too few units of its key. */
-  leaseAwaited?(policy: string): void;
   /**
    * Called once by each limiter with leases. `unitsHeld` adds up the units of all leases, by policy. It yields the
    * sums so far after every 1,000 keys, so that its caller can let checks run in between; the last sums are the total.

@@ -188,7 +188,7 @@ test("full memory keeps the common bucket, and idle keys are swept", async () =>
   const store = memoryStore({ clock, maxBytes: 5_000 });
   const { limiter } = createTestLimiter(
     { api: { limits: [SHARE] } },
-    { clock, store, telemetry: { overflowed() {} } },
+    { clock, store, telemetry: { count() {} } },
   );
   const decisions = await limiter.checkAll(Array.from({ length: 250 }, (_, key) => of(`${key}`)));
   assert.equal(decisions.filter(({ allowed }) => allowed).length, 200);

@@ -1,6 +1,6 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
-import { DEGRADED_MODES } from "tidegate/validation";
+import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/validation";
 import { lastOf, type Timers } from "../../base/timers.ts";
 import { SOURCES } from "../../calls/results.ts";
 import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
@@ -9,6 +9,7 @@ import {
   isStored,
   LEASE_EVENTS,
   type PolicyCounts,
+  type PolicyFacts,
   type ServiceTelemetry,
 } from "./service-telemetry.ts";
 
@@ -18,6 +19,7 @@ export async function* trafficMetrics(
 ): AsyncGenerator<Metric> {
   const series = telemetry.series();
   yield* requestMetrics(telemetry, series);
+  yield* counterMetrics(series);
   yield* failureMetrics(telemetry, series);
   yield* adaptiveMetrics(series);
   const held = new Map<PolicyCounts | undefined, number>();
@@ -37,36 +39,6 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
     type: "counter",
     samples: Array.from(policies).flatMap(requestSamples),
   };
-  yield ofPolicies(
-    policies,
-    "rate_limiter_hits_total",
-    "Requests that were denied.",
-    ({ denied }) => denied.reduce((sum, count) => sum + count, 0),
-  );
-  yield ofPolicies(
-    policies,
-    "rate_limiter_soft_limited_total",
-    "Requests that were admitted above a soft limit.",
-    ({ softLimited, facts }) => ifAny(softLimited, facts.soft),
-  );
-  yield ofPolicies(
-    policies,
-    "rate_limiter_near_limit_total",
-    "Requests that left a limit at or above the nearLimit of the policy.",
-    ({ nearLimit }) => nearLimit,
-  );
-  yield ofPolicies(
-    policies,
-    "rate_limiter_shadow_denied_total",
-    "Requests that were admitted only because the policy is in shadow mode.",
-    ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.shadow),
-  );
-  yield ofPolicies(
-    policies,
-    "rate_limiter_candidate_denied_total",
-    "Requests that the candidate of the policy would have denied.",
-    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
-  );
   yield {
     name: "rate_limiter_active_clients",
     help: "Different keys checked on this node in the last 60 to 70 seconds, estimated (standard error 1.6 %).",
@@ -81,18 +53,6 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
       return histogramSamples({ policy }, remaining);
     }),
   };
-  yield ofPolicies(
-    policies,
-    "rate_limiter_memory_evictions_total",
-    "Keys evicted from the full memory store. Keys that are being limited stay.",
-    ({ evictions }) => evictions,
-  );
-  yield ofPolicies(
-    policies,
-    "rate_limiter_memory_overflow_total",
-    "Checks of new keys counted in a shared bucket, because the memory was full of keys being limited.",
-    ({ overflows }) => overflows,
-  );
 }
 
 /**
@@ -110,23 +70,22 @@ function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCou
   });
 }
 
-/** Creates a counter with one series per policy. `read` returns undefined for a policy without a series. */
-function ofPolicies(
-  policies: CountsByLabel,
-  name: string,
-  help: string,
-  read: (counts: PolicyCounts) => number | undefined,
-): Metric {
-  const samples = Array.from(policies).flatMap(([policy, counts]) => {
-    const value = read(counts);
-    return value === undefined ? [] : [{ labels: { policy }, value }];
-  });
-  return { name, help, type: "counter", samples };
-}
+const HAS_FEATURE: Readonly<Record<CountedFeature, (facts: PolicyFacts) => boolean>> = {
+  soft: (facts) => facts.soft,
+  shadow: (facts) => facts.shadow,
+  candidate: (facts) => facts.hasCandidate === true,
+  store: isStored,
+  lease: (facts) => facts.source === "lease",
+};
 
 /** Omits the series of a policy that cannot have such events, unless one was counted. */
-function ifAny(count: number, isPossible: boolean): number | undefined {
-  return isPossible || count !== 0 ? count : undefined;
+function* counterMetrics(policies: CountsByLabel): Generator<Metric> {
+  for (const [name, { help, needs }] of listCounters()) {
+    const samples = Array.from(policies)
+      .filter(([, { totals, facts }]) => totals[name] > 0 || !needs || HAS_FEATURE[needs](facts))
+      .map(([policy, { totals }]) => ({ labels: { policy }, value: totals[name] }));
+    yield { name: `rate_limiter_${name}_total`, help, type: "counter", samples };
+  }
 }
 
 function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): Generator<Metric> {
@@ -161,12 +120,6 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
       });
     }),
   };
-  yield ofPolicies(
-    policies,
-    "rate_limiter_late_answers_total",
-    "Requests that the store admitted after their deadline. Their units stay charged.",
-    ({ lateAnswers, facts }) => ifAny(lateAnswers, isStored(facts)),
-  );
 }
 
 function* adaptiveMetrics(policies: CountsByLabel): Generator<Metric> {
@@ -210,12 +163,6 @@ function* leaseMetrics(
     type: "counter",
     samples: ofEvents(({ leaseUnits }) => leaseUnits),
   };
-  yield ofPolicies(
-    policies,
-    "rate_limiter_lease_waits_total",
-    "Requests that waited for a lease. Memory decided all other requests with the source lease.",
-    ({ leaseWaits, facts }) => ifAny(leaseWaits, facts.source === "lease"),
-  );
   yield {
     name: "rate_limiter_lease_held_units",
     help: "Leased units that this node can still spend.",

@@ -18,7 +18,12 @@ import type {
   Warning,
 } from "tidegate";
 import { isCounted } from "tidegate";
-import { DEGRADED_MODES, REMAINING_BOUNDS } from "tidegate/validation";
+import {
+  type CounterName,
+  DEGRADED_MODES,
+  listCounters,
+  REMAINING_BOUNDS,
+} from "tidegate/validation";
 import { mapSteps, type Steps } from "../../base/timers.ts";
 import type { Overload } from "../../calls/overload.ts";
 import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
@@ -104,23 +109,17 @@ export class PolicyCounts {
   facts: PolicyFacts;
   /** Requests that Envoys have decided by their quotas. */
   readonly quota = { allowed: 0, denied: 0 };
-  candidateDenied = 0;
+  readonly totals = Object.fromEntries(listCounters().map(([name]) => [name, 0])) as Record<
+    CounterName,
+    number
+  >;
   /** One counter per source, in the order of SOURCES; so is `denied`. */
   readonly allowed = new Float64Array(SOURCES.length);
   readonly denied = new Float64Array(SOURCES.length);
   readonly remaining = new PlainHistogram(REMAINING_BOUNDS);
-  softLimited = 0;
-  nearLimit = 0;
-  shadowDenied = 0;
-  evictions = 0;
-  overflows = 0;
-  /** Requests that the store admitted after their deadline. */
-  lateAnswers = 0;
   /** Lease events, and below them their units, in the order of LEASE_EVENTS. */
   readonly leases = new Float64Array(LEASE_EVENTS.length);
   readonly leaseUnits = new Float64Array(LEASE_EVENTS.length);
-  /** Checks that waited for a lease. */
-  leaseWaits = 0;
   /** The adaptive limit that received the last answer. */
   adaptation: Adaptation | undefined;
 
@@ -240,8 +239,8 @@ export class ServiceTelemetry implements Telemetry {
     const bySource = decision.allowed ? counts.allowed : counts.denied;
     const index = SOURCE_INDEX[decision.source];
     bySource[index] = bySource[index]! + 1;
-    if (decision.soft) counts.softLimited += 1;
-    if (decision.nearLimit) counts.nearLimit += 1;
+    if (decision.soft) counts.totals.soft_limited += 1;
+    if (decision.nearLimit) counts.totals.near_limit += 1;
     if (decision.shadow) this.#shadowed(decision);
     counts.remaining.observe(decision.remaining);
     const { key } = decision;
@@ -251,6 +250,7 @@ export class ServiceTelemetry implements Telemetry {
     if (IS_DEGRADED[index]) traffic.outcomes.degraded += 1;
     if (decision.allowed) traffic.allow(key, hash, cost);
     else {
+      counts.totals.hits += 1;
       traffic.deny(key, hash, REASONS[index] ?? decision.limitName, cost);
       this.denialLog?.add(decision, byUnit ?? cost);
     }
@@ -260,7 +260,7 @@ export class ServiceTelemetry implements Telemetry {
   #shadowed(decision: Decision): void {
     for (const part of decision.parts ?? [decision]) {
       if (!part?.shadow) continue;
-      this.#countsOf(part.policy).shadowDenied += 1;
+      this.count("shadow_denied", part.policy);
       trafficOf(this.#find(part.policy)).wouldDeny("shadowDenied", part.key);
     }
   }
@@ -281,7 +281,7 @@ export class ServiceTelemetry implements Telemetry {
   candidateDecided(decision: Decision): void {
     const { policy, key, allowed } = decision;
     if (allowed || !isCounted(decision)) return;
-    this.#countsOf(policy).candidateDenied += 1;
+    this.count("candidate_denied", policy);
     trafficOf(this.#find(policy)).wouldDeny("candidateDenied", key);
   }
 
@@ -298,13 +298,10 @@ export class ServiceTelemetry implements Telemetry {
     calls[status] += 1;
   }
 
-  evicted(policy: string): void {
-    this.#countsOf(policy).evictions += 1;
-  }
-
-  overflowed(policy: string): void {
-    this.#find(policy).overflows += 1;
-    this.#countsOf(policy).overflows += 1;
+  count(name: CounterName, policy: string): void {
+    const watched = this.#find(policy);
+    watched.counts.totals[name] += 1;
+    if (name === "memory_overflow") watched.overflows += 1;
   }
 
   circuitChanged(change: CircuitChange): void {
@@ -320,18 +317,14 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   answeredLate(decision: Decision): void {
-    this.#countsOf(decision.policy).lateAnswers += 1;
+    this.count("late_answers", decision.policy);
   }
 
   leased({ policy, kind, units }: LeaseEvent): void {
-    const counts = this.#countsOf(policy);
+    const counts = this.#find(policy).counts;
     const index = LEASE_EVENTS.indexOf(kind);
     counts.leases[index] = counts.leases[index]! + 1;
     counts.leaseUnits[index] = counts.leaseUnits[index]! + units;
-  }
-
-  leaseAwaited(policy: string): void {
-    this.#countsOf(policy).leaseWaits += 1;
   }
 
   leasesHeld(unitsHeld: () => Iterable<ReadonlyMap<string, number>>): void {
@@ -348,10 +341,6 @@ export class ServiceTelemetry implements Telemetry {
 
   gossipWatched(status: () => GossipStatus): void {
     if (this.#listeners.gossip !== undefined) this.#listeners.gossip.counts.status = status;
-  }
-
-  #countsOf(name: string): PolicyCounts {
-    return this.#find(name).counts;
   }
 
   /** Most requests use the same policy as the one before, so the last lookup is cached. */

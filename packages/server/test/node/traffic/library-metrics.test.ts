@@ -64,11 +64,11 @@ function sendEvents(telemetry: Telemetry): void {
   const adaptation = { normal: 7, high: 9, targetMs: 1, unloadedMs: undefined, isStarved: false };
   telemetry.adapted!("api", "ada", adaptation);
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
-  telemetry.evicted!("api");
-  telemetry.overflowed!("trial");
+  telemetry.count!("memory_evictions", "api");
+  telemetry.count!("memory_overflow", "trial");
   telemetry.leased!({ policy: "api", kind: "granted", units: 40 });
   telemetry.leased!({ policy: "api", kind: "expired", units: 3 });
-  telemetry.leaseAwaited!("api");
+  telemetry.count!("lease_waits", "api");
   telemetry.answeredLate!(decisionWith());
   telemetry.circuitChanged!(change("a:1", "open"));
   telemetry.circuitChanged!(change("a:1", "closed", 100));
@@ -143,7 +143,7 @@ test("each warning arrives once, and names Redis or the address of the service",
       telemetry.circuitChanged(change(node, state));
   for (const policy of ["api", "login"]) {
     telemetry.shed();
-    telemetry.overflowed(policy);
+    telemetry.count("memory_overflow", policy);
   }
   telemetry.warned({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
   const expected = [

@@ -12,7 +12,7 @@ test("full memory is logged once, and once when there is room again", () => {
   const look = createMemoryLog(log, telemetry);
   look();
   for (let turn = 0; turn < 3; turn += 1) {
-    telemetry.overflowed("login");
+    telemetry.count("memory_overflow", "login");
     look();
   }
   look();

@@ -162,7 +162,7 @@ test("policies with leases have lease metrics from the start", async () => {
   telemetry.leased({ policy: "hot", kind: "returned", units: 4 });
   telemetry.leased({ policy: "hot", kind: "expired", units: 3 });
   telemetry.leased({ policy: "nope", kind: "granted", units: 1 });
-  telemetry.leaseAwaited("hot");
+  telemetry.count("lease_waits", "hot");
   assert.deepEqual(await leaseSeries(), {
     'rate_limiter_lease_events_total{policy="hot",event="granted"}': 2,
     'rate_limiter_lease_events_total{policy="hot",event="returned"}': 1,
@@ -180,8 +180,8 @@ test("an unknown policy creates no series", async () => {
   const before = Object.keys(await flagSeries(telemetry));
   for (let index = 0; index < 100; index += 1) {
     telemetry.decided(decisionWith({ policy: `unknown-${index}`, allowed: false, soft: true }));
-    telemetry.evicted(`unknown-${index}`);
-    telemetry.overflowed("__proto__");
+    telemetry.count("memory_evictions", `unknown-${index}`);
+    telemetry.count("memory_overflow", "__proto__");
   }
   telemetry.decided(decisionWith({ allowed: false }));
   assert.deepEqual(Object.keys(await flagSeries(telemetry)), before);

@@ -129,7 +129,7 @@ export class LeaseKeeper {
     const queue = store.queueOf(policy, key);
     const call = new PendingCall(this.#deadlineOf(deadlineMs), kind, request, queue);
     if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
-    else telemetry?.leaseAwaited?.(withoutUnit(policy.name));
+    else telemetry?.count?.("lease_waits", withoutUnit(policy.name));
     return call;
   }
 

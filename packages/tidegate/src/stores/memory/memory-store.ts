@@ -107,7 +107,8 @@ export class InMemory implements MemoryStore {
     this.#sweepSlots = sweepSlots;
     this.keys = new KeySpace(maxBytes, random, sweepSlots, {
       evicted: (policy) => {
-        for (const telemetry of this.#listeners.all) telemetry.evicted?.(withoutUnit(policy));
+        for (const telemetry of this.#listeners.all)
+          telemetry.count?.("memory_evictions", withoutUnit(policy));
       },
       overflowed: (policy) => this.#overflowed(withoutUnit(policy)),
     });
@@ -130,8 +131,8 @@ export class InMemory implements MemoryStore {
 
   #overflowed(policy: string): void {
     const { all } = this.#listeners;
-    for (const telemetry of all) telemetry.overflowed?.(policy);
-    if (this.#hasWarned || all.some(({ overflowed }) => overflowed !== undefined)) return;
+    for (const telemetry of all) telemetry.count?.("memory_overflow", policy);
+    if (this.#hasWarned || all.some(({ count }) => count !== undefined)) return;
     this.#hasWarned = true;
     emitWarning(memoryFull(policy));
   }

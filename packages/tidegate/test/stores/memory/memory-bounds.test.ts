@@ -37,11 +37,9 @@ function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
   const store = memoryStore({ clock, maxBytes, random: createSeededRandom() });
   const told = { evicted: 0, overflowed: 0 };
   const telemetry = {
-    evicted() {
-      told.evicted += 1;
-    },
-    overflowed() {
-      told.overflowed += 1;
+    count(name: string) {
+      if (name === "memory_evictions") told.evicted += 1;
+      if (name === "memory_overflow") told.overflowed += 1;
     },
   };
   return { ...createTestLimiter(policies, { clock, store, telemetry }), store, told };

@@ -18,7 +18,7 @@ const windowOf = (days: number) => {
 function createStore(keys: number) {
   const clock = createManualClock();
   const store = memoryStore({ clock, maxBytes: roomFor(keys), random: createSeededRandom(1) });
-  store.attach({ overflowed: () => {} });
+  store.attach({ count: () => {} });
   const block = (key: string) => {
     return store.run({ kind: "block", part: { policy: fast, key, cost: 0 }, forUs: 60_000_000 });
   };

@@ -25,11 +25,9 @@ function createBounded(keys: number, clock: Clock) {
   const told = { evicted: 0, overflowed: 0 };
   const store = memoryStore({ maxBytes: roomFor(keys), clock, random: createSeededRandom() });
   store.attach({
-    evicted: () => {
-      told.evicted += 1;
-    },
-    overflowed: () => {
-      told.overflowed += 1;
+    count(name: string) {
+      if (name === "memory_evictions") told.evicted += 1;
+      if (name === "memory_overflow") told.overflowed += 1;
     },
   });
   return { store, told };
@@ -175,11 +173,11 @@ test("a small heap gets a smaller maximum", (t) => {
 
 test("full memory causes one process warning, unless a telemetry reports it", (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => undefined);
-  for (const overflowed of [() => undefined, undefined]) {
+  for (const count of [() => undefined, undefined]) {
     const store = memoryStore({ clock: createManualClock(), maxBytes: roomFor(10) });
-    store.attach({ ...(overflowed === undefined ? {} : { overflowed }) });
+    store.attach({ ...(count === undefined ? {} : { count }) });
     for (let index = 10; index < 40; index += 1) store.decide(bucket, `k${index}`, 10, true);
-    if (overflowed !== undefined) assert.equal(mock.callCount(), 0);
+    if (count !== undefined) assert.equal(mock.callCount(), 0);
   }
   assert.equal(mock.callCount(), 1);
   const [message] = mock.calls[0]!.arguments as unknown as [string];
