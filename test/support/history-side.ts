@@ -4,13 +4,12 @@
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import { withoutUnit } from "../../packages/tidegate/src/ports/parts.ts";
-import {
-  type Command,
-  KEEP,
-  type LeaseBack,
-  type Outcome,
-  type Part,
-  type Store,
+import type {
+  Command,
+  LeaseBack,
+  Outcome,
+  Part,
+  Store,
 } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
@@ -210,7 +209,9 @@ export function listCommand(side: Side, step: Step, index: number): Command {
   }
   if (index % 3 === 0) parts.reverse();
   if (act === "prolong") return { kind: "extend", parts, id };
-  const kept = parts.map((part, at) => ((index + at) % 4 === 0 ? { ...part, cost: KEEP } : part));
+  const kept = parts.map((part, at) =>
+    (index + at) % 4 === 0 ? part : { ...part, used: part.cost },
+  );
   return { kind: "settle", parts: kept, id };
 }
 

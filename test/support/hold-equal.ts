@@ -156,7 +156,7 @@ function askOf(step: Step, index: number): Ask {
         receiptUs: 10_000_000,
       }));
     case "settle":
-      return run((part) => ({ kind: "settle", parts: [part], id: `r${id}` }));
+      return run((part) => ({ kind: "settle", parts: [usedUp(part)], id: `r${id}` }));
     case "acquire":
       return run((part) => ({
         kind: "take",
@@ -171,4 +171,9 @@ function askOf(step: Step, index: number): Ask {
     default:
       return async (side) => side.store.run(listCommand(side, step, index));
   }
+}
+
+/** Makes the cost of a part its true cost. */
+function usedUp(part: Part): Part {
+  return { ...part, used: part.cost };
 }

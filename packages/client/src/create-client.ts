@@ -25,11 +25,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const hasCandidates = () => mirror.hasCandidates;
-  const waiting = createSchedule(
-    { ...calls, hasCandidates },
-    { timer, clock: createSystemClock() },
-  );
+  const waiting = createSchedule(calls, { timer, clock: createSystemClock() });
   return {
     ...calls,
     schedule: waiting.schedule,

@@ -15,7 +15,8 @@ export function createFallbackStore(clients: number): Store {
   const clock = createSystemClock();
   const answers = new FailureAnswers(memoryStore({ clock }), clock, () => clients);
   return storeOf({
-    decide: (policy, key, cost, consume) => answers.decide(policy, key, cost, consume, 0),
+    decide: (policy, key, cost, consume, priority) =>
+      answers.decide({ policy, key, cost, priority }, consume, 0),
     run(command) {
       if (command.kind === "take") return answers.take(command, 0);
       if (command.kind === "reset") answers.reset(command);

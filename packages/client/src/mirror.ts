@@ -26,7 +26,6 @@ const MAX_OVERRIDES = 10_000;
 export class Mirror {
   /** Version of the catalog; undefined until the service has sent one. */
   version: string | undefined;
-  hasCandidates = false;
   #shedding: Limiter | undefined;
   #limiter: Limiter | undefined;
   readonly #settings: ClientSettings;
@@ -65,7 +64,6 @@ export class Mirror {
   update(catalog: PolicyCatalog): void {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
-    this.hasCandidates = catalog.hasCandidates === true;
     try {
       this.#open(Object.entries(catalog.policies), catalog);
     } catch (error) {

@@ -37,7 +37,6 @@ export interface PolicyCatalog {
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly defaultPolicy?: string;
   readonly region?: string;
-  readonly hasCandidates?: boolean;
 }
 
 /** Whether the service refused the work before it took any units. */

@@ -123,12 +123,13 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       return entries.find(policy);
     },
     decided: telemetry?.decided?.bind(telemetry),
+    candidateDecided: telemetry?.candidateDecided?.bind(telemetry),
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
     adapted: telemetry?.adapted?.bind(telemetry),
     warn,
     resender: new Resender({ ...time, warn }),
   };
-  const calls = createCalls(context, time, telemetry);
+  const calls = createCalls(context, time);
   return {
     ...calls,
     describe: (policy, key, choice) => entries.describe(policy, key, choice),

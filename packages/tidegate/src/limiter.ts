@@ -111,7 +111,10 @@ export interface Reservation extends Decision {
    * keys are unlimited, or the store is unavailable and the policies admit.
    */
   readonly ttlMs: number;
-  /** Milliseconds until its first permit expires unless it is extended; 0 if it holds none. */
+  /**
+   * Milliseconds until its first permit expires unless it is extended; 0 if it holds none. If only a candidate holds
+   * permits, it is the `ttl`. Above 0, always settle the reservation.
+   */
   readonly permitTtlMs: number;
 }
 

@@ -55,7 +55,7 @@ export function inRedis(server: () => RedisServer) {
       return answer;
     };
     const store = shareStore<Store>({
-      decide: (...args) => send(() => redis.decide(...args)),
+      decide: (policy, key, cost, consume) => send(() => redis.decide(policy, key, cost, consume)),
       run: (command) => send(() => redis.run(command)),
       split: (parts) => [parts],
       ping() {},

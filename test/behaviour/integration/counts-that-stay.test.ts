@@ -122,7 +122,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     return run({ kind: "take", parts: [partOf(policy, cost)], record, receiptUs: record.ttlUs });
   };
   const settle = (policy: typeof fast, cost: number, id = "r") => {
-    return run({ kind: "settle", parts: [partOf(policy, cost)], id });
+    return run({ kind: "settle", parts: [{ ...partOf(policy), used: cost }], id });
   };
 
   test("a settlement after a change gives back to the limits that it was taken from", async () => {

@@ -238,7 +238,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       await server.client.set(name, value);
       const { decision, done } = await reserve();
       assert.deepEqual([done, decision.remaining], [true, 7], said);
-      const settled = await store.run({ kind: "settle", parts: [{ ...part, cost: 1 }], id: "r" });
+      const settled = await store.run({ kind: "settle", parts: [{ ...part, used: 1 }], id: "r" });
       assert.deepEqual([settled.done, settled.decision.remaining], [true, 9], said);
     }
     await server.client.flushdb();
@@ -334,7 +334,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       await server.client.set(recordKey(name, "r"), value);
       const { done, decision } = await store.run({ kind: "take", parts: [part], record });
       assert.deepEqual([done, decision.allowed, decision.remaining], [true, true, 7]);
-      await store.run({ kind: "settle", parts: [{ ...part, cost: 1 }], id: "r" });
+      await store.run({ kind: "settle", parts: [{ ...part, used: 1 }], id: "r" });
       assert.equal(
         (await store.decide(policy, "k", 0, false)).remaining,
         7,

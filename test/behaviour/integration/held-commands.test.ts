@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, type Limit, tokenBucket } from "tidegate";
-import { KEEP, type Outcome, type Part } from "../../../packages/tidegate/src/ports/store.ts";
+import type { Outcome, Part } from "../../../packages/tidegate/src/ports/store.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const unit = (name: string, limit: Limit) => {
@@ -27,12 +27,19 @@ inEveryStore("settle", ({ run, pass }) => {
       receiptUs: TTL_US,
     });
   };
-  const settle = (parts: Part[], id = "r") => run({ kind: "settle", parts, id });
+  /** Settles each part to its cost, unless it is kept. */
+  const settle = (parts: Part[], id = "r") =>
+    run({ kind: "settle", parts: parts.map((part) => ({ used: part.cost, ...part })), id });
+  const kept = (part: Part) => ({ ...part, used: undefined });
 
   test("one settlement sets all costs and releases the permit, once", async () => {
     assert.deepEqual(lefts(await reserve(ALL)), [1, 60, 40]);
     for (const used of [15, 0]) {
-      const outcome = await settle([partOf(jobs, KEEP), partOf(tokens, used), partOf(money, 30)]);
+      const outcome = await settle([
+        kept(partOf(jobs, 1)),
+        partOf(tokens, used),
+        partOf(money, 30),
+      ]);
       assert.deepEqual([outcome.done, lefts(outcome)], [true, [2, 85, 20]]);
     }
   });
@@ -41,7 +48,7 @@ inEveryStore("settle", ({ run, pass }) => {
     const other = { ...partOf(money, 5), key: "other" };
     await reserve([other, ...ALL]);
     const added = partOf(unit("images", fixedWindow({ limit: 9, window: "1d" })), 4);
-    const outcome = await settle([added, partOf(money, KEEP), { ...other, cost: 1 }]);
+    const outcome = await settle([added, kept(partOf(money, 7)), { ...other, cost: 1 }]);
     assert.deepEqual([outcome.done, lefts(outcome)], [true, [9, 40, 49]]);
     assert.deepEqual(lefts(await settle([partOf(tokens, 0), other])), [60, 49]);
   });
@@ -94,7 +101,11 @@ inEveryStore("extend", ({ run, pass }) => {
       await pass(9_000);
       assert.equal(await extend(ALL), true);
     }
-    const outcome = await run({ kind: "settle", parts: [partOf(tokens, 1)], id: "r" });
+    const outcome = await run({
+      kind: "settle",
+      parts: [{ ...partOf(tokens, 1), used: 1 }],
+      id: "r",
+    });
     assert.deepEqual([lefts(outcome), await extend(ALL)], [[99], false]);
   });
 

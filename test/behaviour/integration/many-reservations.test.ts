@@ -49,7 +49,7 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
     for (let index = 0; index < COUNT; index += 1) {
       clock.setUs(clock.now() + (index % 3) * 333);
       const id = ids[(index * 101) % COUNT]!;
-      await both({ kind: "settle", parts: [part(index % 3)], id });
+      await both({ kind: "settle", parts: [{ ...part(0), used: index % 3 }], id });
     }
     const { remaining } = await both({ kind: "settle", parts: [part(0)], id: "none" });
     // On average one unit of each reservation is in use, less the refill of a tenth of a second.

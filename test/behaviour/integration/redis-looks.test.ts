@@ -34,7 +34,7 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
       await Promise.all([
         store.decide(policy, "k", 3, false),
         store.decide(policy, "k", 0, true),
-        store.run({ kind: "settle", parts: [partOf(policy, 1)], id: "unknown" }),
+        store.run({ kind: "settle", parts: [{ ...partOf(policy, 1), used: 1 }], id: "unknown" }),
         store.run({ kind: "extend", parts: [partOf(policy, 1)], id: "unknown" }),
       ]);
       await store.decide(policy, "k", 0, true);

@@ -6,8 +6,7 @@ import { MAX_RECORD_MS } from "../policy/policy.ts";
 import { requestError, validateCallOptions } from "../policy/request.ts";
 import { withoutUnit } from "../ports/parts.ts";
 import type { HeldCommand } from "../ports/store.ts";
-import type { CallContext } from "./call-context.ts";
-import type { CallPart } from "./parts.ts";
+import type { PartList } from "./parts.ts";
 
 /** Throws if the options of `settle` are invalid. */
 export function validateSettleOptions(options: SettleOptions | undefined): void {
@@ -23,12 +22,10 @@ export function validateSettleOptions(options: SettleOptions | undefined): void 
 /**
  * Creates the `answer` of a settlement, and a function to call after its first attempt, which reports a permit that
  * this node does not hold.
- * @param parts of the reservation, with their estimates.
  */
 export function createAnswer(
-  { warn, adapted }: CallContext,
-  { ttlMs }: Held,
-  parts: readonly CallPart[],
+  { parts, context: { warn, adapted } }: PartList,
+  { ttlMs }: Pick<Held, "ttlMs">,
   { used, outcome, latencyMs }: SettleOptions & { readonly used: Used },
 ): { answer: HeldCommand["answer"]; check(): void } {
   const own = parts.find(({ policy, cost }) => policy.isAdaptive && !policy.shadow && cost > 0);

@@ -22,18 +22,17 @@ import {
 } from "../policy/request.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
 import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
-import { type CallPart, PartList } from "./parts.ts";
+import { noteDecisions } from "./groups.ts";
+import { reportDecision } from "./list-decision.ts";
+import { createParts, isTried, type PartList } from "./parts.ts";
 import type { LimiterPolicy } from "./policy-entries.ts";
-import { noteDecisions, take } from "./take.ts";
+import type { CallPart } from "./resolve.ts";
+import { take } from "./take.ts";
 
 export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll">;
 
-/** @param checked repeats a `check` for the candidates of its policies. */
-export function createChecks(
-  context: CallContext,
-  checked?: (requests: Requests, answer: Promise<Decision>, options?: CheckOptions) => void,
-): Checks {
-  const { decided, entries } = context;
+export function createChecks(context: CallContext): Checks {
+  const { decided } = context;
   const find = createFind(context);
 
   /** Returns the entry of a plain request, which needs no PartList; undefined for all others. */
@@ -70,9 +69,8 @@ export function createChecks(
         signal?.throwIfAborted();
         const decision = decide(requests, options);
         // With this test, V8 resolves the promise of a decision from memory without looking for `then` again.
-        if (!("then" in decision) && !entries.hasCandidates) return Promise.resolve(decision);
+        if (!("then" in decision)) return Promise.resolve(decision);
         const answer = Promise.resolve(decision) as Promise<Decision>;
-        if (entries.hasCandidates) checked?.(requests, answer, options);
         return signal === undefined ? answer : untilAborted(answer, signal);
       } catch (error) {
         return Promise.reject(error);
@@ -149,7 +147,7 @@ function createFind({
 }
 
 function listFor(context: CallContext, requests: Requests): PartList {
-  const list = new PartList(context, requests);
+  const list = createParts(context, requests);
   const isAdaptive = list.parts.some(({ policy, cost }) => cost > 0 && policy.isAdaptive);
   if (
     isAdaptive ||
@@ -166,7 +164,7 @@ function listFor(context: CallContext, requests: Requests): PartList {
       "and a check holds no permit. Use schedule(), or reserve() and settle().";
     context.warn({ code: "TIDEGATE_NO_PERMIT_HELD", message });
   }
-  return list.joinBlocks();
+  return list;
 }
 
 function decideList(list: PartList, options: CheckOptions | undefined): Eventual<Decision> {
@@ -174,23 +172,39 @@ function decideList(list: PartList, options: CheckOptions | undefined): Eventual
   validateId(id);
   if (chargeDenied && id !== undefined)
     throw requestError("id", "left out if chargeDenied is set", id);
-  const { parts } = list;
-  if (list.isBlocked && !chargeDenied) return list.reported();
+  const { parts } = list.joinBlocks();
+  const end = () => finish(list, options);
+  if (list.isBlocked && !chargeDenied) return end();
   if (parts.length === 1 && id === undefined && !chargeDenied)
-    return onceThere(decidePart(parts[0]!), () => list.reported());
+    return onceThere(decidePart(parts[0]!), end);
   // A cost of 0 is a look. A take would store the keys under its limits.
   if (id === undefined && parts.every(({ cost }) => cost === 0)) {
     const looks = parts.map((part) => decidePart(part));
-    return looks.some((look) => "then" in look)
-      ? Promise.all(looks).then(() => list.reported())
-      : list.reported();
+    return looks.some((look) => "then" in look) ? Promise.all(looks).then(end) : end();
   }
-  const record = id === undefined ? undefined : { id, ttlUs: list.idTtlUs, fresh: false };
-  return onceThere(take(parts, { record, chargeDenied }), () => list.reported());
+  const record = id === undefined ? undefined : { id, ttlUs: idTtlUs(parts), fresh: false };
+  return onceThere(take(parts, { record, chargeDenied }), end);
+}
+
+/** Reports the decision of a list whose parts have theirs, and lets the candidates count it. */
+function finish(list: PartList, options?: CheckOptions): Decision {
+  const decision = reportDecision(list);
+  const denial = decision.allowed || options?.chargeDenied ? undefined : decision;
+  list.shadow(
+    (tried) => decideList(tried, options),
+    (one) => isTried(one, denial),
+  );
+  return decision;
+}
+
+/** Returns how long the answer under an id is kept, in microseconds. */
+function idTtlUs(parts: readonly CallPart[]): number {
+  return parts.reduce((longest, { policy }) => Math.max(longest, policy.idTtlUs), 0);
 }
 
 function decidePart(part: CallPart): Eventual<Decision> {
-  return onceThere(part.store.decide(part.policy, part.key, part.cost, true), (decision) => {
+  const { store, policy, key, cost, priority } = part;
+  return onceThere(store.decide(policy, key, cost, true, priority), (decision) => {
     part.decision = decision;
     return decision;
   });
@@ -198,8 +212,8 @@ function decidePart(part: CallPart): Eventual<Decision> {
 
 /** Decides if the memory of one store can. */
 function decideListNow(list: PartList): Decision | undefined {
-  const { parts } = list;
-  if (list.isBlocked || parts.length === 0) return list.reported();
+  const { parts } = list.joinBlocks();
+  if (list.isBlocked || parts.length === 0) return finish(list);
   const [first] = parts as [CallPart];
   const { store } = first;
   if (parts.some((part) => part.store !== store)) return undefined;
@@ -209,7 +223,7 @@ function decideListNow(list: PartList): Decision | undefined {
     const outcome = store.takeNow?.(parts);
     if (outcome !== undefined) noteDecisions(parts, outcome);
   }
-  return parts.some(({ decision }) => decision !== undefined) ? list.reported() : undefined;
+  return parts.some(({ decision }) => decision !== undefined) ? finish(list) : undefined;
 }
 
 /** Turns an error that a memory store throws into a rejection, so that the rest of the batch is still decided. */

@@ -7,8 +7,10 @@ import { readChoice } from "../policy/plans.ts";
 import { refuseList, requestError, validateId } from "../policy/request.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
 import { abortable, type CallContext } from "./call-context.ts";
-import { type CallPart, PartList } from "./parts.ts";
+import { decisionOf } from "./list-decision.ts";
+import { createParts, isTried, type PartList } from "./parts.ts";
 import { readTtl } from "./reservations.ts";
+import type { CallPart } from "./resolve.ts";
 
 export function createKeyCalls(
   context: CallContext,
@@ -16,59 +18,74 @@ export function createKeyCalls(
   return {
     peek: (request, options) => abortable(options?.signal, () => peek(context, request)),
     refund: (request, options) =>
-      abortable(options?.signal, async () => {
-        const list = listOfOne(context, request);
-        const id = options?.id;
-        validateId(id);
-        const give = async (part: CallPart) => {
-          const { suffix, idTtlUs } = part.policy;
-          // The units of a policy share their records.
-          const record = id === undefined ? undefined : { id: id + suffix, ttlUs: idTtlUs };
-          const command = {
-            kind: "give",
-            part,
-            takenAt: Number.POSITIVE_INFINITY,
-            record,
-          } as const;
-          part.decision = (await part.store.run(command)).decision;
-        };
-        await Promise.all(list.parts.map(give));
-        return list.decision();
-      }),
+      abortable(options?.signal, () => refund(listOfOne(context, request), options?.id)),
     reset: (request, options) =>
       abortable(options?.signal, () =>
-        changeKey(context, request, (part) => ({ kind: "reset", part })),
+        changeKey(listOfOne(context, request, true), (part) => ({ kind: "reset", part })),
       ),
     block: (request, duration, options) =>
       abortable(options?.signal, () => {
         const forUs = readTtl(duration, 0, "duration");
         if (forUs === 0) throw requestError("duration", 'a duration such as "4s"', duration);
-        return changeKey(context, request, (part) => ({ kind: "block", part, forUs }));
+        return changeKey(listOfOne(context, request, true), (part) => ({
+          kind: "block",
+          part,
+          forUs,
+        }));
       }),
   };
 }
 
-function listOfOne(context: CallContext, request: KeyRequest, hasParts = false): PartList {
+function listOfOne(context: CallContext, request: KeyRequest, withFixed = false): PartList {
   refuseList(request);
-  return new PartList(context, request, hasParts);
+  return createParts(context, request, withFixed);
+}
+
+async function refund(list: PartList, id: string | undefined): Promise<Decision> {
+  validateId(id);
+  const give = async (part: CallPart) => {
+    const { suffix, idTtlUs } = part.policy;
+    // The units of a policy share their records.
+    const record = id === undefined ? undefined : { id: id + suffix, ttlUs: idTtlUs };
+    const command = { kind: "give", part, takenAt: Number.POSITIVE_INFINITY, record } as const;
+    part.decision = (await part.store.run(command)).decision;
+  };
+  await Promise.all(list.parts.map(give));
+  list.shadow((tried) => refund(tried, id), isTried);
+  return decisionOf(list);
 }
 
 async function peek(context: CallContext, request: CheckRequest): Promise<KeyStatus> {
   const list = listOfOne(context, request);
-  const { target, parts } = list.requests[0]!;
+  const status = await statusOfKey(list);
+  // The key's last charge may have chosen other limits, which have no candidate.
+  const tried = (status.plan ?? status.ownLimits) ? undefined : list.candidates(isTried);
+  return tried === undefined ? status : { ...status, candidate: await statusOfKey(tried) };
+}
+
+/** Like `peek`, without the status under the candidate. */
+export async function peekEnforced(
+  context: CallContext,
+  request: CheckRequest,
+): Promise<KeyStatus> {
+  return statusOfKey(listOfOne(context, request));
+}
+
+async function statusOfKey(list: PartList): Promise<KeyStatus> {
+  const { request, target, parts } = list.requests[0]!;
   const looks = await lookAt(parts);
   const isOpen = parts.length > 0 && request.plan === undefined && request.limits === undefined;
   const chosen = isOpen ? await findChoice(list, looks) : undefined;
   if (chosen !== undefined) {
     // The plan may no longer exist.
-    const status = await peek(context, { ...request, ...readChoice(chosen) }).catch(
+    const status = await peekEnforced(list.context, { ...request, ...readChoice(chosen) }).catch(
       () => undefined,
     );
     if (status !== undefined) return status;
   }
   for (const [index, { chosen: _, ...decision }] of looks.entries())
     parts[index]!.decision = decision;
-  const decision = list.decision();
+  const decision = decisionOf(list);
   const { names, plan } = target.limits;
   const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
   limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
@@ -84,7 +101,9 @@ async function peek(context: CallContext, request: CheckRequest): Promise<KeySta
 
 function lookAt(parts: readonly CallPart[]): Promise<Look[]> {
   return Promise.all(
-    parts.map(({ store, policy, key, cost }) => store.decide(policy, key, cost, false)),
+    parts.map(({ store, policy, key, cost, priority }) =>
+      store.decide(policy, key, cost, false, priority),
+    ),
   );
 }
 
@@ -92,18 +111,13 @@ function lookAt(parts: readonly CallPart[]): Promise<Look[]> {
 async function findChoice(list: PartList, looks: Look[]): Promise<string | undefined> {
   const choiceIn = (some: Look[]) => some.find(({ chosen }) => chosen !== undefined)?.chosen;
   const isUsed = looks.some(({ limits }) => limits?.some((one) => one.remaining < one.limit));
-  if (!isUsed) list.addOtherUnits(list.requests[0]!, 0);
+  if (!isUsed) list.addOtherUnits(list.requests[0]!);
   return choiceIn(looks) ?? choiceIn(await lookAt(list.parts.slice(looks.length)));
 }
 
 /** Runs a command for each unit of a key, whichever limits are in force. */
-async function changeKey(
-  context: CallContext,
-  request: KeyRequest,
-  commandOf: (part: Part) => Command,
-): Promise<void> {
-  const list = listOfOne(context, request, true);
-  list.addOtherUnits(list.requests[0]!, 0);
+async function changeKey(list: PartList, commandOf: (part: Part) => Command): Promise<void> {
+  list.addOtherUnits(list.requests[0]!);
   const { entry, parts } = list.requests[0]!;
   const isShared = parts.some(({ store }) => store === entry.store);
   const run = async ({ store, policy, key }: CallPart) => {
@@ -112,8 +126,10 @@ async function changeKey(
     const isSpared = command.kind === "block" && isShared && store !== entry.store;
     return isSpared ? { done: true } : store.run(command);
   };
-  if ((await Promise.all(list.parts.map(run))).every(({ done }) => done)) return;
-  throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
+  if (!(await Promise.all(list.parts.map(run))).every(({ done }) => done))
+    throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
+  // Also during an override: the candidate still has counts from before.
+  list.shadow((tried) => changeKey(tried, commandOf));
 }
 
 /** If the store does not answer, a decision has no `limits`. */

@@ -31,13 +31,15 @@ import type { Store } from "../ports/store.ts";
 /** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
 export interface LimiterPolicy extends Target {
   readonly name: string;
-  /** The limits of every request that chooses none, if they have no suffix or permits, and there is no override. */
+  /** The limits of every request that chooses none, if they have no suffix or permits, and no override or candidate. */
   readonly direct: Policy | undefined;
   readonly overrides: Overrides | undefined;
   readonly store: Store;
-  /** For each suffix of the policy, its plans, its overrides and its candidate, now or earlier: limits that have it. */
+  /** For each suffix of the policy, its plans and its overrides, now or earlier: limits that have it. */
   readonly units: ReadonlyMap<string, Policy>;
   readonly plans: Plans;
+  /** Its candidate, as a policy with counts of its own. See PartList.shadow(). */
+  readonly candidate: LimiterPolicy | undefined;
   /** @throws TidegateError INVALID_REQUEST */
   readonly choose: (choice: LimitChoice) => LimitSet;
 }
@@ -65,13 +67,10 @@ export interface PolicyEntriesOptions {
 
 export class PolicyEntries {
   readonly #entries = new Map<string, LimiterPolicy>();
-  /** By the name under which they are counted. */
-  readonly #candidates = new Map<string, LimiterPolicy>();
   readonly #options: PolicyEntriesOptions;
   readonly #describe = memoize(describe);
   /** Increases whenever the result of `find` may have changed. */
   generation = 0;
-  hasCandidates = false;
   #default: string | undefined;
 
   constructor(options: PolicyEntriesOptions) {
@@ -93,18 +92,11 @@ export class PolicyEntries {
     const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
     for (const set of overrides?.sets.values() ?? []) sets.push(set);
     const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
-    const tried = candidate === undefined ? [] : [candidate];
-    const entryOf = (own: LimitSet[], others: LimitSet[], before?: LimiterPolicy) => {
-      const units = unitsIn(own, before?.store === store ? before.units.values() : [], others);
-      return createEntry(own[0]!, own === sets ? overrides : undefined, {
-        store,
-        choose,
-        units,
-        plans,
-      });
-    };
-    this.#entries.set(name, entryOf(sets, tried, this.#entries.get(name)));
-    this.#changed(name, candidate && entryOf(tried, sets, this.#candidates.get(name + CANDIDATE)));
+    const before = this.#entries.get(name);
+    const shared = { store, choose, plans };
+    const tried = candidate && createEntry([candidate], shared, before?.candidate);
+    this.#entries.set(name, createEntry(sets, { ...shared, overrides, candidate: tried }, before));
+    this.generation += 1;
   }
 
   /** See Limiter.deletePolicy(). */
@@ -112,31 +104,12 @@ export class PolicyEntries {
     if (name === this.#default)
       throw optionError("name", "another policy than the defaultPolicy", name);
     if (!this.#entries.delete(name)) throw this.#unknown(name);
-    this.#changed(name, undefined);
-  }
-
-  #changed(name: string, candidate: LimiterPolicy | undefined): void {
-    if (candidate === undefined) this.#candidates.delete(name + CANDIDATE);
-    else this.#candidates.set(name + CANDIDATE, candidate);
-    this.hasCandidates = this.#candidates.size > 0;
     this.generation += 1;
   }
 
   /** Returns the store that counts some limits of a policy. */
   storeOf({ store }: LimiterPolicy, { isAdaptive }: Policy): Store {
     return isAdaptive && !store.adapts ? this.#options.storeOf("local") : store;
-  }
-
-  candidateOf({ name }: LimiterPolicy): LimiterPolicy | undefined {
-    return this.#candidates.get(name + CANDIDATE);
-  }
-
-  /** Whether a candidate counts this request. */
-  hasCandidate({ policy, key, plan, limits }: KeyRequest): boolean {
-    const entry = this.find(policy);
-    const isTried =
-      plan === undefined && limits === undefined && this.candidateOf(entry) !== undefined;
-    return isTried && entry.overrides?.find(key, this.#options.clock.now()) === undefined;
   }
 
   /**
@@ -184,7 +157,9 @@ export class PolicyEntries {
   limitsIn(store: Store, count: string, key?: string): Policy | undefined {
     const name = withoutUnit(count);
     const suffix = count.slice(name.length);
-    const entry = this.#entries.get(name) ?? this.#candidates.get(name);
+    const entry = name.endsWith(CANDIDATE)
+      ? this.#entries.get(name.slice(0, -CANDIDATE.length))?.candidate
+      : this.#entries.get(name);
     if (entry?.store !== store || entry.units.get(suffix)?.isAdaptive) return undefined;
     if (key === undefined) return entry.units.get(suffix);
     const { fixed, limits } = this.target(entry, { key });
@@ -249,14 +224,23 @@ export class PolicyEntries {
   }
 }
 
+/**
+ * @param sets all its lists of limits, its own first.
+ * @param before the entry that it replaces. Keys may still have counts of its units.
+ */
 function createEntry(
-  limits: LimitSet,
-  overrides: Overrides | undefined,
-  { store, choose, units, plans }: Pick<LimiterPolicy, "store" | "choose" | "units" | "plans">,
+  sets: readonly LimitSet[],
+  options: Pick<LimiterPolicy, "store" | "choose" | "plans"> &
+    Partial<Pick<LimiterPolicy, "overrides" | "candidate">>,
+  before: LimiterPolicy | undefined,
 ): LimiterPolicy {
+  const { store, choose, plans, overrides, candidate } = options;
+  const limits = sets[0]!;
+  const units = unitsIn(sets, before?.store === store ? before.units.values() : []);
   for (const policy of limits.policies) if (!policy.isAdaptive) store.use?.(policy);
   const isDirect =
     overrides === undefined &&
+    candidate === undefined &&
     limits.policies.length === 1 &&
     limits.policies.every(
       (one) => one.suffix === "" && !one.hasPermits && (one.blockUs === 0 || units.size === 1),
@@ -274,18 +258,15 @@ function createEntry(
     store,
     units,
     plans,
+    candidate,
     choose,
   };
 }
 
-/**
- * Returns the first policy for each suffix. Keys may still have counts of the `earlier` ones. The `others` only tell a
- * known unit from a misspelt one.
- */
-function unitsIn(own: LimitSet[], earlier: Iterable<Policy>, others: LimitSet[]) {
+/** Returns the first policy for each suffix. */
+function unitsIn(sets: readonly LimitSet[], earlier: Iterable<Policy>) {
   const units = new Map<string, Policy>();
-  const of = (sets: LimitSet[]) => sets.flatMap(({ policies }) => policies);
-  for (const policy of [...of(own), ...earlier, ...of(others)])
+  for (const policy of [...sets.flatMap(({ policies }) => policies), ...earlier])
     if (!units.has(policy.suffix)) units.set(policy.suffix, policy);
   return units;
 }

@@ -32,10 +32,7 @@ import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
 import { type Reservations, readTtl } from "./reservations.ts";
 
-export interface ScheduleCalls extends Reservations, Pick<Limiter, "check" | "peek" | "describe"> {
-  /** A candidate may hold permits where the reservation has none. */
-  hasCandidates(): boolean;
-}
+type ScheduleCalls = Reservations & Pick<Limiter, "check" | "peek" | "describe">;
 
 export interface ScheduleTime {
   readonly timer: Timer;
@@ -278,9 +275,9 @@ class Turns {
     this.#kept.delete(reservation.id);
     const isOpen = !(await kept.isSettled);
     kept.stop();
-    // Without permits, a settlement that keeps the estimate changes nothing. A candidate may have its own.
-    const isHeld = reservation.ttlMs > 0 && (used === 0 || reservation.permitTtlMs > 0);
-    if (isOpen && (isHeld || this.#calls.hasCandidates()))
+    // Without permits, a settlement that keeps the estimate changes nothing.
+    const isHeld = reservation.permitTtlMs > 0 || (used === 0 && reservation.ttlMs > 0);
+    if (isOpen && isHeld)
       await this.#calls.settle(reservation, used, { outcome }).catch(() => undefined);
   }
 

@@ -16,7 +16,7 @@ export function ownerOf({ name, fairShare }: Policy): string {
 }
 
 /** Unique, because a policy's name has no colon. */
-export function nameOfPart({ policy, key }: Part): string {
+export function nameOfPart({ policy, key }: Pick<Part, "policy" | "key">): string {
   return `${policy.name}:${key}`;
 }
 

@@ -5,6 +5,7 @@ import type { Receipt } from "../algorithms/key-state.ts";
 import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
+import type { Priority } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
 import type { Random } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -36,6 +37,7 @@ export interface Store {
     key: string,
     cost: number,
     consume: boolean,
+    priority?: Priority,
   ): Decision | Thenable<Decision>;
   /**
    * Takes `cost` units if memory can decide that. Returns undefined, and takes nothing, if a server must be asked.
@@ -93,9 +95,6 @@ export type Look = Decision & { readonly chosen?: string };
 /** Rejects a command whose parts turn out to be on different servers. Nothing was done; `split` now separates them. */
 export const SPLIT_AGAIN = Symbol();
 
-/** The cost of a part of "settle" that keeps its estimate. */
-export const KEEP = -1;
-
 /** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
 export interface Thenable<T> {
   then(resolve: (answer: T) => void, reject: (error: unknown) => void): void;
@@ -118,7 +117,12 @@ export interface StoreContext {
 export interface Part {
   readonly policy: Policy;
   readonly key: string;
+  /** Units to take or to give back. For "settle" and "extend": the estimate. */
   readonly cost: number;
+  /** Only for an adaptive limit. Default: "normal". */
+  readonly priority?: Priority | undefined;
+  /** Only for "settle": the true cost. Without it, the estimate stays. */
+  readonly used?: number | undefined;
 }
 
 /**
@@ -194,8 +198,8 @@ export type Command =
 /**
  * Changes the record and the permits of a take under `id`. The parts are matched by name: their order does not matter,
  * and those that only one of the commands has are ignored.
- * - "settle" replaces each estimate by the part's cost, unless that is KEEP, and releases the permits. A repetition
- *   changes nothing. It is done if the record exists or a permit was released.
+ * - "settle" replaces each estimate by the part's `used`, and releases the permits. A repetition changes nothing.
+ *   It is done if the record exists or a permit was released.
  * - "extend" restarts the ttl of the record and of the permits. It is done if the record is open and no permit is lost.
  *   Without a record, all limits must be concurrency limits, and each part with a cost above 0 must hold the permit.
  */

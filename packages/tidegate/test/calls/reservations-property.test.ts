@@ -52,7 +52,11 @@ function run(limit: Limit, history: Steps): { uses: Use[]; remaining: number } {
       const [settled] = open.splice(which % Math.max(open.length, 1), 1);
       if (settled === undefined) continue;
       settled.use.units = Math.floor(settled.use.units * share);
-      store.run({ kind: "settle", parts: [part(settled.use.units)], id: settled.id });
+      store.run({
+        kind: "settle",
+        parts: [{ ...part(0), used: settled.use.units }],
+        id: settled.id,
+      });
     }
   }
   return { uses, remaining: store.decide(policy, "a", 0, false).remaining };

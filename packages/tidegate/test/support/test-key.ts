@@ -56,7 +56,8 @@ export function createTestKey(
       reserve: (id, estimate) => {
         return store.run({ kind: "take", parts: [part(estimate)], record: { id, ttlUs } });
       },
-      settle: (id, actual) => store.run({ kind: "settle", parts: [part(actual)], id }),
+      settle: (id, actual) =>
+        store.run({ kind: "settle", parts: [{ ...part(0), used: actual }], id }),
       sibling: keyOf,
     };
   }

@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
 import * as v from "valibot";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
-import { about, flag, resource, text } from "../../base/json-schemas.ts";
+import { about, resource, text } from "../../base/json-schemas.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
 export const catalog = resource(
@@ -18,9 +18,6 @@ export const catalog = resource(
     limits: v.optional(about(v.unknown(), 'By policy and plan, "" for none: as in describe()')),
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
-    hasCandidates: v.optional(
-      flag("If so, settle every reservation: a candidate may hold permits"),
-    ),
   },
   "The policies for which the caller has a right, without overrides. Absent if catalogVersion is current.",
 );
@@ -62,7 +59,6 @@ function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: C
     policies: Object.fromEntries(names.sort().map((name) => [name, define(policies[name]!)])),
     defaultPolicy: names.find((name) => name === defaultPolicy),
     region,
-    hasCandidates: names.some((name) => policies[name]!.candidate) || undefined,
   };
   return { version: hash("sha256", JSON.stringify(content)).slice(0, 16), ...content };
 }

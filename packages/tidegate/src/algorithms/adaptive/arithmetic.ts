@@ -38,7 +38,7 @@ export interface Adaptation {
   readonly isStarved: boolean;
 }
 
-/** The cost of a request with high priority; others cost 1. So the units held are two counts in one number. */
+/** The units of a permit with high priority; others have 1. So the units held are two counts in one number. */
 export const HIGH = 2 ** 20;
 
 // State: the permits and the four numbers of a concurrency limit, and these. A limit of 0 is FIRST_LIMIT.

@@ -43,18 +43,25 @@ export class FailureAnswers {
    * Decides a request by the policy's `onStoreFailure`.
    * @param retryMs milliseconds until the store is asked again; 0 if unknown.
    */
-  decide(policy: Policy, key: string, cost: number, consume: boolean, retryMs: number): Decision {
+  decide({ policy, key, cost, priority }: Part, consume: boolean, retryMs: number): Decision {
     if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
-    const decision = this.#memory.decide(this.#shareOf(policy), key, cost, consume) as Decision;
+    const decision = this.#memory.decide(
+      this.#shareOf(policy),
+      key,
+      cost,
+      consume,
+      priority,
+    ) as Decision;
     return asFallback(decision, isNever(policy, cost) ? null : retryMs);
   }
 
   /** Admits all parts or none. Parts of `local` policies are counted in memory, the others are not counted. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
-    const decisions = take.parts.map(({ policy, key, cost }) => {
+    const decisions = take.parts.map((part) => {
+      const { policy, key, cost } = part;
       if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
-      return isNever(policy, cost) ? this.decide(policy, key, cost, false, retryMs) : undefined;
+      return isNever(policy, cost) ? this.decide(part, false, retryMs) : undefined;
     });
     const isDenied = decisions.some((decision) => decision?.allowed === false);
     const hasOwn = take.parts.some(({ policy }) => isLocal(policy));

@@ -128,7 +128,7 @@ export class GuardedStore implements Store {
       if (denial !== undefined) return denial;
     }
     if (!away) return undefined;
-    return this.#answers.decide(policy, key, cost, consume, circuit.untilProbeMs);
+    return this.#answers.decide({ policy, key, cost }, consume, circuit.untilProbeMs);
   }
 
   readonly #checks: QueuedKind<GuardedCheck, Decision> = {
@@ -184,7 +184,7 @@ export class GuardedStore implements Store {
     const { policy, key, cost } = check;
     const circuit = this.#circuits.of(policy, key);
     if (error !== undefined) circuit.report(error);
-    return this.#answers.decide(policy, key, cost, true, circuit.untilProbeMs);
+    return this.#answers.decide({ policy, key, cost }, true, circuit.untilProbeMs);
   }
 
   /** Like decideAlone(), for a plain take. */

@@ -1,7 +1,7 @@
 // Ends reservations that the store may have granted after their caller got another answer. Nobody else could: the
 // caller believes that they hold nothing.
 
-import { type HeldCommand, KEEP, type TakeCommand } from "../../ports/store.ts";
+import type { HeldCommand, TakeCommand } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
 
 const PAUSE_MS = 1_000;
@@ -34,7 +34,7 @@ export class LateTakes {
     this.#unanswered.get(take)?.();
     this.#unanswered.delete(take);
     if (!holdsFreshPermit(take) && !(wasDenied && take.record?.fresh)) return undefined;
-    return settlementOf(take, wasDenied ? 0 : KEEP);
+    return settlementOf(take, wasDenied ? 0 : undefined);
   }
 
   stop(): void {
@@ -56,7 +56,7 @@ function holdsFreshPermit({ isOnce, permit, parts }: TakeCommand): boolean {
   return !!isOnce && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
 }
 
-function settlementOf({ parts, record, permit }: TakeCommand, cost: number): HeldCommand {
+function settlementOf({ parts, record, permit }: TakeCommand, used: 0 | undefined): HeldCommand {
   const id = record?.id ?? permit!;
-  return { kind: "settle", parts: parts.map((part) => ({ ...part, cost })), id };
+  return { kind: "settle", parts: parts.map((part) => ({ ...part, used })), id };
 }

@@ -1,21 +1,19 @@
 // Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua: a differential test
 // keeps the two equal, so change both sides.
 
-import { type AdaptiveLimit, adapt } from "../../algorithms/adaptive/arithmetic.ts";
+import { type AdaptiveLimit, adapt, HIGH } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
-import type { Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
-import {
-  type Command,
-  type HeldCommand,
-  KEEP,
-  type LeaseCommand,
-  type Outcome,
-  type Part,
-  type TakeCommand,
+import type {
+  Command,
+  HeldCommand,
+  LeaseCommand,
+  Outcome,
+  Part,
+  TakeCommand,
 } from "../../ports/store.ts";
 import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
 import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
@@ -48,8 +46,9 @@ export class MemoryCommands {
   }
 
   /** Decides a check or a peek, under any policy. */
-  decide(policy: Policy, key: string, cost: number, consume: boolean, now: number): Decision {
-    const parts = [{ policy, key, cost }];
+  decide(part: Part, consume: boolean, now: number): Decision {
+    const parts = [weighed(part)];
+    const { policy, cost } = parts[0]!;
     if (consume && cost > 0) return this.#take({ kind: "take", parts }, now).decision;
     const answer = this.keys.look(parts[0]!, cost, now);
     const { decision } = outcomeOf(parts, [answer], now, "local");
@@ -67,7 +66,10 @@ export class MemoryCommands {
   run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {
     switch (command.kind) {
       case "take":
-        return this.#take(command, now);
+        return this.#take(
+          command.parts.some(isHigh) ? { ...command, parts: command.parts.map(weighed) } : command,
+          now,
+        );
       case "give":
         return this.#give(command, now);
       case "settle":
@@ -209,7 +211,7 @@ export class MemoryCommands {
         const { policy, cost, answer } = taken[index]!;
         const part = present[index];
         if (part === undefined) continue;
-        const excess = part.cost === KEEP ? 0 : part.cost - cost;
+        const excess = (part.used ?? cost) - cost;
         if (excess > 0) this.keys.charge(part, excess, now);
         if (excess >= 0) continue;
         const receipt =
@@ -275,6 +277,15 @@ export class MemoryCommands {
     const answers = parts.map((part) => this.keys.look(part, 0, now));
     return standingOf(parts, answers, { done, at: now, source: "local" });
   }
+}
+
+function isHigh({ priority }: Part): boolean {
+  return priority === "high";
+}
+
+/** Returns a part with the units that its permit takes in the state of an adaptive limit, see HIGH. */
+function weighed(part: Part): Part {
+  return isHigh(part) ? { ...part, cost: HIGH } : part;
 }
 
 /** Returns a release that first passes the answer of the backend to an adaptive limit. */

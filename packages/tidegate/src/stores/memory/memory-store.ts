@@ -11,6 +11,7 @@ import {
   validatePort,
 } from "../../options/options.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
+import type { Priority } from "../../policy/request.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { withoutUnit } from "../../ports/parts.ts";
@@ -50,7 +51,13 @@ export interface MemoryStoreOptions {
 
 /** A store that decides synchronously. */
 export interface MemoryStore extends Store {
-  decide(policy: Policy, key: string, cost: number, consume: boolean): Decision;
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+    priority?: Priority,
+  ): Decision;
   run(command: Command): Outcome;
   /** Number of keys, over all policies, and of the counts that keys share. */
   readonly size: number;
@@ -141,17 +148,23 @@ export class InMemory implements MemoryStore {
     return this.keys.size;
   }
 
-  decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+    priority?: Priority,
+  ): Decision {
     const now = this.now();
     // The general path, in algorithms/key-state.ts, also answers looks, blocks, soft limits, logs and permits.
     if (!policy.plain || !consume || cost === 0)
-      return this.commands.decide(policy, key, cost, consume, now);
+      return this.commands.decide({ policy, key, cost, priority }, consume, now);
     const keys = this.keys;
     const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
     const slot = table.find(key);
     if (slot === undefined) return this.#decideNew(policy, key, cost, now);
     if (table.mixed && !this.#adopt(policy, slot, now))
-      return this.commands.decide(policy, key, cost, true, now);
+      return this.commands.decide({ policy, key, cost }, true, now);
     const state = table.stateOf(slot, now);
     const wait = decide(policy.limits, state, cost, true);
     if (wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
@@ -202,7 +215,7 @@ export class InMemory implements MemoryStore {
     const keys = this.keys;
     // The key may be in a table of another width.
     if (keys.hasWidths && keys.findAnywhere(policy, key))
-      return this.commands.decide(policy, key, cost, true, now);
+      return this.commands.decide({ policy, key, cost }, true, now);
     const shared = keys.makeRoom(policy, now) ? undefined : keys.share(policy, key, now);
     const state =
       shared?.table.stateOf(shared.slot, now) ?? createState(this.#scratch.fill(0), now);

@@ -66,14 +66,20 @@ export function writeCommand(
   const records = new Set<number | false>();
   for (const [index, part] of parts.entries()) {
     const { shadow } = part.policy;
-    // A part in shadow mode may have been admitted without a permit.
-    list.push(keys[index]!.position, letter === "e" && shadow ? 0 : part.cost);
+    list.push(keys[index]!.position, costIn(letter, part));
     // Redis reads `false` in a fifth of the time of a number.
     const record = id !== undefined && recordOf(part, id);
     list.push(isHeld ? !records.has(record) && record : shadow);
     records.add(record);
   }
   list.push(...args);
+}
+
+/** Returns the second value of a part in the list. */
+function costIn(letter: unknown, { policy, cost, used }: Part): number | false {
+  if (letter === "s") return used ?? false;
+  // A part in shadow mode may have been admitted without a permit.
+  return letter === "e" && policy.shadow ? 0 : cost;
 }
 
 /** Returns the letter of a command, and its arguments. */

@@ -46,7 +46,7 @@ test("allow admits with the numbers of an unused key, but never a cost above the
   const allow = policyOf("allow");
   for (const consume of [true, false]) {
     for (const cost of [0, 1, 10]) {
-      const decision = answers.decide(allow, "k", cost, consume, 300);
+      const decision = answers.decide({ policy: allow, key: "k", cost }, consume, 300);
       assert.deepEqual(decision, {
         allowed: true,
         policy: "api",
@@ -63,7 +63,7 @@ test("allow admits with the numbers of an unused key, but never a cost above the
         source: "fail-open",
       });
     }
-    const never = answers.decide(allow, "k", 11, consume, 300);
+    const never = answers.decide({ policy: allow, key: "k", cost: 11 }, consume, 300);
     assert.deepEqual(brief(never), [false, 10, null, "fail-open", false]);
   }
 });
@@ -72,7 +72,7 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
   const { answers } = createAnswers();
   const deny = policyOf("deny");
   const ask = (cost: number, retryMs: number) =>
-    brief(answers.decide(deny, "k", cost, true, retryMs));
+    brief(answers.decide({ policy: deny, key: "k", cost }, true, retryMs));
   assert.deepEqual(ask(1, 300), [false, 0, 300, "fail-closed", false]);
   assert.deepEqual(ask(1, 0), [false, 0, 1_000, "fail-closed", false]);
   assert.deepEqual(ask(11, 300), [false, 0, null, "fail-closed", false]);
@@ -83,7 +83,7 @@ test("local decides by this node's share: a check takes units, a peek does not",
   const { answers } = createAnswers(2);
   const local = policyOf("local");
   const ask = (cost: number, consume = true) => {
-    return brief(answers.decide(local, "k", cost, consume, 300));
+    return brief(answers.decide({ policy: local, key: "k", cost }, consume, 300));
   };
   assert.deepEqual(ask(4, false), [true, 5, 0, "fallback", false]);
   assert.deepEqual(ask(4), [true, 1, 0, "fallback", false]);
@@ -95,7 +95,7 @@ test("a cost above the share is denied until the next probe of the store", () =>
   const { answers } = createAnswers(2);
   const local = policyOf("local");
   const ask = (cost: number, retryMs: number) =>
-    brief(answers.decide(local, "k", cost, true, retryMs));
+    brief(answers.decide({ policy: local, key: "k", cost }, true, retryMs));
   assert.deepEqual(ask(6, 300), [false, 5, 300, "fallback", false]);
   assert.deepEqual(ask(6, 0), [false, 5, 1_000, "fallback", false]);
 });
@@ -103,7 +103,11 @@ test("a cost above the share is denied until the next probe of the store", () =>
 test("a cost above the whole limit is never admitted by allow, deny or local", () => {
   const { answers } = createAnswers(2);
   for (const onStoreFailure of ["allow", "deny", "local"] as const) {
-    const decision = answers.decide(policyOf(onStoreFailure), "k", 11, true, 300);
+    const decision = answers.decide(
+      { policy: policyOf(onStoreFailure), key: "k", cost: 11 },
+      true,
+      300,
+    );
     assert.deepEqual([decision.allowed, decision.retryAfterMs], [false, null], onStoreFailure);
   }
 });
@@ -111,7 +115,13 @@ test("a cost above the whole limit is never admitted by allow, deny or local", (
 test("a shadow policy admits and reports its decision; a soft limit denies nothing", () => {
   const { answers } = createAnswers(2);
   const shadow = (onStoreFailure: OnStoreFailure, cost: number) => {
-    return brief(answers.decide(policyOf(onStoreFailure, { shadow: true }), "k", cost, true, 300));
+    return brief(
+      answers.decide(
+        { policy: policyOf(onStoreFailure, { shadow: true }), key: "k", cost },
+        true,
+        300,
+      ),
+    );
   };
   assert.deepEqual(shadow("allow", 1), [true, 10, 0, "fail-open", false]);
   assert.deepEqual(shadow("allow", 11), [true, 10, 0, "fail-open", true]);
@@ -120,7 +130,7 @@ test("a shadow policy admits and reports its decision; a soft limit denies nothi
   const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
   const softly = (onStoreFailure: OnStoreFailure) => {
     const policy = policyOf(onStoreFailure, { limits: soft });
-    return brief(answers.decide(policy, "soft", 11, true, 300)).slice(0, 1)[0];
+    return brief(answers.decide({ policy, key: "soft", cost: 11 }, true, 300)).slice(0, 1)[0];
   };
   assert.deepEqual([softly("allow"), softly("local"), softly("deny")], [true, true, false]);
 });
@@ -134,7 +144,7 @@ test("the decision names the limit that can never admit the cost", () => {
   ];
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const policy = policyOf(onStoreFailure, { limits: several });
-    const never = answers.decide(policy, "k", 21, true, 300);
+    const never = answers.decide({ policy, key: "k", cost: 21 }, true, 300);
     assert.deepEqual([never.limitName, never.limit, never.retryAfterMs], ["bucket", 20, null]);
   }
 });
@@ -146,7 +156,11 @@ test("allow admits up to the limits and denies nothing, for any limits", () => {
       const least = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
       for (const onStoreFailure of ["allow", "deny"] as const) {
         const policy = policyOf(onStoreFailure, { limits: many });
-        const decision = answers.decide(policy, "k", least + (more ? 1 : 0), true, 300);
+        const decision = answers.decide(
+          { policy, key: "k", cost: least + (more ? 1 : 0) },
+          true,
+          300,
+        );
         assert.equal(decision.allowed, onStoreFailure === "allow" && !more);
         if (more) assert.equal(decision.retryAfterMs, null);
       }
@@ -179,7 +193,7 @@ test("in a combined request, one denial takes nothing", () => {
   assert.deepEqual([denied.done, denied.receipts], [false, [undefined, undefined]]);
   const beyond = answers.take({ kind: "take", parts: [local, part("local", 6, "l")] }, 300);
   assert.deepEqual([beyond.decision.allowed, beyond.done], [false, false]);
-  const { remaining } = answers.decide(local.policy, "k", 0, false, 0);
+  const { remaining } = answers.decide({ policy: local.policy, key: "k", cost: 0 }, false, 0);
   assert.equal(remaining, 5);
 });
 
@@ -203,7 +217,7 @@ test("units taken in memory are refunded, settled, released and extended there, 
   assert.equal(answers.change(give), undefined, "a refund is of what the store took");
   assert.equal(answers.change({ ...give, receipt: { ...taken.receipts[0]! } }), undefined);
   answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
-  const settled = answers.change({ kind: "settle", parts: [{ ...local, cost: 1 }], id: "r" });
+  const settled = answers.change({ kind: "settle", parts: [{ ...local, used: 1 }], id: "r" });
   assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
   assert.equal(answers.change({ kind: "settle", parts: [local], id: "unknown" }), undefined);
   const job = policyOf("local", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
@@ -240,7 +254,7 @@ test("an id is answered once in memory, and rejected with other costs", () => {
 test("the share follows the number of nodes during an outage, and taken units stay taken", () => {
   const { answers, live } = createAnswers(1);
   const local = policyOf("local");
-  const ask = (cost: number) => answers.decide(local, "k", cost, true, 300);
+  const ask = (cost: number) => answers.decide({ policy: local, key: "k", cost }, true, 300);
   assert.equal(ask(4).remaining, 6);
   live.nodes = 2;
   assert.deepEqual([ask(0).limit, ask(0).remaining, ask(2).allowed], [5, 1, false]);
@@ -253,7 +267,7 @@ test("the share follows the number of nodes during an outage, and taken units st
 test("reset clears a key in memory", () => {
   const { answers } = createAnswers(2);
   const local = policyOf("local");
-  answers.decide(local, "k", 5, true, 300);
+  answers.decide({ policy: local, key: "k", cost: 5 }, true, 300);
   answers.reset({ kind: "reset", part: { policy: local, key: "k", cost: 0 } });
-  assert.equal(answers.decide(local, "k", 5, true, 300).allowed, true);
+  assert.equal(answers.decide({ policy: local, key: "k", cost: 5 }, true, 300).allowed, true);
 });

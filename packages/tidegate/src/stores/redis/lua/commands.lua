@@ -220,7 +220,7 @@ end
 
 local function settlePart(i, number, at, _, rules, cost, flags, from)
   local actual = list[i + 1]
-  if actual == cost or actual < 0 then return end
+  if not actual or actual == cost then return end
   local state = stateOf(list[i])
   if actual > cost then return charge(state, actual - cost) end
   local layout = rules == state.policy.rules and state.policy or layoutOf(rules)

@@ -21,7 +21,7 @@
 --         p                                                                                                  looks
 --         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, number of a record that
 --            answers a denial from then on, for how many us, record                                     gives back
---         s  permit id; a cost of -1 keeps the estimate                                                    settles
+--         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
 --         l  lease request, units owed, returned leases                                                     leases
 --         b  us                                                                                               blocks

@@ -1,0 +1,124 @@
+// Combines the decisions of a call's parts into one decision, and reports it.
+
+import { combineDecisions, type Decision } from "../decision.ts";
+import type { Cost } from "../limiter.ts";
+import { costOf } from "../policy/limit-set.ts";
+import type { Policy } from "../policy/policy.ts";
+import { withoutUnit } from "../ports/parts.ts";
+import type { PartList } from "./parts.ts";
+import { isShadow } from "./policy-entries.ts";
+import type { CallPart, Resolved } from "./resolve.ts";
+
+/** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
+const PERMIT_RETRY_MS = 1_000;
+
+/** Returns the decision of a call whose parts have theirs. */
+export function decisionOf(list: PartList): Decision {
+  const { requests } = list;
+  if (!list.isList) return decisionOfRequest(requests[0]!, list)!;
+  const parts = requests.map((one) => decisionOfRequest(one, list));
+  // The numbers of a shadow policy must not reach its clients.
+  const rank = (one: Decision, index: number) =>
+    isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : one.remaining;
+  return { ...combine(parts, rank), parts };
+}
+
+/** Like decisionOf(), and reports it with the cost of its own key, and the units that other keys were charged. */
+export function reportDecision(list: PartList): Decision {
+  const decision = decisionOf(list);
+  if (!decision.allowed) warnIfOversold(list);
+  const { decided, alsoCharged } = list.context;
+  if (decided === undefined && alsoCharged === undefined) return decision;
+  let ownCost = 0;
+  let byUnit: Cost | undefined;
+  for (const { entry, key, request, target } of list.requests) {
+    let { cost = 1 } = request;
+    const isOwn = entry.name === decision.policy && key === decision.key;
+    if (typeof cost === "object") {
+      if (isOwn) byUnit = cost;
+      cost = costOf(reportedPolicy(target.limits.policies, decision), cost);
+    }
+    if (isOwn) ownCost += cost;
+    else if (decision.allowed) alsoCharged?.(entry.name, key, cost);
+  }
+  decided?.(decision, ownCost, byUnit);
+  return decision;
+}
+
+/** Reports a guarantee whose reserve is nearly used up. That does not last if the guarantees fit the refill. */
+function warnIfOversold({ parts, context }: PartList): void {
+  for (const { policy, decision } of parts) {
+    const share = policy.fairShare;
+    if (!share?.guaranteed.units || decision?.allowed !== false) continue;
+    if (decision.limit === 0 || 1_000 * decision.resetAfterMs < 0.9 * share.windowUs) continue;
+    const message =
+      `The fair share of policy ${decision.policy} is nearly empty, and has denied a key with a guarantee. ` +
+      "If this repeats, the guarantees in use exceed refill, or costs exceed their estimates, and other keys " +
+      "get nothing. Lower the guarantees, or raise refill.";
+    context.warn({ code: "TIDEGATE_OVERSOLD", message }, policy.name);
+  }
+}
+
+/** Chooses the unit of a reported cost. All admitted requests have the same one, so that their costs can be added. */
+function reportedPolicy(policies: readonly Policy[], { allowed, limitName }: Decision): Policy {
+  for (const one of policies) if (!allowed && one.limitNames.includes(limitName)) return one;
+  for (const one of policies) if (one.unit !== undefined) return one;
+  return policies[0]!;
+}
+
+/** Undefined if the request was not decided, because another one of its list was denied. */
+function decisionOfRequest(resolved: Resolved, list: PartList): Decision | undefined {
+  const { entry, target, parts } = resolved;
+  if (target.fixed !== undefined) return target.fixed;
+  const own =
+    (parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(parts)) ??
+    denialOfKey(resolved, list);
+  if (own === undefined) return undefined;
+  // No wait helps under these limits, but later ones could admit the cost.
+  const isLater = own.retryAfterMs === null && target.laterMs !== undefined;
+  if (own.policy === entry.name && !isLater) return own;
+  return { ...own, policy: entry.name, retryAfterMs: isLater ? target.laterMs! : own.retryAfterMs };
+}
+
+/** Returns a denial of a request's key under any unit. A node may have cached its block for another unit. */
+function denialOfKey({ entry, key }: Resolved, { parts }: PartList): Decision | undefined {
+  const denies = (part: CallPart) =>
+    part.decision?.allowed === false &&
+    part.key === key &&
+    withoutUnit(part.policy.name) === entry.limits.count;
+  return parts.find(denies)?.decision;
+}
+
+/** The remaining amounts of different units can only be compared as shares. */
+function combineUnits(parts: readonly CallPart[]): Decision | undefined {
+  const decisions = parts.map(withRetryHint);
+  const isKnown = !decisions.includes(undefined) || decisions.some((one) => one?.allowed === false);
+  return isKnown
+    ? combine(decisions, ({ remaining, limit }) => remaining / (limit || 1))
+    : undefined;
+}
+
+/** Combines decisions. If all admit, the numbers are those of the lowest rank. */
+function combine(
+  decisions: readonly (Decision | undefined)[],
+  rank: (decision: Decision, index: number) => number,
+): Decision {
+  if (decisions.every(isUsual)) return combineDecisions(decisions, rank);
+  const known = decisions.filter((one) => one !== undefined);
+  // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
+  if (known.some(({ source }) => source === "overload")) known.sort((a, b) => a.limit - b.limit);
+  return combineDecisions(known, (one) => rank(one, decisions.indexOf(one)));
+}
+
+function isUsual(decision: Decision | undefined): decision is Decision {
+  return decision !== undefined && decision.source !== "overload";
+}
+
+function withRetryHint({ policy, decision }: CallPart): Decision | undefined {
+  if (!policy.hasPermits || (decision?.retryAfterMs ?? 0) <= PERMIT_RETRY_MS) return decision;
+  const { limitName, source } = decision!;
+  const isPermit = policy.limits[policy.limitNames.indexOf(limitName)]?.algorithm === "concurrency";
+  return isPermit && source !== "fail-closed"
+    ? { ...decision!, retryAfterMs: PERMIT_RETRY_MS }
+    : decision;
+}

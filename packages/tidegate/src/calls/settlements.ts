@@ -1,0 +1,178 @@
+// settle and extend: the calls that change a reservation.
+
+import { createFailOpen, isCounted } from "../decision.ts";
+import type {
+  CheckRequest,
+  Cost,
+  Held,
+  Reservation,
+  Settlement,
+  SettleOptions,
+  Used,
+} from "../limiter.ts";
+import { costOf, unitsOf } from "../policy/limit-set.ts";
+import {
+  requestError,
+  requestsOf,
+  validateCost,
+  validateId,
+  validateUnits,
+} from "../policy/request.ts";
+import type { HeldCommand, Outcome } from "../ports/store.ts";
+import { createAnswer, validateSettleOptions } from "./adapting.ts";
+import { type CallContext, type Eventual, onceThere } from "./call-context.ts";
+import { groupsOf, inGroups, runAll } from "./groups.ts";
+import { decisionOf } from "./list-decision.ts";
+import { createParts, type PartList } from "./parts.ts";
+import { type CallPart, type Resolved, refuseMisspelt } from "./resolve.ts";
+
+/** The fields of a reservation that stores need besides its parts. */
+type HeldId = Pick<Held, "id" | "ttlMs"> & { readonly permitTtlMs?: number };
+
+/** The parts of the reservations that this process has made, until they are settled. A copy has no entry. */
+export const reservedLists = new WeakMap<Held, PartList>();
+
+export function settle(
+  context: CallContext,
+  held: Held,
+  used: Used,
+  options?: SettleOptions,
+): Eventual<Settlement> {
+  validateSettleOptions(options);
+  const list = takeReserved(context, held) ?? heldList(context, held);
+  validateUsed(list, used);
+  return context.resender.settle(held, createSend(list, held, used, options), () => {
+    for (const part of list.parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
+    return decisionOf(list);
+  });
+}
+
+/** Prepares the parts of a settlement. Returns a function that sends it, and that can be repeated. */
+export function createSend(
+  list: PartList,
+  held: HeldId,
+  used: Used,
+  options: SettleOptions | undefined,
+): () => Eventual<Settlement> {
+  const { parts, requests } = list;
+  // A permit may be held under a unit that is no longer in force.
+  if (held.ttlMs !== 0) for (const one of requests) list.addOtherUnits(one);
+  applyUsed(list, used);
+  const adapting = parts.some(({ policy }) => policy.isAdaptive)
+    ? createAnswer(list, held, { ...options, used })
+    : undefined;
+  const settleTried = (tried: PartList) => {
+    const own = Array.isArray(used) ? used.filter((_, at) => requests[at]!.entry.candidate) : used;
+    return createSend(tried, { id: held.id }, own, options)();
+  };
+  return () => {
+    const changed = change("settle", parts, held, adapting?.answer);
+    adapting?.check();
+    return onceThere(changed, (outcomes) => {
+      // Also during an override: it may have begun after the candidate was charged.
+      list.shadow(settleTried);
+      const settled = outcomes.some(({ done }) => done) || isUnlimited(list);
+      return { ...decisionOf(list), settled, pending: false };
+    });
+  };
+}
+
+export function extend(context: CallContext, held: Held): Eventual<boolean> {
+  const list = heldList(context, held);
+  list.shadow((tried) => change("extend", tried.parts, { id: held.id }));
+  if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
+  // A request may hold nothing: in shadow mode, without a limit, or if its server did not answer.
+  const isNeeded = ({ target, parts }: Resolved, index: number) => {
+    const decision = (held as Partial<Reservation>).parts?.[index];
+    return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
+  };
+  const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
+  return onceThere(change("extend", list.parts, held), (outcomes) => {
+    const groups = groupsOf(list.parts);
+    return outcomes.every(
+      ({ done }, index) =>
+        done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0),
+    );
+  });
+}
+
+function change(
+  kind: "settle" | "extend",
+  parts: readonly CallPart[],
+  { id, ttlMs, permitTtlMs = -1 }: HeldId,
+  answer?: HeldCommand["answer"],
+): Eventual<Outcome[]> {
+  const hasNoRecord = ttlMs === permitTtlMs;
+  return inGroups(parts, (groups) =>
+    runAll(groups, (own) => ({ kind, parts: own, id, hasNoRecord, answer })),
+  );
+}
+
+/**
+ * Returns the parts of a reservation of this limiter, once. Undefined if it is a copy, or if its limits may have
+ * changed since.
+ */
+function takeReserved(context: CallContext, held: Held): PartList | undefined {
+  const list = reservedLists.get(held);
+  reservedLists.delete(held);
+  return list?.context === context && list.isCurrent ? list : undefined;
+}
+
+/** Validates a reservation from outside, and returns its parts under the limits that are in force now. */
+function heldList(context: CallContext, held: Held): PartList {
+  if (typeof held !== "object" || held === null)
+    throw requestError("request", "a reservation, or its id with its request", held);
+  if (held.id === undefined) throw requestError("id", "the id of the reservation", held.id);
+  validateId(held.id);
+  // Since the units were taken, a reload may have removed a plan, and an override may have begun.
+  const current = (request: CheckRequest) =>
+    typeof request?.plan !== "string" || context.entryOf(request.policy).plans.has(request.plan)
+      ? request
+      : { ...request, plan: undefined };
+  const requests = requestsOf(held);
+  const known = Array.isArray(requests) ? requests.map(current) : current(requests as CheckRequest);
+  return createParts(context, known, held.ttlMs !== 0);
+}
+
+/** A key without a limit holds any reservation. */
+function isUnlimited({ requests }: PartList): boolean {
+  return requests.every(({ target }) => target.fixed?.allowed === true);
+}
+
+function validateUsed({ requests }: PartList, used: Used): void {
+  if (!Array.isArray(used)) {
+    if (used !== undefined) validateCost(used, "used");
+    // One cost for several requests has the units of them all.
+    if (requests.length === 1) refuseMisspelt(requests[0]!, used as Cost | undefined, "used");
+    return;
+  }
+  if (used.length !== requests.length)
+    throw requestError("used", `one cost, or a list of ${requests.length}`, used);
+  for (const [index, cost] of used.entries()) {
+    if (cost !== undefined) validateCost(cost, ["used", index]);
+    refuseMisspelt(requests[index]!, cost, "used");
+  }
+}
+
+/** Sets `used` in the parts whose true cost is given. */
+function applyUsed({ requests }: PartList, used: Used): void {
+  const sums = new Map<CallPart, number>();
+  for (const [index, { request, parts }] of requests.entries()) {
+    const cost: Cost | undefined = Array.isArray(used) ? used[index] : used;
+    for (const part of parts) {
+      if (part.policy.isAdaptive) continue;
+      const units = cost === undefined ? undefined : unitsOf(part.policy, cost);
+      // Several requests may share the part. Those without a true cost keep their estimate.
+      const sum = (sums.get(part) ?? 0) + (units ?? costOf(part.policy, request.cost));
+      sums.set(part, sum);
+      if (units === undefined && part.used === undefined) continue;
+      validateUnits(sum, "used");
+      part.used = sum;
+    }
+  }
+}
+
+/** Whether an admitted part was counted. */
+export function holds({ decision }: Pick<CallPart, "decision">): boolean {
+  return decision !== undefined && isCounted(decision) && !decision.shadow;
+}
