@@ -17,7 +17,7 @@ const OPAQUE = {
     "ByRequest",
     "Plans",
     "PolicyBase",
-    "Overrides",
+    "OverrideTable",
     "Count",
     "Counts",
     "Hit",

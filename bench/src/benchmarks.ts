@@ -13,6 +13,7 @@ import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
+import { overridesBenchmark } from "./memory/overrides.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
 import { quotaReportBenchmark } from "./quota/large-report.ts";
@@ -43,6 +44,7 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   adaptiveBenchmark,
   rareKeysBenchmark,
   fairShareBenchmark,
+  overridesBenchmark,
   gossipBenchmark,
   quotaBenchmark,
   quotaRestartBenchmark,

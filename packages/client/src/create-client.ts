@@ -12,8 +12,8 @@ import { createReservations } from "./reservations.ts";
  * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service does not
  * answer by the deadline, the policy's `onStoreFailure` decides.
  *
- * The service owns the policies: `setPolicy` and `deletePolicy` throw. To have the compiler check policy names,
- * list them: `createClient<"api" | "login">(…)`.
+ * The service owns the policies: `setPolicy`, `setOverride` and `deletePolicy` throw. To have the compiler check
+ * policy names, list them: `createClient<"api" | "login">(…)`.
  * @throws TidegateError INVALID_OPTION naming the option and the expected value.
  */
 export function createClient<Name extends string = string>(options: ClientOptions): Limiter<Name> {
@@ -48,6 +48,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,
     setPolicy: refuseChange,
+    setOverride: refuseChange,
     deletePolicy: refuseChange,
     ping: () => remote.ping(),
     close() {

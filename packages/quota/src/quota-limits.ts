@@ -1,7 +1,6 @@
 // Turns a policy into the one token bucket that Envoy can enforce.
 
-import type { PolicyOptions } from "tidegate";
-import { hasTrait, type LimitSet, readPolicy } from "tidegate/validation";
+import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/validation";
 
 /** A token bucket. A rate of Infinity admits all requests, and a rate of 0 none. */
 export interface QuotaLimit {
@@ -17,21 +16,18 @@ export const BLOCKED: QuotaLimit = { capacity: 1, perSecond: 0 };
 /**
  * Returns a function that finds the bucket of a key, at a time in microseconds since the epoch. Limits other than one
  * token bucket become a bucket with their smallest size and their lowest rate.
- * @throws TidegateError INVALID_OPTION if the policy is invalid.
  */
-export function quotaLimits(
-  name: string,
-  options: PolicyOptions,
-  region = "",
-): (key: string, nowUs: number) => QuotaLimit {
-  const { limits, overrides } = readPolicy(name, options, region);
-  if (options.shadow) return () => UNLIMITED;
+export function quotaLimits({
+  limits,
+  overrides,
+}: CompiledPolicy): (key: string, nowUs: number) => QuotaLimit {
+  if (limits.base.settings.shadow) return () => UNLIMITED;
   const standard = bucketOf(limits);
   return (key, nowUs) => {
-    const override = overrides?.find(key, nowUs);
+    const override = overrides.find(key, nowUs);
     if (override === undefined) return standard;
-    if (override.kind === "limits") return bucketOf(overrides!.limitsOf(override, limits));
-    return override.kind === "blocked" ? BLOCKED : UNLIMITED;
+    if (override.effect !== undefined) return bucketOf(override.effect.limits);
+    return override.options.blocked ? BLOCKED : UNLIMITED;
   };
 }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
+import { readPolicy } from "tidegate/validation";
 import { quotaLimits } from "tidegate-quota";
 
 const bucket = tokenBucket({ capacity: 10, refill: "100/s" });
@@ -11,15 +12,24 @@ test("several limits become one bucket with the smallest size and the lowest rat
     fixedWindow({ limit: 600, window: "1m" }),
     fixedWindow({ limit: 1, window: "1h", soft: true }),
   ];
-  assert.deepEqual(quotaLimits("api", { limits })("a", 0), { capacity: 10, perSecond: 10 });
+  assert.deepEqual(quotaLimits(readPolicy("api", { limits }, ""))("a", 0), {
+    capacity: 10,
+    perSecond: 10,
+  });
 });
 
 test("a block ends with its override", () => {
   const until = 1_800_000_000_000;
-  const limitOf = quotaLimits("api", {
-    limits: [bucket],
-    overrides: [{ key: "a", blocked: true, until }],
-  });
+  const limitOf = quotaLimits(
+    readPolicy(
+      "api",
+      {
+        limits: [bucket],
+        overrides: [{ key: "a", blocked: true, until }],
+      },
+      "",
+    ),
+  );
   assert.deepEqual(
     [until - 1, until].map((ms) => limitOf("a", 1_000 * ms).perSecond),
     [0, 100],

@@ -93,6 +93,7 @@ export function createFakeLimiter(): FakeLimiter {
     reset: async (...given) => void (await method("reset")(...given)),
     block: async (...given) => void (await method("block")(...given)),
     deletePolicy: unused,
+    setOverride: unused,
     describe: (name) => ({ ...DESCRIPTION, name }),
     setPolicy: () => {
       throw new Error("no door calls it");

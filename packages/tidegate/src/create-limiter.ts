@@ -6,7 +6,13 @@ import { PolicyEntries, validateCoordination } from "./calls/policy-entries.ts";
 import { Resender } from "./calls/resender.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
-import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
+import {
+  optionError,
+  positiveInteger,
+  validateFlag,
+  validateOptions,
+  validatePort,
+} from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
 import type { CoordinationName, PolicyOptions } from "./policy/policy-options.ts";
 import type { Clock, SteadyClock } from "./ports/clock.ts";
@@ -136,6 +142,12 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     setPolicy(name, policyOptions) {
       requireOpen();
       entries.set(name, policyOptions);
+    },
+    setOverride(policy, key, override = [], overrideOptions = {}) {
+      requireOpen();
+      validateOptions("setOverride", overrideOptions, ["dryRun"]);
+      const dryRun = validateFlag("dryRun", overrideOptions.dryRun);
+      entries.setOverride(policy, key, [override].flat(), dryRun);
     },
     deletePolicy(name) {
       requireOpen();

@@ -3,7 +3,8 @@
 import type { WorkOutcome } from "./algorithms/adaptive/arithmetic.ts";
 import type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 import type { Decision, LimitStatus } from "./decision.ts";
-import type { PolicyOptions } from "./policy/policy-options.ts";
+import type { CompiledPolicy } from "./policy/compile-policy.ts";
+import type { OverrideOptions, PolicyOptions } from "./policy/policy-options.ts";
 import type {
   CheckRequest,
   Cost,
@@ -158,6 +159,15 @@ export type Work<Value> = (reservation: Reservation, signal: AbortSignal) => Val
 export type Scheduled<Value> = Decision &
   ({ readonly allowed: true; readonly value: Value } | { readonly allowed: false });
 
+/** An override for `setOverride`, which takes the key as an argument. */
+export type KeyOverride = Omit<OverrideOptions, "key">;
+
+/** The last argument of `setOverride`. */
+export interface SetOverrideOptions {
+  /** Only checks that the override fits the policy, and changes nothing. */
+  readonly dryRun?: boolean;
+}
+
 /**
  * Decides requests. A denial is a return value. Calls reject with a TidegateError if the request is invalid, the
  * limiter is closed, or the store is needed and does not answer.
@@ -257,10 +267,27 @@ export interface Limiter<Name extends string = string> {
   /**
    * Adds or replaces a policy, for all later calls. Each limit keeps its count. If a limit is raised,
    * the difference is available at once. If it is lowered below the units in use, requests are denied until enough are
-   * back.
+   * back. The option `overrides` is replaced. Overrides of `setOverride` stay, and must fit the new policy.
+   *
+   * A result of compilePolicy() from "tidegate/validation" replaces the policy with all its overrides. A program can
+   * fill its table beforehand, in steps.
    * @throws TidegateError INVALID_OPTION; the old policy then stays in force.
    */
-  setPolicy<Given extends string>(name: PolicyName<Name, Given>, options: PolicyOptions): void;
+  setPolicy<Given extends string>(
+    name: PolicyName<Name, Given>,
+    options: PolicyOptions | CompiledPolicy,
+  ): void;
+  /**
+   * Replaces the override of a key, an address range or a pattern, in this limiter only; undefined removes it. In a
+   * list, each override applies when the one before it has ended. Other keys are not affected.
+   * @throws TidegateError UNKNOWN_POLICY, or INVALID_OPTION; the old override then stays in force.
+   */
+  setOverride<Given extends string>(
+    policy: PolicyName<Name, Given>,
+    key: string,
+    override: KeyOverride | readonly KeyOverride[] | undefined,
+    options?: SetOverrideOptions,
+  ): void;
   /**
    * Removes a policy. Its counts expire by themselves.
    * @throws TidegateError UNKNOWN_POLICY, or INVALID_OPTION for the `defaultPolicy`.

@@ -66,7 +66,6 @@ export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile
 export { countedKey } from "./policy/counted-key.ts";
 export { LargeMap } from "./policy/large-map.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
-export { OverrideTable } from "./policy/override-table.ts";
 export { effectText, validateOverride, writtenLimits } from "./policy/overrides.ts";
 export { createPolicy, MAX_RECORD_MS } from "./policy/policy.ts";
 export { COORDINATIONS, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy-options.ts";

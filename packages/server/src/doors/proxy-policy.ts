@@ -17,14 +17,16 @@ export interface ProxyUse {
 
 /** Returns a problem for each setting of `uses` that does not work with the policy. */
 export function proxyProblems(
-  { name, options, coordination }: ProposedPolicy,
+  { name, options, coordination, otherUnits = [] }: ProposedPolicy,
   uses: readonly ProxyUse[],
 ): FieldProblem[] {
   if (options === undefined || uses.length === 0) return [];
   const limits = allLimitsOf(options);
   const isSuited = !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays");
   const plans = Object.keys(options.plans ?? {});
-  const units = [...new Set(limits.flatMap(({ unit }) => unit ?? []))];
+  const units = [...new Set([...limits.map(({ unit }) => unit), ...otherUnits])].filter(
+    (unit) => unit !== undefined,
+  );
   const problems: FieldProblem[] = [];
   for (const { path, setting = "policy", plan, planHeader, unit } of uses) {
     const report = (field: string, expected: string, value: string, known: string[] = []) =>

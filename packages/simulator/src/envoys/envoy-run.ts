@@ -1,5 +1,6 @@
 // Runs a configuration with `envoys`: simulated Envoys decide the requests, by the shares that real quota nodes assign.
 
+import { readPolicy } from "tidegate/validation";
 import {
   COUNTED_MS,
   memoryClaimLog,
@@ -44,7 +45,7 @@ export class EnvoyRun {
     const network = new SimulatedNetwork({ ...scenario.network, time, seed, regions });
     const failovers = failoversOf(faults, startUs);
     const store = new SimulatedStore({ time, network, seed, isNear: false, failovers });
-    const limit = quotaLimits(POLICY, configuration.options)("", 0);
+    const limit = quotaLimits(readPolicy(POLICY, configuration.options, ""))("", 0);
     [this.#subject, this.#time, this.#store, this.#limit] = [subject, time, store, limit];
     const createLog = () => memoryClaimLog(() => time.nowUs / 1_000);
     let current = createLog();

@@ -91,7 +91,7 @@ export function completeConfiguration(
   const sets = [
     own,
     ...Array.from(plans.values(), ({ chosen }) => chosen),
-    ...(overrides?.sets.values() ?? []),
+    ...new Set([...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? [])),
   ];
   const limits = sets.flatMap(({ limits }) => limits);
   const traffic = frame.traffic.map((stream) => fitStream(stream, { plans, limits }));
@@ -141,9 +141,9 @@ export function completeConfiguration(
 function createLimitsOf({ limits, plans, overrides }: CompiledPolicy) {
   return (key: string, plan: string | undefined, nowUs: number): LimitSet | undefined => {
     const chosen = plan === undefined ? limits : plans.get(plan)!.chosen;
-    const found = overrides?.find(key, nowUs);
+    const found = overrides.find(key, nowUs);
     if (found === undefined) return chosen;
-    return found.kind === "limits" ? overrides!.limitsOf(found, chosen) : undefined;
+    return found.effect?.over(chosen);
   };
 }
 

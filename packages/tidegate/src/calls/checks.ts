@@ -32,14 +32,16 @@ import { take } from "./take.ts";
 export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll">;
 
 export function createChecks(context: CallContext): Checks {
-  const { decided } = context;
+  const { decided, entries } = context;
   const find = createFind(context);
 
   /** Returns the entry of a plain request, which needs no PartList; undefined for all others. */
   function plainEntry(request: CheckRequest): LimiterPolicy | undefined {
     if (!isPlainRequest(request)) return undefined;
     const entry = find(request.policy);
-    return entry.direct === undefined ? undefined : entry;
+    return entry.direct === undefined || entries.isOverridden(entry, request.key)
+      ? undefined
+      : entry;
   }
 
   function decide(requests: Requests, options?: CheckOptions): Eventual<Decision> {

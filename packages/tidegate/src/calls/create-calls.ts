@@ -10,7 +10,7 @@ import { createSchedule, type ScheduleTime } from "./schedule.ts";
 /** The methods of a limiter that read or change the counts of a key. */
 type LimiterCalls = Omit<
   Limiter,
-  "describe" | "setPolicy" | "deletePolicy" | "connecting" | "ping" | "close"
+  "describe" | "setPolicy" | "setOverride" | "deletePolicy" | "connecting" | "ping" | "close"
 >;
 
 export function createCalls(

@@ -4,6 +4,7 @@ import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type {
   Cost,
+  KeyOverride,
   KeyRequest,
   LimitChoice,
   LimitDescription,
@@ -11,16 +12,17 @@ import type {
 } from "../limiter.ts";
 import { optionError, unknownName, validateWord } from "../options/options.ts";
 import { type FieldName, invalid } from "../options/problem.ts";
-import { compilePolicy } from "../policy/compile-policy.ts";
+import { type CompiledPolicy, compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
-import type { Overrides } from "../policy/overrides.ts";
+import { OverrideTable } from "../policy/override-table.ts";
 import { createChooser, type Plans } from "../policy/plans.ts";
 import { CANDIDATE, type Policy } from "../policy/policy.ts";
 import {
   COORDINATIONS,
   type CoordinationName,
+  type OverrideOptions,
   type PolicyOptions,
 } from "../policy/policy-options.ts";
 import { requestError } from "../policy/request.ts";
@@ -31,9 +33,9 @@ import type { Store } from "../ports/store.ts";
 /** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
 export interface LimiterPolicy extends Target {
   readonly name: string;
-  /** The limits of every request that chooses none, if they have no suffix or permits, and no override or candidate. */
+  /** The limits of a request without a choice or an override, if they have no suffix, permits or candidate. */
   readonly direct: Policy | undefined;
-  readonly overrides: Overrides | undefined;
+  readonly overrides: OverrideTable | undefined;
   readonly store: Store;
   /** For each suffix of the policy, its plans and its overrides, now or earlier: limits that have it. */
   readonly units: ReadonlyMap<string, Policy>;
@@ -67,6 +69,7 @@ export interface PolicyEntriesOptions {
 
 export class PolicyEntries {
   readonly #entries = new Map<string, LimiterPolicy>();
+  readonly #compiled = new Map<string, CompiledPolicy>();
   readonly #options: PolicyEntriesOptions;
   readonly #describe = memoize(describe);
   /** Increases whenever the result of `find` may have changed. */
@@ -81,22 +84,55 @@ export class PolicyEntries {
    * Adds or replaces a policy.
    * @throws TidegateError INVALID_OPTION
    */
-  set(name: string, options: PolicyOptions): void {
-    const { region, storeOf } = this.#options;
-    const coordination = this.coordinationOf(name, options);
-    const { limits, plans, overrides, candidate } = compilePolicy(name, options, {
-      coordination,
-      region,
-    });
-    const store = storeOf(coordination);
+  set(name: string, options: PolicyOptions | CompiledPolicy): void {
+    const compiled = isCompiled(options) ? options : this.#compile(name, options);
+    const { limits, plans, overrides, candidate } = compiled;
+    if (limits.base.name !== name) throw optionError("name", "that of the compiled policy", name);
+    const coordination = validateWord("coordination", compiled.coordination, COORDINATIONS);
+    const store = this.#options.storeOf(coordination);
     const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
-    for (const set of overrides?.sets.values() ?? []) sets.push(set);
+    sets.push({ ...limits, policies: [...overrides.units.values()] });
     const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
     const before = this.#entries.get(name);
     const shared = { store, choose, plans };
     const tried = candidate && createEntry([candidate], shared, before?.candidate);
+    this.#compiled.set(name, compiled);
     this.#entries.set(name, createEntry(sets, { ...shared, overrides, candidate: tried }, before));
     this.generation += 1;
+  }
+
+  #compile(name: string, options: PolicyOptions): CompiledPolicy {
+    const { region, clock } = this.#options;
+    const coordination = this.coordinationOf(name, options);
+    const compiled = compilePolicy(name, options, { coordination, region });
+    const earlier = this.#compiled.get(name);
+    if (earlier !== undefined) compiled.overrides.inherit(earlier.overrides, clock.now());
+    return compiled;
+  }
+
+  /** See Limiter.setOverride(). */
+  setOverride(name: string, key: string, given: readonly KeyOverride[], dryRun: boolean): void {
+    const compiled = this.#compiled.get(name);
+    if (compiled === undefined) throw this.#unknown(name);
+    if (typeof key !== "string") throw optionError("key", "a key or a pattern", key);
+    const { overrides } = compiled;
+    // Without a copy if possible: the service holds the same objects for 100,000 keys.
+    const list = given.map((one) => (hasKey(one) ? one : { ...one, key }));
+    if (dryRun) {
+      overrides.check(key, list);
+      return;
+    }
+    const units = overrides.units.size;
+    overrides.set(key, list);
+    overrides.dropSomeEnded(this.#options.clock.now());
+    this.generation += 1;
+    // The entry lists the units. The limits stay the same objects, so other keys keep their leases.
+    if (overrides.units.size > units) this.set(name, compiled);
+  }
+
+  /** Whether an override applies to a key now. */
+  isOverridden({ overrides }: LimiterPolicy, key: string): boolean {
+    return overrides?.appliesTo(key, this.#options.clock) === true;
   }
 
   /** See Limiter.deletePolicy(). */
@@ -104,6 +140,7 @@ export class PolicyEntries {
     if (name === this.#default)
       throw optionError("name", "another policy than the defaultPolicy", name);
     if (!this.#entries.delete(name)) throw this.#unknown(name);
+    this.#compiled.delete(name);
     this.generation += 1;
   }
 
@@ -136,7 +173,7 @@ export class PolicyEntries {
 
   /** Whether the policy of a Policy.name has overrides. */
   hasOverrides(count: string): boolean {
-    return this.#entries.get(withoutUnit(count))?.overrides !== undefined;
+    return Boolean(this.#entries.get(withoutUnit(count))?.overrides?.size);
   }
 
   /**
@@ -172,7 +209,7 @@ export class PolicyEntries {
    */
   target(entry: LimiterPolicy, request: KeyRequest, cost: Cost = 0): Target {
     const isChosen = request.plan !== undefined || request.limits !== undefined;
-    return isChosen || entry.overrides !== undefined
+    return isChosen || entry.overrides?.size
       ? this.#target(entry, request.key, isChosen ? entry.choose(request) : entry.limits, cost)
       : entry;
   }
@@ -180,23 +217,23 @@ export class PolicyEntries {
   /** A function of its own, because each call allocates the variables of its closures. */
   #target(entry: LimiterPolicy, key: string, chosen: LimitSet, cost: Cost): Target {
     const { name, overrides } = entry;
-    const nowUs = overrides === undefined ? 0 : this.#options.clock.now();
-    const found = overrides?.find(key, nowUs);
+    const nowUs = overrides?.size ? this.#options.clock.now() : 0;
+    const found = overrides?.size ? overrides.find(key, nowUs) : undefined;
     if (found === undefined)
       return { limits: chosen, fixed: undefined, override: undefined, laterMs: undefined };
     const msUntil = (instantUs: number) => Math.ceil((instantUs - nowUs) / 1_000);
     const retryIn = () => msUntil(overrides!.admitsFrom(key, found, cost, chosen));
-    if (found.kind === "limits") {
-      const limits = overrides!.limitsOf(found, chosen);
+    const override = found.options.key;
+    if (found.effect !== undefined) {
+      const limits = found.effect.over(chosen);
       const retryMs = couldAdmit(limits, cost) ? Number.POSITIVE_INFINITY : retryIn();
       const laterMs = Number.isFinite(retryMs) ? retryMs : undefined;
-      return { limits, fixed: undefined, override: found.key, laterMs };
+      return { limits, fixed: undefined, override, laterMs };
     }
-    const fixed =
-      found.kind === "unlimited"
-        ? createUnlimited(name, countedKey(key))
-        : createBlocked(name, countedKey(key), retryIn(), msUntil(found.untilUs), isShadow(chosen));
-    return { limits: chosen, fixed, override: found.key, laterMs: undefined };
+    const fixed = found.options.unlimited
+      ? createUnlimited(name, countedKey(key))
+      : createBlocked(name, countedKey(key), retryIn(), msUntil(found.untilUs), isShadow(chosen));
+    return { limits: chosen, fixed, override, laterMs: undefined };
   }
 
   /** See Limiter.describe(). */
@@ -224,6 +261,14 @@ export class PolicyEntries {
   }
 }
 
+function isCompiled(options: PolicyOptions | CompiledPolicy): options is CompiledPolicy {
+  return options?.overrides instanceof OverrideTable;
+}
+
+function hasKey(override: KeyOverride): override is OverrideOptions {
+  return typeof (override as OverrideOptions)?.key === "string";
+}
+
 /**
  * @param sets all its lists of limits, its own first.
  * @param before the entry that it replaces. Keys may still have counts of its units.
@@ -239,7 +284,6 @@ function createEntry(
   const units = unitsIn(sets, before?.store === store ? before.units.values() : []);
   for (const policy of limits.policies) if (!policy.isAdaptive) store.use?.(policy);
   const isDirect =
-    overrides === undefined &&
     candidate === undefined &&
     limits.policies.length === 1 &&
     limits.policies.every(

@@ -5,7 +5,8 @@ import type { FieldPath } from "../errors.ts";
 import { joinWords, optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
-import { createOverrides, type Overrides } from "./overrides.ts";
+import { OverrideTable } from "./override-table.ts";
+import { compileOverride } from "./overrides.ts";
 import { createPlans, type Plans } from "./plans.ts";
 import { CANDIDATE, readLimits } from "./policy.ts";
 import {
@@ -20,15 +21,21 @@ export interface CompiledPolicy {
   /** The limits of a request without a plan or an override. */
   readonly limits: LimitSet;
   readonly plans: Plans;
-  readonly overrides: Overrides | undefined;
+  readonly overrides: OverrideTable;
+  readonly coordination: CoordinationName | undefined;
   readonly candidate: LimitSet | undefined;
 }
 
 /**
- * Checks a policy for a node in `region`, whatever its coordination is.
+ * Checks a policy for a node in `region`, without the rules of a coordination. Only its overrides are held to these.
  * @throws TidegateError INVALID_OPTION
  */
-export function readPolicy(name: string, options: PolicyOptions, region: string): CompiledPolicy {
+export function readPolicy(
+  name: string,
+  options: PolicyOptions,
+  region: string,
+  coordination?: CoordinationName,
+): CompiledPolicy {
   const path = (option: string) => ["policies", name, option];
   const base = readBase(name, options, region);
   if (options.limits === undefined && options.plans !== undefined) {
@@ -41,8 +48,13 @@ export function readPolicy(name: string, options: PolicyOptions, region: string)
     readLimits(name, path("limits"), options.limits, options.limits),
   );
   const plans = createPlans(limits, options.plans);
-  const overrides =
-    options.overrides === undefined ? undefined : createOverrides(limits, plans, options.overrides);
+  const overrides = new OverrideTable(name, (field, override) => {
+    const compiled = compileOverride(field, override, limits, plans);
+    if (coordination === "gossip" && override.limits !== undefined)
+      requireLeasable(compiled.limits, coordination, pathOf(field, "limits"));
+    return compiled;
+  });
+  if (options.overrides !== undefined) overrides.fill(options.overrides);
   const tried = {
     ...origin,
     base: { ...base, settings: { ...options, shadow: false } },
@@ -55,7 +67,7 @@ export function readPolicy(name: string, options: PolicyOptions, region: string)
           tried,
           readLimits(name, path("candidate"), options.candidate, options.candidate),
         );
-  return { limits, plans, overrides, candidate };
+  return { limits, plans, overrides, candidate, coordination };
 }
 
 /**
@@ -69,8 +81,8 @@ export function compilePolicy(
 ): CompiledPolicy {
   const path = (...inner: FieldPath) => ["policies", name, ...inner];
   validateWord(path("coordination"), coordination, COORDINATIONS);
-  const compiled = readPolicy(name, options, region);
-  const { limits, plans, overrides, candidate } = compiled;
+  const compiled = readPolicy(name, options, region, coordination);
+  const { limits, plans, candidate } = compiled;
   refuseUnused(name, options);
   refuseOthers(name, options, coordination);
   if (coordination === "hybrid" || coordination === "gossip") {
@@ -81,8 +93,6 @@ export function compilePolicy(
   if (coordination === "gossip") {
     for (const [plan, { assigned }] of plans)
       requireLeasable(assigned, coordination, path("plans", plan));
-    for (const [index, set] of overrides?.sets ?? [])
-      requireLeasable(set, coordination, path("overrides", index, "limits"));
   }
   return compiled;
 }

@@ -175,7 +175,8 @@ function joinedHash(before: number, after: number): number {
   return Math.imul(hashesBefore[before]!, HASH_PRIME) ^ hashesAfter[after]!;
 }
 
-function validatePattern(field: FieldName, pattern: unknown): void {
+/** @throws TidegateError INVALID_OPTION naming `field`, if the text is no key or pattern. */
+export function validatePattern(field: FieldName, pattern: unknown): void {
   if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_LENGTH) {
     throw optionError(field, `a key or pattern of 1 to ${MAX_LENGTH} characters`, pattern);
   }

@@ -1,116 +1,203 @@
-// Overrides that change one at a time while a limiter uses them. A change costs the same, however many there are.
+// The overrides of one policy, by exact key, address range or pattern. The most specific one applies, until it ends.
+// A look-up and a change each cost the same, however many overrides there are.
 
 import { canonicalKey } from "../options/address-ranges.ts";
+import { optionError } from "../options/options.ts";
+import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { LargeMap } from "./large-map.ts";
-import { effectText, type Override, readOverride } from "./overrides.ts";
+import { couldAdmit, type LimitSet } from "./limit-set.ts";
+import { effectText, type OverrideLimits, readOverride } from "./overrides.ts";
+import type { Policy } from "./policy.ts";
 import type { OverrideOptions } from "./policy-options.ts";
+import type { Cost } from "./request.ts";
 
-interface TableEntry extends Override {
+/** A checked override. */
+export interface TableEntry {
   readonly options: OverrideOptions;
+  /** Its end in microseconds since the epoch; Infinity if it has none. */
+  readonly untilUs: number;
+  /** Undefined if it blocks its keys, or makes them unlimited. */
+  readonly effect: SharedEffect | undefined;
+  /** The override of the same key that applies after this one has ended. */
   readonly next: TableEntry | undefined;
+  /** Whether it comes from the option `overrides`. */
+  readonly isOption: boolean;
 }
 
-/** Keeps the first override for each text, until its last holder is released. */
-class FirstOverrides {
-  readonly byText = new Map<string, { readonly first: OverrideOptions; holders: number }>();
-
-  hold(text: string, first: OverrideOptions): OverrideOptions {
-    const held = this.byText.get(text) ?? { first, holders: 0 };
-    held.holders += 1;
-    this.byText.set(text, held);
-    return held.first;
-  }
-
-  release(text: string): void {
-    const held = this.byText.get(text)!;
-    held.holders -= 1;
-    if (held.holders === 0) this.byText.delete(text);
-  }
+/** Overrides with the same plan and limits share one effect, so that these are compiled once. */
+interface SharedEffect extends OverrideLimits {
+  readonly text: string;
+  /** Number of entries that have it. */
+  users: number;
 }
 
-/** The overrides of one policy, by key. Check each override with its policy before it is set. */
+/** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
+type Compile = (field: FieldName, override: OverrideOptions) => OverrideLimits;
+
 export class OverrideTable {
+  /** By suffix: limits that an override has, or had. Keys may still have counts under them. */
+  readonly units = new Map<string, Policy>();
+  /** By canonical key. */
   readonly #entries = new LargeMap<TableEntry>();
-  readonly #patterns = new KeyPatterns<Override>();
-  readonly #effects = new FirstOverrides();
-  readonly #shapes = new FirstOverrides();
-  #option: readonly OverrideOptions[] | undefined;
+  readonly #patterns = new KeyPatterns<TableEntry>();
+  readonly #effects = new Map<string, SharedEffect>();
+  readonly #path: FieldName;
+  readonly #compile: Compile;
+  /** The position of dropSomeEnded(). */
+  #sweep: Iterator<TableEntry, undefined> | undefined;
 
+  constructor(policy: string, compile: Compile) {
+    this.#path = ["policies", policy, "overrides"];
+    this.#compile = compile;
+  }
+
+  /** Number of keys and patterns. */
   get size(): number {
-    return this.#entries.size;
+    return this.#patterns.size;
   }
 
   /**
-   * The value for a policy's `overrides`, with which the policy follows this table. As a list, it has a sample for each
-   * combination of algorithms and units. If these change, it is a new value, and the policy must be set again.
+   * Adds the option `overrides`.
+   * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.overrides[3].key".
    */
-  get option(): readonly OverrideOptions[] {
-    const samples = () =>
-      Array.from(this.#shapes.byText.values(), ({ first }, index) => ({
-        ...first,
-        key: `${index}`,
-      }));
-    this.#option ??= Object.assign(samples(), { patterns: this.#patterns });
-    return this.#option;
+  fill(overrides: readonly OverrideOptions[]): void {
+    if (!Array.isArray(overrides)) throw optionError(this.#path, "a list of overrides", overrides);
+    for (const [index, one] of overrides.entries()) {
+      const field = pathOf(this.#path, index);
+      const entry = { ...this.#read(field, one, undefined), isOption: true };
+      if (this.get(one.key) !== undefined)
+        throw optionError(pathOf(field, "key"), "unique among the keys and patterns", one.key);
+      this.#replace(one.key, entry);
+    }
   }
 
-  /** Finds the override for a key or pattern, in any notation. */
+  /**
+   * Replaces the overrides of a key. Each applies when the one before it has ended. An empty list removes them.
+   * @throws TidegateError INVALID_OPTION, and changes nothing.
+   */
+  set(key: string, overrides: readonly OverrideOptions[]): void {
+    this.#replace(key, this.#readAll(key, overrides));
+  }
+
+  /** The dry run of set(). */
+  check(key: string, overrides: readonly OverrideOptions[]): void {
+    this.#readAll(key, overrides);
+  }
+
+  /**
+   * Takes over the overrides that set() has put into the table of an earlier version of the policy.
+   * @throws TidegateError INVALID_OPTION if one that has not ended does not fit.
+   */
+  inherit(earlier: OverrideTable, nowUs: number): void {
+    for (const entry of earlier.entries()) {
+      const lasting = entry.isOption ? [] : listOf(entry).filter(({ untilUs }) => untilUs > nowUs);
+      const overrides = lasting.map(({ options }) => options);
+      if (overrides.length > 0) this.set(entry.options.key, overrides);
+    }
+  }
+
+  /** Visits the next two keys, and removes ended overrides. Call it with each set(), so that these cannot pile up. */
+  dropSomeEnded(nowUs: number): void {
+    for (let count = 0; count < 2; count += 1) {
+      this.#sweep ??= this.entries();
+      const entry = this.#sweep.next().value;
+      if (entry === undefined) this.#sweep = undefined;
+      else if (currentOf(entry, nowUs) === undefined) this.#replace(entry.options.key, undefined);
+    }
+  }
+
+  /** Returns the first override that was set for a key or pattern, in any notation. */
   get(key: string): OverrideOptions | undefined {
     return this.#entries.get(canonicalKey(key))?.options;
   }
 
-  /** Returns all overrides, each with its end in microseconds since the epoch. */
-  entries(): IterableIterator<{ readonly options: OverrideOptions; readonly untilUs: number }> {
+  /** Returns the first override of each key or pattern. */
+  entries(): Generator<TableEntry> {
     return this.#entries.values();
   }
 
-  /** Replaces the overrides of a key. Each applies when the one before has ended. */
-  set(key: string, ...overrides: readonly OverrideOptions[]): void {
+  /** Returns the override that applies to a key at a time; undefined if the policy's own limits apply. */
+  find(key: string, nowUs: number): TableEntry | undefined {
+    const entry = this.#patterns.find(key, (one) => currentOf(one, nowUs) !== undefined);
+    return currentOf(entry, nowUs);
+  }
+
+  /** Whether an override applies to a key now. Every check calls it, so it reads the clock only if it must. */
+  appliesTo(key: string, clock: { now(): number }): boolean {
+    const entry = this.#patterns.size === 0 ? undefined : this.#patterns.find(key);
+    if (entry === undefined) return false;
+    return entry.untilUs === Number.POSITIVE_INFINITY || this.find(key, clock.now()) !== undefined;
+  }
+
+  /**
+   * Returns the earliest time at which `cost` could be admitted, if the override `holding` cannot admit it. That is
+   * when it ends, or when the last of its successors ends that cannot admit it either. Infinity for never.
+   * @param chosen the limits of the request, or else of the policy.
+   */
+  admitsFrom(key: string, holding: TableEntry, cost: Cost, chosen: LimitSet): number {
+    for (let from = holding.untilUs; from !== Number.POSITIVE_INFINITY; ) {
+      const next = this.find(key, from);
+      if (next === undefined) return couldAdmit(chosen, cost) ? from : Number.POSITIVE_INFINITY;
+      if (next.effect ? couldAdmit(next.effect.over(chosen), cost) : next.options.unlimited)
+        return from;
+      from = next.untilUs;
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
+  #readAll(key: string, overrides: readonly OverrideOptions[]): TableEntry | undefined {
+    const field = pathOf(this.#path, key);
+    let entry: TableEntry | undefined;
+    for (const one of overrides.toReversed()) {
+      entry = this.#read(field, one, entry);
+      if (one.key !== key && canonicalKey(one.key) !== canonicalKey(key))
+        throw optionError(pathOf(field, "key"), "left out", one.key);
+    }
+    return entry;
+  }
+
+  #read(field: FieldName, options: OverrideOptions, next: TableEntry | undefined): TableEntry {
+    const untilUs = readOverride(field, options);
+    let effect: SharedEffect | undefined;
+    if (!options.blocked && !options.unlimited) {
+      const text = effectText(options);
+      effect = this.#effects.get(text) ?? { ...this.#compile(field, options), text, users: 0 };
+    }
+    return { options, untilUs, effect, next, isOption: false };
+  }
+
+  #replace(key: string, entry: TableEntry | undefined): void {
     const name = canonicalKey(key);
     const before = this.#entries.get(name);
-    // The new one first, so that an effect that stays is not compiled again.
-    const entry = overrides.reduceRight<TableEntry | undefined>(
-      (next, one) => this.#hold(one, next),
-      undefined,
-    );
-    if (before !== undefined) this.#patterns.delete(before.key);
-    for (let old = before; old !== undefined; old = old.next) {
-      this.#effects.release(effectText(old.options));
-      const shape = shapeOf(old.options);
-      this.#shapes.release(shape);
-      this.#noteShape(shape);
-    }
+    if (before !== undefined) this.#patterns.delete(before.options.key);
+    for (const { effect } of listOf(before)) if (effect) this.#release(effect);
     if (entry === undefined) this.#entries.delete(name);
     else {
-      this.#patterns.add("key", entry.key, entry);
+      this.#patterns.add("key", entry.options.key, entry);
       this.#entries.set(name, entry);
     }
+    for (const { effect } of listOf(entry)) if (effect) this.#hold(effect);
   }
 
-  /** Call it before a shape may come, and after one may have gone. The empty one needs a sample only if alone. */
-  #noteShape(shape: string): void {
-    const { byText } = this.#shapes;
-    if (shape === "" ? byText.size === 0 : !byText.has(shape)) this.#option = undefined;
+  #hold(effect: SharedEffect): void {
+    effect.users += 1;
+    this.#effects.set(effect.text, effect);
+    for (const policy of effect.limits.policies) this.units.set(policy.suffix, policy);
   }
 
-  #hold(options: OverrideOptions, next: TableEntry | undefined): TableEntry {
-    const { key, untilUs, kind } = readOverride([], options);
-    const shape = shapeOf(options);
-    this.#noteShape(shape);
-    this.#shapes.hold(shape, options);
-    return {
-      key,
-      untilUs,
-      kind,
-      effect: this.#effects.hold(effectText(options), options),
-      options,
-      next,
-    };
+  #release(effect: SharedEffect): void {
+    effect.users -= 1;
+    if (effect.users === 0) this.#effects.delete(effect.text);
   }
 }
 
-/** Returns what an override adds to the algorithms and units of its policy, which has those of its plans already. */
-function shapeOf({ limits }: OverrideOptions): string {
-  return limits === undefined ? "" : JSON.stringify(limits, ["algorithm", "unit", "soft"]);
+/** Returns an entry and its successors. */
+function listOf(entry: TableEntry | undefined): TableEntry[] {
+  return entry === undefined ? [] : [entry, ...listOf(entry.next)];
+}
+
+/** Returns the first of an entry and its successors that has not ended. */
+function currentOf(entry: TableEntry | undefined, nowUs: number): TableEntry | undefined {
+  return entry !== undefined && nowUs >= entry.untilUs ? currentOf(entry.next, nowUs) : entry;
 }

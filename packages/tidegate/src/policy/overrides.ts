@@ -1,109 +1,24 @@
-// Overrides: other limits for some keys of a policy, by exact key, address range or pattern. The most specific one
-// applies, until it ends. A check costs one look-up, however many overrides there are.
+// Reads one override: its key, its end, and the limits that it puts in force.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
+import { isAddressRange } from "../options/address-ranges.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { completeShares } from "./fair-shares.ts";
-import { KeyPatterns } from "./key-patterns.ts";
-import { couldAdmit, createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
+import { validatePattern } from "./key-patterns.ts";
+import { createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
 import { findPlan, jsonOf, type Plans } from "./plans.ts";
 import { readLimits } from "./policy.ts";
 import type { OverrideOptions } from "./policy-options.ts";
-import type { Cost } from "./request.ts";
 
-/** An override, whatever its policy is. */
-export interface Override {
-  readonly key: string;
-  readonly untilUs: number;
-  readonly kind: "limits" | "unlimited" | "blocked";
-  /** Has its plan and limits. Overrides with the same effect share it, so that it is compiled once. */
-  readonly effect: OverrideOptions;
-  /** The override of the same key that follows it. Only an OverrideTable has such. */
-  readonly next?: Override | undefined;
-}
-
-/** Overrides as options. With `patterns`, they are those of an OverrideTable, and the list has only its samples. */
-export type OverrideList = readonly OverrideOptions[] & {
-  readonly patterns?: KeyPatterns<Override>;
-};
-
-interface LimitsOverride {
+/** The plan and limits of an override, compiled for its policy. */
+export interface OverrideLimits {
   /** The limits of a request that chooses none. */
   readonly limits: LimitSet;
-  /** Returns the limits of a request that has chosen some. Absent if the choice does not matter. */
-  readonly over?: ((chosen: LimitSet) => LimitSet) | undefined;
-}
-
-export interface Overrides {
-  /** The different limits in the options, each by the index of its first override. */
-  readonly sets: ReadonlyMap<number, LimitSet>;
-  /** Returns the limits in force under an override. `chosen` are those of the request, or else of the policy. */
-  limitsOf(override: Override, chosen: LimitSet): LimitSet;
-  /** Returns the override that applies to a key at `nowUs`; undefined if the policy's own limits apply. */
-  find(key: string, nowUs: number): Override | undefined;
-  /**
-   * Returns the earliest time at which `cost` could be admitted, if the override `holding` cannot admit it. That is
-   * when it ends, or when the last of its successors ends that cannot admit it either. Infinity for never.
-   */
-  admitsFrom(key: string, holding: Override, cost: Cost, chosen: LimitSet): number;
-}
-
-/**
- * Validates the overrides of a policy.
- * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.overrides[3].key".
- */
-export function createOverrides(
-  standard: LimitSet,
-  plans: Plans,
-  options: OverrideList,
-): Overrides | undefined {
-  const path = ["policies", standard.base.name, "overrides"];
-  if (!Array.isArray(options)) throw optionError(path, "a list of overrides", options);
-  if (options.length === 0) return undefined;
-  const own = new KeyPatterns<Override>();
-  const { patterns = own } = options as OverrideList;
-  const compile = memoize((effect: OverrideOptions, field: FieldName) =>
-    readChange(field, effect, standard, plans),
-  );
-  const effects = new Map<string, OverrideOptions>();
-  const sets = new Map<number, LimitSet>();
-  for (const [index, one] of options.entries()) {
-    const field = [...path, index];
-    const { key, untilUs, kind } = readOverride(field, one);
-    const text = effectText(one);
-    const effect = effects.get(text) ?? one;
-    if (kind === "limits" && effect === one) sets.set(index, compile(one, field).limits);
-    effects.set(text, effect);
-    own.add(pathOf(field, "key"), key, { key, untilUs, kind, effect });
-  }
-  let now = 0;
-  const current = (one?: Override): Override | undefined =>
-    one && now >= one.untilUs ? current(one.next) : one;
-  const holds = (one: Override) => current(one) !== undefined;
-  return {
-    sets,
-    limitsOf({ effect }, chosen) {
-      const { limits, over } = compile(effect, path);
-      return over === undefined || chosen.choice === "" ? limits : over(chosen);
-    },
-    find(key, nowUs) {
-      now = nowUs;
-      return current(patterns.find(key, holds));
-    },
-    admitsFrom(key, holding, cost, chosen) {
-      for (let from = holding.untilUs; from !== Number.POSITIVE_INFINITY; ) {
-        const next = this.find(key, from);
-        if (next === undefined) return couldAdmit(chosen, cost) ? from : Number.POSITIVE_INFINITY;
-        if (next.kind === "unlimited") return from;
-        if (next.kind === "limits" && couldAdmit(this.limitsOf(next, chosen), cost)) return from;
-        from = next.untilUs;
-      }
-      return Number.POSITIVE_INFINITY;
-    },
-  };
+  /** Returns the limits in force. `chosen` are those of the request, or else of the policy. */
+  readonly over: (chosen: LimitSet) => LimitSet;
 }
 
 /** Returns a text that is equal for overrides with the same plan and limits. */
@@ -144,14 +59,14 @@ export function writtenLimits(
  */
 export function validateOverride(field: FieldName, override: OverrideOptions): void {
   readOverride(field, override);
-  new KeyPatterns().add(pathOf(field, "key"), override.key, override);
   if (override.limits !== undefined)
     readLimits("p", pathOf(field, "limits"), override.limits, undefined);
 }
 
 const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
 
-export function readOverride(field: FieldName, override: OverrideOptions) {
+/** Checks an override, except for its limits. Returns its end in microseconds since the epoch. */
+export function readOverride(field: FieldName, override: OverrideOptions): number {
   validateOptions(field, override, OPTIONS);
   const { key, plan, limits } = override;
   const untilUs = readUntil(pathOf(field, "until"), override.until);
@@ -168,21 +83,25 @@ export function readOverride(field: FieldName, override: OverrideOptions) {
   const only = validateFlag(pathOf(field, "only"), override.only);
   if (only && (limits === undefined || plan !== undefined))
     throw optionError(pathOf(field, "only"), "left out unless there are limits and no plan", only);
-  return { key, untilUs, kind: unlimited ? "unlimited" : blocked ? "blocked" : "limits" } as const;
+  validatePattern(pathOf(field, "key"), key);
+  isAddressRange(pathOf(field, "key"), key);
+  return untilUs;
 }
 
-function readChange(
+/** @throws TidegateError INVALID_OPTION if the plan or the limits do not fit the policy. */
+export function compileOverride(
   field: FieldName,
   { plan, limits: written, only }: OverrideOptions,
   standard: LimitSet,
   plans: Plans,
-): LimitsOverride {
+): OverrideLimits {
+  const always = (limits: LimitSet) => ({ limits, over: () => limits });
   const below =
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
-  if (written === undefined) return { limits: below };
+  if (written === undefined) return always(below);
   const path = pathOf(field, "limits");
   const own = readLimits(standard.base.name, path, written, standard.base.settings.limits, !!only);
-  if (only) return { limits: createLimitSet(standard, own) };
+  if (only) return always(createLimitSet(standard, own));
   const over = (set: LimitSet) => {
     const merged = replaceLimits(set, own.limits);
     if (merged.limits.length <= MAX_LIMITS) return createLimitSet(set, merged);
@@ -194,10 +113,12 @@ function readChange(
       "set only: true, or replace some by name",
     );
   };
-  if (plan !== undefined) return { limits: over(below) };
+  if (plan !== undefined) return always(over(below));
   for (const { chosen } of plans.values())
     if (chosen.limits.length + own.limits.length > MAX_LIMITS) over(chosen);
-  return { limits: over(below), over: memoize(over) };
+  const limits = over(below);
+  const overChoice = memoize(over);
+  return { limits, over: (chosen) => (chosen.choice === "" ? limits : overChoice(chosen)) };
 }
 
 const INSTANT =

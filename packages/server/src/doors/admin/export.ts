@@ -6,7 +6,7 @@ import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts
 import { endOf } from "../../node/control/change-log.ts";
 import type { Control } from "../../node/control/control.ts";
 import { defineOverride, untilOf } from "../../node/control/definitions.ts";
-import { layered, optionsOf } from "../../node/control/policy-build.ts";
+import { layered, optionsOf } from "../../node/control/layers.ts";
 import { overridesAt } from "../../node/insight/pages.ts";
 import type { OverrideDefinition } from "../../node/resources.ts";
 

@@ -73,7 +73,8 @@ function planOf(
   if (planHeader === undefined) return plan;
   const { policies, problems } = node.control;
   const named = request.headers[planHeader.toLowerCase()]?.toString();
-  if (named && Object.hasOwn(policies.byName.get(policy)?.options.plans ?? {}, named)) return named;
+  if (named && Object.hasOwn(policies.byName.get(policy)?.definition.plans ?? {}, named))
+    return named;
   if (named || plan === undefined) {
     const path = pathOf(request);
     const wrong = named

@@ -92,7 +92,7 @@ function report(
   added: readonly Change[],
 ): void {
   for (const { kind, policy, key } of added) {
-    const options = policies.byName.get(policy)?.options;
+    const options = policies.byName.get(policy)?.definition;
     // Shared counts are reset once, by the node that received the request.
     if (kind !== "reset" || options === undefined || policies.coordinationOf(options) !== "local")
       continue;

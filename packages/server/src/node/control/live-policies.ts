@@ -2,7 +2,7 @@
 // changed policy is built beside the old one, in slices, and then replaces it at once.
 
 import type { CoordinationName, Limiter, PolicyOptions } from "tidegate";
-import { canonicalKey, compilePolicy, optionError } from "tidegate/validation";
+import { canonicalKey, optionError } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import { createQueue } from "../../base/queue.ts";
 import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
@@ -11,21 +11,12 @@ import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import { type Change, type ChangeLog, type ChangeTarget, endOf } from "./change-log.ts";
+import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
 import type { ChangesSettings } from "./changes-settings.ts";
-import { untilOf } from "./definitions.ts";
-import { definitionIn, digestOf, type FilePolicy, indexPolicy } from "./file-policies.ts";
-import { LivePolicy, type PolicyChecks } from "./live-policy.ts";
-import {
-  type Build,
-  findHidden,
-  isAboutOverride,
-  note,
-  optionsOf,
-  overriddenKeys,
-  overridesFrom,
-  refuse,
-} from "./policy-build.ts";
+import { definitionIn, digestOf, indexPolicy } from "./file-policies.ts";
+import { overriddenKeys } from "./layers.ts";
+import { LivePolicy } from "./live-policy.ts";
+import { type BuildContext, PolicyBuild } from "./policy-build.ts";
 import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
@@ -52,7 +43,6 @@ export interface PolicySet {
 }
 
 const MAX_PROBLEMS = 20;
-const KEY_KINDS = ["plan", "override"] as const;
 
 export class LivePolicies {
   readonly byName = new Map<string, LivePolicy>();
@@ -61,9 +51,9 @@ export class LivePolicies {
   fileHash = "";
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
-  #nextEndMs = Number.POSITIVE_INFINITY;
   #isStopped = false;
-  readonly #builds = new Map<string, Build>();
+  readonly #builds = new Map<string, PolicyBuild>();
+  readonly #context: BuildContext;
   readonly #options: LivePoliciesOptions;
   readonly #queue = createQueue();
 
@@ -71,20 +61,27 @@ export class LivePolicies {
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
     this.#rules = rules;
+    this.#context = {
+      log: options.log,
+      nowMs: () => toMs(options.timers.timestamp()),
+      compile: (name, definition, change) => this.#compile(name, definition, change),
+    };
   }
 
   /** The same object until a policy changes. */
   get inForce(): PolicySet {
     const { defaultPolicy, region } = this.#options.configuration;
     this.#inForce ??= {
-      policies: Object.fromEntries(Array.from(this.byName, ([name, one]) => [name, one.options])),
+      policies: Object.fromEntries(
+        Array.from(this.byName, ([name, one]) => [name, one.definition]),
+      ),
       defaultPolicy,
       region,
     };
     return this.#inForce;
   }
 
-  /** Follows the log for these targets. */
+  /** Brings the policies up to date with the log, for these targets. */
   apply(targets: readonly ChangeTarget[]): Promise<unknown> {
     return this.#run(this.#apply(targets));
   }
@@ -99,9 +96,7 @@ export class LivePolicies {
 
   /** Removes overrides that have ended, so that an override of the file for the same key applies again. */
   expire(): void {
-    if (this.#nowMs() < this.#nextEndMs) return;
-    this.#nextEndMs = Number.POSITIVE_INFINITY;
-    this.#run(this.#expire());
+    if (this.#dueBuilds().length > 0) this.#run(this.#expire());
   }
 
   /** Resolves when no change is being applied. Later ones are ignored. */
@@ -121,36 +116,22 @@ export class LivePolicies {
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
   changeOf(policy: string, key: string): Change | undefined {
-    const written = this.#builds.get(policy)?.file?.overrides.get(canonicalKey(key));
-    if (this.byName.get(policy)?.overrides.get(key) === written) return undefined;
-    return this.#changesOf(policy, key, this.#nowMs()).findLast(Boolean);
-  }
-
-  /** Returns the changes in force of a key's plan and of its other override. */
-  #changesOf(policy: string, key: string, nowMs: number): (Change | undefined)[] {
-    return KEY_KINDS.map((kind) => this.#options.log.inForce({ kind, policy, key }, nowMs));
+    const build = this.#builds.get(policy);
+    const written = build?.file?.overrides.get(canonicalKey(key));
+    if (build === undefined || build.policy?.overrides.get(key) === written) return undefined;
+    const { plan, other } = build.changesOf(key, this.#context.nowMs());
+    return other ?? plan;
   }
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
   *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
-    if (kind !== "policy") {
-      if (value !== null) this.byName.get(name)?.check({ key, ...(value as OverrideDefinition) });
-      return;
-    }
-    const { file, problems } = this.#builds.get(name) ?? {};
-    const definition = (value as PolicyDefinition | null) ?? file?.definition;
-    if (definition === undefined) return;
-    const policy = yield* new LivePolicy(definition, this.#checksOf(name, this.#rules)).addFile(
-      file,
-    );
-    const nowMs = this.#nowMs();
-    for (const change of this.byName.has(name) ? this.#options.log.latestIn(name) : []) {
-      // A refused override must not prevent the new definition.
-      const isRefused = problems?.get(canonicalKey(change.key ?? ""))?.isRefused;
-      if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
-        policy.check(optionsOf(change));
-      yield;
-    }
+    const rules = this.#rules;
+    if (kind === "policy") {
+      const build = this.#builds.get(name) ?? this.#newBuild(name);
+      const definition = (value as PolicyDefinition | null) ?? build.file?.definition;
+      if (definition !== undefined) yield* build.checkDefinition(definition, rules);
+    } else if (value !== null)
+      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
   }
 
   /** Returns the keys that gates and Envoy build for a policy. */
@@ -163,34 +144,7 @@ export class LivePolicies {
     return findMisfit(this.#rules.keyForms.get(policy), key, isOverride);
   }
 
-  #checksOf(name: string, rules: PolicyRules): PolicyChecks {
-    return {
-      limiter: (options) => this.#validateOptions(name, options),
-      doors: (options) =>
-        rules.validate({ name, options, coordination: this.coordinationOf(options) }),
-    };
-  }
-
-  #validateOptions(name: string, options: PolicyOptions): void {
-    const { configuration, isShared } = this.#options;
-    const coordination = this.coordinationOf(options);
-    const isPossible = coordination === "gossip" ? configuration.peers !== undefined : isShared;
-    if (coordination !== "local" && !isPossible) {
-      const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
-      throw optionError(
-        ["policies", name, "coordination"],
-        "one that the running service has",
-        coordination,
-        remedy,
-      );
-    }
-    compilePolicy(name, options, { coordination, region: configuration.region ?? "" });
-  }
-
-  #nowMs(): number {
-    return toMs(this.#options.timers.timestamp());
-  }
-
+  /** Runs changes one after another, in slices. Then it publishes the revision and the problems. */
   #run<Result>(steps: Steps<Result>): Promise<Result | undefined> {
     const { timers, problems, log } = this.#options;
     return this.#queue(async () => {
@@ -199,10 +153,8 @@ export class LivePolicies {
       const result = await inSlices(steps, timers);
       this.revision = revision;
       const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
-      problems.set(
-        "changes",
-        all.slice(0, MAX_PROBLEMS).map(({ text }) => text),
-      );
+      const texts = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
+      problems.set("changes", texts);
       return result;
     });
   }
@@ -210,186 +162,114 @@ export class LivePolicies {
   *#apply(targets: readonly ChangeTarget[]): Steps {
     for (const [name, own] of Map.groupBy(targets, ({ policy }) => policy)) {
       const build = this.#builds.get(name);
-      if (build?.policy === undefined || own.some(({ kind }) => kind === "policy")) {
-        this.#set(yield* this.#build(name, build?.file, this.#rules));
-        continue;
+      if (build?.policy === undefined || own.some(({ kind }) => kind === "policy"))
+        this.#publish(yield* this.#newBuild(name).build());
+      else {
+        yield* build.update(overriddenKeys(own));
+        this.#updateTelemetry(build.policy);
       }
-      yield* this.#followKeys(build, overriddenKeys(own));
     }
   }
 
+  #dueBuilds(): PolicyBuild[] {
+    const nowMs = this.#context.nowMs();
+    return [...this.#builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
+  }
+
   *#expire(): Steps {
-    const nowMs = this.#nowMs();
-    for (const build of this.#builds.values()) {
-      const ended: string[] = [];
-      for (const { options, untilUs } of build.policy?.overrides.entries() ?? []) {
-        if (untilUs <= 1_000 * nowMs) ended.push(options.key);
-        else this.#nextEndMs = Math.min(this.#nextEndMs, untilUs / 1_000);
-        yield;
-      }
-      if (build.policy !== undefined)
-        yield* this.#followKeys(build, [...ended, ...build.problems.keys()].filter(Boolean));
-      else if (build.problems.size > 0)
-        this.#set(yield* this.#build(build.name, build.file, build.rules));
+    for (const build of this.#dueBuilds()) {
+      if (build.policy !== undefined) yield* build.expire();
+      else this.#publish(yield* this.#newBuild(build.name).build());
     }
   }
 
   *#setFile(policies: LimiterSettings["policies"], rules: PolicyRules): Steps<string[]> {
+    // First all that can fail, so that a wrong file changes nothing.
+    const { builds, changed } = yield* this.#buildAll(policies, rules);
+    this.#rules = rules;
+    for (const build of builds.filter(({ policy }) => policy !== undefined)) {
+      build.rules = rules;
+      // A policy that stays keeps its leases and cached denials. But its overrides must fit the new rules.
+      if (build === this.#builds.get(build.name))
+        yield* build.update(overriddenKeys(this.#options.log.latestIn(build.name)));
+      else this.#publish(build);
+      yield;
+    }
+    // Removals last, and without a pause after them: the doors use these policies until this returns.
+    for (const build of builds) if (build.policy === undefined) this.#publish(build);
+    const digests = builds.flatMap(({ name, file }) => (file ? name + file.digest : []));
+    this.fileHash = digestOf(digests.join())!;
+    return changed;
+  }
+
+  /** Returns a build of each policy for a new file, and the names of the policies that the file has changed. */
+  *#buildAll(
+    policies: LimiterSettings["policies"],
+    rules: PolicyRules,
+  ): Steps<{ builds: PolicyBuild[]; changed: string[] }> {
     const { configuration, log } = this.#options;
     const { defaultPolicy } = configuration;
     if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
       const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
       throw optionError("policies", expected, Object.keys(policies));
     }
+    const builds: PolicyBuild[] = [];
     const changed: string[] = [];
-    const builds: Build[] = [];
-    for (const name of new Set([
-      ...Object.keys(policies),
-      ...this.#builds.keys(),
-      ...log.policies(),
-    ])) {
+    const names = new Set([...Object.keys(policies), ...this.#builds.keys(), ...log.policies()]);
+    for (const name of names) {
       const old = this.#builds.get(name);
       const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : undefined;
-      const isSame = file?.digest === old?.file?.digest;
-      if (!isSame) changed.push(name);
-      if (!isSame && file === undefined)
+      const isChanged = file?.digest !== old?.file?.digest;
+      if (isChanged) changed.push(name);
+      // A door may need the policy that the file drops.
+      if (isChanged && file === undefined)
         rules.validate({ name, options: undefined, coordination: this.coordinationOf() });
-      // A change may no longer fit, or fit again, if a door starts or stops using its policy.
-      const isKept =
-        isSame &&
-        old?.policy !== undefined &&
-        old.problems.size === 0 &&
-        this.#suits(name, old.policy, rules);
-      builds.push(isKept ? { ...old, rules } : yield* this.#build(name, file, rules, !isSame));
+      if (!isChanged && old !== undefined && (yield* old.canStayUnder(rules))) builds.push(old);
+      else
+        builds.push(yield* new PolicyBuild(this.#context, { name, file, rules }).build(isChanged));
       yield;
     }
-    this.#rules = rules;
-    // Removals last, and without a pause after them: the doors use these policies until this returns.
-    for (const build of builds.filter(({ policy }) => policy !== undefined)) {
-      // An unchanged policy keeps its leases and cached denials.
-      const isKept = build.policy === this.byName.get(build.name);
-      build.policy!.useChecks(this.#checksOf(build.name, rules));
-      this.#set(build);
-      if (isKept) yield* this.#followKeys(build, overriddenKeys(log.latestIn(build.name)));
-      yield;
-    }
-    for (const build of builds) if (build.policy === undefined) this.#set(build);
-    this.fileHash = digestOf(
-      builds.flatMap(({ name, file }) => (file ? name + file.digest : [])).join(),
-    )!;
-    return changed;
+    return { builds, changed };
   }
 
-  #suits(name: string, policy: LivePolicy, rules: PolicyRules): boolean {
-    try {
-      this.#checksOf(name, rules).doors(policy.options);
-      return true;
-    } catch {
-      return false;
-    }
+  /** Returns an empty build with the present file and rules. */
+  #newBuild(name: string): PolicyBuild {
+    const file = this.#builds.get(name)?.file;
+    return new PolicyBuild(this.#context, { name, file, rules: this.#rules });
   }
 
-  /**
-   * Builds a policy, without the changes that do not fit this node's file.
-   * @throws TidegateError INVALID_OPTION if the file is new, and does not fit the running service.
-   */
-  *#build(
-    name: string,
-    file: FilePolicy | undefined,
-    rules: PolicyRules,
-    isNew = false,
-  ): Steps<Build> {
-    const { log } = this.#options;
-    const build: Build = { name, file, rules, policy: undefined, problems: new Map() };
-    const checks = this.#checksOf(name, rules);
-    // The file's own policy has passed the doors before, unless it is new.
-    const ofFile = () =>
-      new LivePolicy(file!.definition, isNew ? checks : { ...checks, doors() {} }).addFile(file);
-    const written = isNew && file ? yield* ofFile() : undefined;
-    const change = log.latest({ kind: "policy", policy: name });
-    try {
-      if (change?.isSet)
-        build.policy = yield* new LivePolicy(
-          change.after as PolicyDefinition,
-          checks,
-          change,
-        ).addFile(file);
-      note(build, "", change?.isSet ? findHidden(change, file) : undefined);
-    } catch (error) {
-      refuse(build, change!, error);
+  #compile(name: string, definition: PolicyDefinition, change: Change | undefined): LivePolicy {
+    const { configuration, isShared } = this.#options;
+    const { peers, region = "" } = configuration;
+    const coordination = this.coordinationOf(definition);
+    const isPossible = coordination === "gossip" ? peers !== undefined : isShared;
+    if (coordination !== "local" && !isPossible) {
+      const field = ["policies", name, "coordination"];
+      const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
+      throw optionError(field, "one that the running service has", coordination, remedy);
     }
-    if (file !== undefined) build.policy ??= written ?? (yield* ofFile());
-    build.policy?.useChecks(checks);
-    // Overrides of the file may have ended.
-    if (file?.overrides.size) this.#nextEndMs = 0;
-    if (build.policy !== undefined)
-      yield* this.#followKeys(build, overriddenKeys(log.latestIn(name)));
-    else yield* this.#reportOrphans(build);
-    return build;
+    return new LivePolicy(name, { definition, change, coordination, region });
   }
 
-  *#reportOrphans(build: Build): Steps {
-    const nowMs = this.#nowMs();
-    let count = 0;
-    for (const change of this.#options.log.latestIn(build.name)) {
-      if (isAboutOverride(change) && endOf(change) > nowMs) {
-        count += 1;
-        this.#nextEndMs = Math.min(this.#nextEndMs, endOf(change));
-      }
-      yield;
+  /** Puts the policy of a new build in force, or removes the old one if the build has none. */
+  #publish(build: PolicyBuild): void {
+    const { limiter, telemetry } = this.#options;
+    const { name, policy, problems } = build;
+    if (policy !== undefined) {
+      policy.putInForce(limiter);
+      this.byName.set(name, policy);
+      this.#updateTelemetry(policy);
+    } else if (this.byName.delete(name)) {
+      limiter.deletePolicy(name);
+      telemetry.setPolicy(name, undefined);
     }
-    const problem =
-      `policy ${build.name} no longer exists, so its blocks and overrides (${count}) have no effect; ` +
-      "restore it, or find them with `tidegate changes`, set them for its successor, and undo them";
-    if (count > 0) note(build, "**", problem);
-  }
-
-  /** Gives each key the override of its last change, or else that of the file. */
-  *#followKeys(build: Build, keys: Iterable<string>): Steps {
-    const { name, file } = build;
-    const policy = build.policy!;
-    const nowMs = this.#nowMs();
-    for (const key of keys) {
-      const { options } = policy;
-      const changes = this.#changesOf(name, key, nowMs);
-      note(build, canonicalKey(key), undefined);
-      const overrides = overridesFrom(
-        nowMs,
-        build,
-        file?.overrides.get(canonicalKey(key)),
-        changes,
-      );
-      policy.overrides.set(key, ...overrides);
-      // A change that does not fit ends too, and so does its problem.
-      for (const one of [
-        ...overrides,
-        ...changes.map((change) => change?.after as OverrideDefinition),
-      ])
-        if (one) this.#nextEndMs = Math.min(this.#nextEndMs, untilOf(one));
-      // The limiter uses the table already, and must know its units before the next request.
-      if (policy.options !== options && policy === this.byName.get(name))
-        this.#publish(name, policy);
-      yield;
-    }
-  }
-
-  #set(build: Build): void {
-    const { name, file, policy, problems } = build;
-    if (policy !== this.byName.get(name)) this.#publish(name, policy);
-    if (file ?? policy ?? problems.size) this.#builds.set(name, build);
+    this.#inForce = undefined;
+    if (policy !== undefined || problems.size > 0) this.#builds.set(name, build);
     else this.#builds.delete(name);
   }
 
-  #publish(name: string, policy: LivePolicy | undefined): void {
-    const { limiter, telemetry } = this.#options;
-    const options = policy?.options;
-    if (options === undefined) {
-      if (this.byName.delete(name)) limiter.deletePolicy(name);
-    } else {
-      limiter.setPolicy(name, options);
-      this.byName.set(name, policy!);
-    }
-    this.#inForce = undefined;
-    telemetry.setPolicy(name, options && factsOf(options, this.coordinationOf(options)));
+  #updateTelemetry({ name, definition, coordination, hasSoftOverride }: LivePolicy): void {
+    const facts = factsOf(definition, coordination);
+    this.#options.telemetry.setPolicy(name, { ...facts, soft: facts.soft || hasSoftOverride });
   }
 }

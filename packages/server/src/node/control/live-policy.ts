@@ -1,83 +1,84 @@
-// One policy in force: its definition, from the file or from a change, and the table of its overrides.
+// One version of a policy, from the file or from a change. It is filled with overrides first, and put in force then.
 
-import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { effectText, OverrideTable, validateOverride, withPath } from "tidegate/validation";
+import type { CoordinationName, Limiter, OverrideOptions } from "tidegate";
+import { type CompiledPolicy, compilePolicy } from "tidegate/validation";
 import type { Steps } from "../../base/timers.ts";
 import type { PolicyDefinition } from "../resources.ts";
 import type { Change } from "./change-log.ts";
 import type { FilePolicy } from "./file-policies.ts";
+import type { PolicyRules } from "./policy-rules.ts";
 
-/** The checks of a policy. Both throw TidegateError INVALID_OPTION. */
-export interface PolicyChecks {
-  readonly limiter: (options: PolicyOptions) => void;
-  readonly doors: (options: PolicyOptions) => void;
+export interface LivePolicyOptions {
+  readonly definition: PolicyDefinition;
+  /** The change that has set the definition; undefined if it is from the file. */
+  readonly change: Change | undefined;
+  readonly coordination: CoordinationName;
+  readonly region: string;
 }
 
-/** Most results of checks to keep. */
-const MAX_CHECKED = 1_000;
-
+/** The constructor and all methods throw TidegateError INVALID_OPTION if something does not fit. */
 export class LivePolicy {
+  readonly name: string;
   readonly definition: PolicyDefinition;
-  /** The change that has set the definition. */
   readonly change: Change | undefined;
-  readonly overrides = new OverrideTable();
-  #options: PolicyOptions | undefined;
-  #checks: PolicyChecks;
-  /** The effects that are known to fit. */
-  readonly #checked = new Set<string>();
+  readonly coordination: CoordinationName;
+  readonly compiled: CompiledPolicy;
+  /** The limiter's table, to read. Change it with setOverride(). */
+  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries">;
+  /** Whether an override has, or had, a soft limit. */
+  hasSoftOverride = false;
+  /** Undefined until the policy is in force. */
+  #limiter: Limiter | undefined;
 
-  /** @throws TidegateError INVALID_OPTION */
-  constructor(definition: PolicyDefinition, checks: PolicyChecks, change?: Change) {
+  constructor(name: string, { definition, change, coordination, region }: LivePolicyOptions) {
+    this.name = name;
     this.definition = definition;
     this.change = change;
-    this.#checks = checks;
-    checks.limiter(definition);
+    this.coordination = coordination;
+    this.compiled = compilePolicy(name, definition, { coordination, region });
+    this.overrides = this.compiled.overrides;
   }
 
-  /** For the limiter. Its `overrides` are only samples. It stays the same object while these do. */
-  get options(): PolicyOptions {
-    const overrides = this.overrides.option;
-    if (this.#options?.overrides !== overrides) this.#options = { ...this.definition, overrides };
-    return this.#options;
-  }
-
-  /** @throws TidegateError INVALID_OPTION if an override of the file does not fit, or the whole does not fit a door. */
-  *addFile(file: FilePolicy | undefined): Steps<this> {
+  *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
     for (const one of file?.overrides.values() ?? []) {
-      this.#check(one, false);
-      this.overrides.set(one.key, one);
+      this.setOverride(one.key, [one]);
       yield;
     }
-    this.#checks.doors(this.options);
-    this.#checked.clear();
     return this;
   }
 
-  /** @throws TidegateError INVALID_OPTION if the override does not fit the policy or its doors. */
-  check(override: OverrideOptions): void {
-    const { limits, plan, only, ...fixed } = override;
-    validateOverride([], limits || plan ? { ...fixed, unlimited: true } : override);
-    if (limits || plan) this.#check(override, true);
-  }
-
-  useChecks(checks: PolicyChecks): void {
-    this.#checks = checks;
-    this.#checked.clear();
-  }
-
-  #check(override: OverrideOptions, withDoors: boolean): void {
-    const text = effectText(override);
-    if (this.#checked.has(text)) return;
-    try {
-      this.#checks.limiter({ ...this.definition, overrides: [override] });
-    } catch (error) {
-      throw withPath(error, (path) =>
-        path[2] === "overrides" ? path.with(3, override.key) : path,
-      );
+  /** Checks that the doors can enforce the policy, and the overrides of the file. */
+  *checkDoors(rules: PolicyRules, file: FilePolicy | undefined): Steps {
+    this.#checkDoorsWith(rules, []);
+    for (const one of file?.overrides.values() ?? []) {
+      if (one.limits !== undefined) this.#checkDoorsWith(rules, [one]);
+      yield;
     }
-    if (withDoors)
-      this.#checks.doors({ ...this.definition, overrides: [...this.overrides.option, override] });
-    if (this.#checked.size >= MAX_CHECKED) this.#checked.clear();
-    this.#checked.add(text);
+  }
+
+  /** Checks that an override fits the policy and its doors. */
+  checkOverride(rules: PolicyRules, override: OverrideOptions): void {
+    this.compiled.overrides.check(override.key, [override]);
+    if (override.limits !== undefined) this.#checkDoorsWith(rules, [override]);
+  }
+
+  /** Replaces the overrides of a key. Each applies when the one before it has ended. */
+  setOverride(key: string, overrides: readonly OverrideOptions[]): void {
+    if (this.#limiter === undefined) this.compiled.overrides.set(key, overrides);
+    else this.#limiter.setOverride(this.name, key, overrides);
+    for (const { limits } of overrides)
+      if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
+  }
+
+  /** Replaces the limiter's policy of this name, with all its overrides at once. */
+  putInForce(limiter: Limiter): void {
+    limiter.setPolicy(this.name, this.compiled);
+    this.#limiter = limiter;
+  }
+
+  #checkDoorsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {
+    const { name, definition, coordination, compiled } = this;
+    const otherUnits = Array.from(compiled.overrides.units.values(), ({ unit }) => unit);
+    rules.validate({ name, options: { ...definition, overrides }, coordination, otherUnits });
   }
 }

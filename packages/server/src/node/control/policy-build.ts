@@ -1,24 +1,21 @@
-// A policy with the changes that fit it, and the problems with the others.
+// Builds one policy from the file and from the changes that fit it. Keeps the problems with the other changes.
 
-import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey, messageOf } from "tidegate/validation";
-import type { OverrideDefinition } from "../resources.ts";
-import { type Change, type ChangeTarget, endOf } from "./change-log.ts";
-import { isPlanOnly, untilOf } from "./definitions.ts";
-import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
+import type { Steps } from "../../base/timers.ts";
+import type { PolicyDefinition } from "../resources.ts";
+import { type Change, type ChangeLog, endOf } from "./change-log.ts";
+import { untilOf } from "./definitions.ts";
+import type { FilePolicy } from "./file-policies.ts";
+import { findHidden, isAboutOverride, layered, optionsOf, overriddenKeys } from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 
-/** A policy with all that it is built from. */
-export interface Build {
-  readonly name: string;
-  readonly file: FilePolicy | undefined;
-  readonly rules: PolicyRules;
-  /** Undefined if neither the file nor a change defines the policy. */
-  policy: LivePolicy | undefined;
-  /** Some of the problems with its changes: by canonical key, and under "" for the policy itself. */
-  readonly problems: Map<string, ChangeProblem>;
+export interface BuildContext {
+  readonly log: ChangeLog;
+  nowMs(): number;
+  /** @throws TidegateError INVALID_OPTION if the definition does not fit the running service. */
+  compile(name: string, definition: PolicyDefinition, change?: Change): LivePolicy;
 }
 
 interface ChangeProblem {
@@ -27,144 +24,212 @@ interface ChangeProblem {
   readonly isRefused: boolean;
 }
 
-/** For each policy. Further ones are found when it is built again. */
-const MAX_NOTED = 1_000;
-
-/** Sets or clears the problem of a key. */
-export function note(
-  { problems }: Build,
-  key: string,
-  text: string | undefined,
-  isRefused = false,
-): void {
-  if (text === undefined) problems.delete(key);
-  else if (problems.size < MAX_NOTED) problems.set(key, { text, isRefused });
+/** The changes of one key: that of its plan, and that of its other override. */
+interface KeyChanges {
+  readonly plan: Change | undefined;
+  readonly other: Change | undefined;
 }
 
-/** Notes that a change is not in force. */
-export function refuse(build: Build, { revision, key = "" }: Change, error: unknown): void {
-  note(
-    build,
-    canonicalKey(key),
-    `change #${revision} is not in force; undo it: ${messageOf(error)}`,
-    true,
-  );
-}
+/** Most problems of one policy. Further ones are found when it is built again. */
+const MAX_PROBLEMS = 1_000;
+/** In place of a key: a problem of the whole policy. */
+const WHOLE_POLICY = "";
 
-/**
- * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
- * file. So a block or a higher limit for an hour takes no plan away, and a new plan lifts no block.
- */
-export function layered(
-  written: OverrideOptions | undefined,
-  plan: OverrideOptions | undefined,
-  other: OverrideOptions | undefined,
-): OverrideOptions | undefined {
-  const top = other ?? (written && !isPlanOnly(written) ? written : undefined);
-  const below = plan ?? written;
-  if (top === undefined || top === below) return below;
-  if (
-    top.limits === undefined ||
-    top.only ||
-    other?.plan !== undefined ||
-    below?.plan === undefined
-  )
-    return top;
-  const { until } = untilOf(below) < untilOf(top) ? below : top;
-  return { ...top, plan: below.plan, ...(until !== undefined && { until }) };
-}
+export class PolicyBuild {
+  readonly name: string;
+  readonly file: FilePolicy | undefined;
+  rules: PolicyRules;
+  /** Undefined if neither the file nor a change defines the policy. */
+  policy: LivePolicy | undefined;
+  /** By canonical key. */
+  readonly problems = new Map<string, ChangeProblem>();
+  /** The earliest time at which an override or a problem may end. */
+  nextEndMs = Number.POSITIVE_INFINITY;
+  readonly #context: BuildContext;
 
-/** Returns the overrides that a key has one after another, so that it is never without its plan in between. */
-export function overridesFrom(
-  ms: number,
-  build: Build,
-  written: OverrideOptions | undefined,
-  changes: readonly (Change | undefined)[],
-): OverrideOptions[] {
-  const lasting = changes.map((change) => (change && endOf(change) > ms ? change : undefined));
-  const first = overrideWith(
-    build,
-    written && untilOf(written) > ms ? written : undefined,
-    lasting,
-  );
-  if (first?.until === undefined) return first ? [first] : [];
-  return [first, ...overridesFrom(untilOf(first), build, written, lasting)];
-}
-
-/** Returns the override in force for a key, without the changes that do not fit. Reports those. */
-function overrideWith(
-  build: Build,
-  written: OverrideOptions | undefined,
-  changes: readonly (Change | undefined)[],
-): OverrideOptions | undefined {
-  const [plan, other] = changes.map((change) => change && overrideOf(build, change));
-  const joined = layered(written, plan, other);
-  try {
-    // The file's limits were checked only with the file's plan.
-    if (plan && written?.limits) build.policy!.check(joined!);
-    return joined;
-  } catch (error) {
-    refuse(build, changes[0]!, error);
-    return layered(written, undefined, other);
+  /** Call build() next. */
+  constructor(
+    context: BuildContext,
+    { name, file, rules }: Pick<PolicyBuild, "name" | "file" | "rules">,
+  ) {
+    this.#context = context;
+    this.name = name;
+    this.file = file;
+    this.rules = rules;
   }
-}
 
-/** Whether a change is about the override of a key: its plan, or the rest. */
-export function isAboutOverride({ kind }: ChangeTarget): boolean {
-  return kind === "override" || kind === "plan";
-}
-
-/** Returns the override that a change has set. */
-export function optionsOf({ key, after }: Change): OverrideOptions {
-  return { key: key!, ...(after as OverrideDefinition) };
-}
-
-/** Returns undefined if the change does not fit. Reports that, and keys that no gate or Envoy rule builds. */
-function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
-  const key = change.key!;
-  const override = optionsOf(change);
-  // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.
-  const { plans = {} } = build.policy!.definition;
-  if (build.problems.size >= MAX_NOTED && override.plan && !Object.hasOwn(plans, override.plan))
-    return undefined;
-  try {
-    build.policy!.check(override);
-  } catch (error) {
-    refuse(build, change, error);
-    return undefined;
+  /** @throws TidegateError INVALID_OPTION if the file is new, and does not fit the running service. */
+  *build(isNewFile = false): Steps<this> {
+    const { name, file, rules } = this;
+    const { log, compile } = this.#context;
+    // A new file must work alone, even if a change replaces its policy for now.
+    const ofNewFile = isNewFile && file ? yield* this.#prepare(file.definition, rules) : undefined;
+    this.policy = (yield* this.#prepareChanged()) ?? ofNewFile;
+    // An older file has passed the doors before.
+    if (file !== undefined)
+      this.policy ??= yield* compile(name, file.definition).addOverridesOf(file);
+    // Overrides of the file may have ended.
+    if (file?.overrides.size) this.nextEndMs = 0;
+    if (this.policy === undefined) yield* this.#reportOrphans();
+    else yield* this.update(overriddenKeys(log.latestIn(name)));
+    return this;
   }
-  const misfit = findMisfit(build.rules.keyForms.get(build.name), key, true);
-  const problem =
-    findHidden(change, build.file) ??
-    (misfit && `change #${change.revision} has no effect on ${misfit}`);
-  if (problem !== undefined) note(build, canonicalKey(key), problem);
-  return override;
-}
 
-export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
-  for (const one of changes) if (isAboutOverride(one)) yield one.key!;
-}
+  /** @throws TidegateError INVALID_OPTION if a new definition does not work with the overrides in force. */
+  *checkDefinition(definition: PolicyDefinition, rules: PolicyRules): Steps {
+    const policy = yield* this.#prepare(definition, rules);
+    if (this.policy === undefined) return;
+    const nowMs = this.#context.nowMs();
+    for (const change of this.#context.log.latestIn(this.name)) {
+      // A refused override must not prevent the new definition.
+      const isRefused = this.problems.get(canonicalKey(change.key ?? ""))?.isRefused;
+      if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
+        policy.checkOverride(rules, optionsOf(change));
+      yield;
+    }
+  }
 
-/** Reports an edit of the file that has no effect, because an older change replaces it. */
-export function findHidden(
-  { kind, policy, key, after, fileDigest, author }: Change,
-  file: FilePolicy | undefined,
-): string | undefined {
-  const written = definitionIn(file, key);
-  if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return undefined;
-  // A plan and another override replace only their own kind.
-  if (
-    key !== undefined &&
-    written &&
-    isPlanOnly(written as OverrideDefinition) !== (kind === "plan")
-  )
-    return undefined;
-  const [subject, command] =
-    kind === "policy"
-      ? [`policy ${policy}`, "policy revert"]
-      : [
-          `the override for ${JSON.stringify(key)} in ${policy}`,
-          `override remove${kind === "plan" ? " --plan" : ""}`,
-        ];
-  return `${subject} was edited in the file, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
+  /** Whether the policy can stay as it is under new rules. A refused change may fit these, so it needs a new build. */
+  *canStayUnder(rules: PolicyRules): Steps<boolean> {
+    if (this.policy === undefined || this.problems.size > 0) return false;
+    try {
+      yield* this.policy.checkDoors(rules, this.file);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Returns the changes in force for a key. */
+  changesOf(key: string, nowMs: number): KeyChanges {
+    const { log } = this.#context;
+    return {
+      plan: log.inForce({ kind: "plan", policy: this.name, key }, nowMs),
+      other: log.inForce({ kind: "override", policy: this.name, key }, nowMs),
+    };
+  }
+
+  /** Gives each key the override of its last changes, or else that of the file. */
+  *update(keys: Iterable<string>): Steps {
+    const nowMs = this.#context.nowMs();
+    for (const key of keys) {
+      this.problems.delete(canonicalKey(key));
+      const overrides = this.#overridesFrom(nowMs, key);
+      this.policy!.setOverride(key, overrides);
+      for (const one of overrides) this.#wakeAt(untilOf(one));
+      // A change that does not fit ends too, and so does its problem.
+      for (const change of Object.values(this.changesOf(key, nowMs)))
+        if (change !== undefined) this.#wakeAt(endOf(change));
+      yield;
+    }
+  }
+
+  /** Updates the keys whose override has ended, and those with a problem. */
+  *expire(): Steps {
+    const nowMs = this.#context.nowMs();
+    const keys = [...this.problems.keys()].filter((key) => key !== WHOLE_POLICY);
+    this.nextEndMs = Number.POSITIVE_INFINITY;
+    for (const { options, untilUs } of this.policy!.overrides.entries()) {
+      if (untilUs <= 1_000 * nowMs) keys.push(options.key);
+      else this.#wakeAt(untilUs / 1_000);
+      yield;
+    }
+    yield* this.update(keys);
+  }
+
+  /** Returns a policy with the overrides of the file, if it fits the running service and its doors. */
+  *#prepare(definition: PolicyDefinition, rules: PolicyRules, change?: Change): Steps<LivePolicy> {
+    const policy = this.#context.compile(this.name, definition, change);
+    yield* policy.addOverridesOf(this.file);
+    yield* policy.checkDoors(rules, this.file);
+    return policy;
+  }
+
+  /** Returns the policy that a change has set; undefined if there is none, or if it does not fit. */
+  *#prepareChanged(): Steps<LivePolicy | undefined> {
+    const change = this.#context.log.latest({ kind: "policy", policy: this.name });
+    if (!change?.isSet) return undefined;
+    try {
+      const policy = yield* this.#prepare(change.after as PolicyDefinition, this.rules, change);
+      this.#report(WHOLE_POLICY, findHidden(change, this.file));
+      return policy;
+    } catch (error) {
+      this.#refuse(change, error);
+      return undefined;
+    }
+  }
+
+  /** Returns the overrides that a key has one after another, so that it is never without its plan in between. */
+  #overridesFrom(ms: number, key: string): OverrideOptions[] {
+    const inFile = this.file?.overrides.get(canonicalKey(key));
+    const written = inFile && untilOf(inFile) > ms ? inFile : undefined;
+    const first = this.#join(written, this.changesOf(key, ms));
+    if (first?.until === undefined) return first ? [first] : [];
+    return [first, ...this.#overridesFrom(untilOf(first), key)];
+  }
+
+  /** Returns the override that results from the file's and from those changes that fit. */
+  #join(written: OverrideOptions | undefined, changes: KeyChanges): OverrideOptions | undefined {
+    const plan = changes.plan && this.#overrideOf(changes.plan);
+    const other = changes.other && this.#overrideOf(changes.other);
+    const joined = layered(written, plan, other);
+    try {
+      // The limits were not checked with this plan yet.
+      if (plan && joined!.limits) this.policy!.checkOverride(this.rules, joined!);
+      return joined;
+    } catch (error) {
+      this.#refuse(changes.plan!, error);
+      return layered(written, undefined, other);
+    }
+  }
+
+  /** Returns undefined if the change does not fit. Reports that, and keys that no gate or Envoy rule builds. */
+  #overrideOf(change: Change): OverrideOptions | undefined {
+    const override = optionsOf(change);
+    const { key, plan } = override;
+    // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.
+    const { plans = {} } = this.policy!.definition;
+    if (this.problems.size >= MAX_PROBLEMS && plan && !Object.hasOwn(plans, plan)) return undefined;
+    try {
+      this.policy!.checkOverride(this.rules, override);
+    } catch (error) {
+      this.#refuse(change, error);
+      return undefined;
+    }
+    const misfit = findMisfit(this.rules.keyForms.get(this.name), key, true);
+    const unreached = misfit && `change #${change.revision} has no effect on ${misfit}`;
+    this.#report(key, findHidden(change, this.file) ?? unreached);
+    return override;
+  }
+
+  /** Reports the overrides of a policy that no longer exists. */
+  *#reportOrphans(): Steps {
+    const nowMs = this.#context.nowMs();
+    let count = 0;
+    for (const change of this.#context.log.latestIn(this.name)) {
+      if (isAboutOverride(change) && endOf(change) > nowMs) {
+        count += 1;
+        this.#wakeAt(endOf(change));
+      }
+      yield;
+    }
+    const problem =
+      `policy ${this.name} no longer exists, so its blocks and overrides (${count}) have no effect; ` +
+      "restore it, or find them with `tidegate changes`, set them for its successor, and undo them";
+    // No override has a key with two stars.
+    if (count > 0) this.#report("**", problem);
+  }
+
+  #wakeAt(ms: number): void {
+    this.nextEndMs = Math.min(this.nextEndMs, ms);
+  }
+
+  #refuse({ revision, key = WHOLE_POLICY }: Change, error: unknown): void {
+    this.#report(key, `change #${revision} is not in force; undo it: ${messageOf(error)}`, true);
+  }
+
+  #report(key: string, text: string | undefined, isRefused = false): void {
+    if (text !== undefined && this.problems.size < MAX_PROBLEMS)
+      this.problems.set(canonicalKey(key), { text, isRefused });
+  }
 }

@@ -8,6 +8,8 @@ export interface ProposedPolicy {
   /** Undefined if a reload removes the policy. */
   readonly options: PolicyOptions | undefined;
   readonly coordination: CoordinationName;
+  /** The units of overrides that `options` leaves out. */
+  readonly otherUnits?: readonly (string | undefined)[];
 }
 
 /** The keys that one gate or rule builds. An override or a reset in another form reaches none of its requests. */

@@ -1,12 +1,15 @@
-// This node's copy of the log of changes. It reads the new changes of the primary copy. If their digests still differ,
-// for example after a restart of Redis, it compares all changes, and writes back those that the primary lacks.
+// Keeps this node's copy of the log of changes equal to the other copies. One of them is the primary: the one in Redis,
+// or that of a peer. Every new change is stored there first.
+//
+// A sync reads only the changes after the last position. If the digests still differ, for example after a restart of
+// Redis, the node compares all changes, and writes back those that the other copy lacks.
 
 import { messageOf } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { createQueue } from "../../base/queue.ts";
 import { drawBytes } from "../../base/random.ts";
-import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
+import { inSlices, mapSteps, type Steps } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import {
   type Cluster,
@@ -19,17 +22,10 @@ import {
   PAGE_BYTES,
   POLL_MS,
 } from "../cluster/cluster.ts";
-import type { ChangeFile } from "./change-file.ts";
 import { type Change, ChangeLog, entryOf, parseChange, sizeOf, weightOf } from "./change-log.ts";
-import type { Problems } from "./problems.ts";
+import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
 
-export interface SharedLogOptions {
-  /** Undefined if this node keeps no file. */
-  readonly file: ChangeFile | undefined;
-  readonly timers: Timers;
-  readonly problems: Problems;
-  /** Gets the changes that were added, and those that were dropped as the last of their target. Never rejects. */
-  readonly changed: (added: readonly Change[], dropped: readonly Change[]) => Promise<void>;
+export interface SharedLogOptions extends OwnCopyOptions {
   /** Most bytes of changes that are no longer in force. Beyond it, the older half is dropped. */
   readonly historyBytes?: number;
 }
@@ -43,6 +39,8 @@ const PATIENCE_MS = 5_000;
 const MAX_ATTEMPTS = 50;
 /** More copies than there are peers. */
 const MAX_CURSORS = 4_096;
+/** No copy has this digest, so each sends all its changes. */
+const NO_DIGEST = -1;
 
 export class SharedLog implements LogReplica {
   readonly name = "";
@@ -55,9 +53,9 @@ export class SharedLog implements LogReplica {
   /** By the name of a copy: how far it has been read, and both digests after the last read. */
   readonly #cursors = new Map<string, { position: number; digests: string }>();
   readonly #options: SharedLogOptions;
+  readonly #own: OwnCopy;
+  /** One exchange with the primary at a time. */
   readonly #withPrimary = createQueue();
-  /** For all that changes the log or the file. */
-  readonly #writes = createQueue();
 
   /** @param saved the log from the file. */
   constructor(options: SharedLogOptions, saved?: ChangeLog) {
@@ -66,6 +64,7 @@ export class SharedLog implements LogReplica {
       new ChangeLog(`${options.timers.timestamp()} ${drawBytes(32).toString("base64url")}`);
     this.#syncedAtMs = options.timers.now();
     this.#options = options;
+    this.#own = new OwnCopy(this.log, options);
   }
 
   /** Starts to follow the other copies. */
@@ -93,7 +92,7 @@ export class SharedLog implements LogReplica {
   /** Resolves when the file is written. */
   async stop(): Promise<void> {
     for (const stop of this.#stops) stop();
-    await this.#saveOrReport();
+    await this.#own.save();
   }
 
   /**
@@ -111,11 +110,13 @@ export class SharedLog implements LogReplica {
         const head = this.#head();
         const changes = await this.#run(changesOf(this.log));
         if (changes.length === 0) return changes;
-        const added = await this.#run(entriesOf(changes));
+        const added = await this.#run(mapSteps(changes, entryOf));
         const outcome = primary === this ? "Nothing was changed" : UNCERTAIN;
-        if (!(await primary.write({ head, added, removed: [] }).catch(refuse(outcome)))) continue;
-        await this.#merge(changes);
-        await this.#saveOrReport();
+        // The primary refuses the write if its head is no longer this one.
+        const isStored = await primary.write({ head, added, removed: [] }).catch(refuse(outcome));
+        if (!isStored) continue;
+        await this.#own.add(changes);
+        await this.#own.save();
         return changes;
       }
       throw new ProblemError(
@@ -125,25 +126,12 @@ export class SharedLog implements LogReplica {
     });
   }
 
-  /** It waits for writes, so that a page has the changes of its digest. */
   read(known: number, after: number): Promise<LogPage> {
-    return this.#writes(async () => this.log.read(known, after));
+    return this.#own.read(known, after);
   }
 
-  write({ head, added, removed }: LogWrite): Promise<boolean> {
-    return this.#writes(async () => {
-      const { log } = this;
-      if (head !== undefined && head.digest !== log.digest) return false;
-      const changes = (await this.#run(parseAll(added.map(([, text]) => text)))).filter((one) =>
-        log.lacks(one),
-      );
-      if (changes.length > 0) await this.#options.file?.save(log, changes);
-      await this.#add(changes);
-      const ids = new Set(removed.map(([, text]) => parseChange(text).id));
-      if (ids.size > 0) await this.#drop(({ id }) => ids.has(id));
-      if (head !== undefined) await this.#adopt(head);
-      return true;
-    });
+  write(write: LogWrite): Promise<boolean> {
+    return this.#own.write(write);
   }
 
   async #followPrimary(): Promise<void> {
@@ -163,7 +151,7 @@ export class SharedLog implements LogReplica {
   async #repair(): Promise<void> {
     const replica = this.#cluster!.next();
     if (replica !== undefined) await this.#sync(replica, false).catch(() => undefined);
-    await this.#saveOrReport();
+    await this.#own.save();
   }
 
   async #syncPrimary(): Promise<LogReplica> {
@@ -173,23 +161,27 @@ export class SharedLog implements LogReplica {
     return primary;
   }
 
+  /** Reads the new changes of a copy. Compares all changes if that does not make both equal. */
   async #sync(replica: LogReplica, isPrimary: boolean): Promise<void> {
     const { log } = this;
     const before = this.#cursors.get(replica.name);
     let page = await this.#pull(replica, log.digest, before?.position ?? 0);
-    if (page.secret === "" && log.changes.length > 0)
-      this.#options.problems.recur("lost", "", LOST);
+    const isWiped = page.secret === "" && log.changes.length > 0;
+    if (isWiped) this.#options.problems.recur("lost", "", LOST);
     const digests = `${log.digest} ${page.digest}`;
-    // Another peer may only be behind its primary.
-    if (log.digest !== page.digest && (isPrimary || digests === before?.digests))
-      page = await this.#compare(replica);
+    // Another peer may only be behind its primary. So wait until the same difference shows twice.
+    const isLasting = isPrimary || digests === before?.digests;
+    if (log.digest !== page.digest && isLasting) page = await this.#compare(replica);
     if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
     this.#cursors.set(replica.name, { position: page.position, digests });
     if (page.secret !== log.secret || page.compactedAt !== log.compactedAt)
       await replica.write({ head: this.#head(), added: [], removed: [] });
   }
 
-  /** Adds the changes of a copy after a position, and then its head. Returns the last page. */
+  /**
+   * Adds the changes of a copy after a position, and then its head. Returns the last page.
+   * @param known a copy with this digest sends no changes.
+   */
   async #pull(
     replica: LogReplica,
     known: number,
@@ -198,41 +190,35 @@ export class SharedLog implements LogReplica {
   ): Promise<LogPage> {
     let page = await replica.read(known, after);
     for (;;) {
-      const changes = await this.#run(parseAll(page.texts));
-      await this.#merge(changes);
+      const changes = await this.#run(mapSteps(page.texts, parseChange));
+      await this.#own.add(changes);
       if (visit !== undefined) changes.forEach(visit);
       if (page.isLast) break;
       page = await replica.read(known, page.position);
     }
-    // A cursor may skip changes, and a later `compactedAt` would shut them out for good.
-    await this.#writes(() =>
-      this.#adopt(page.digest === this.log.digest ? page : { ...page, compactedAt: "" }),
-    );
+    await this.#own.adoptIfEqual(page);
     return page;
   }
 
   /** Makes a copy and this one equal. It costs time for all changes. Returns the last page of the copy. */
   async #compare(replica: LogReplica): Promise<LogPage> {
     const { log } = this;
-    const theirs = new Set<string>();
-    const stale: Change[] = [];
+    const theirIds = new Set<string>();
+    const onlyTheirs: Change[] = [];
     let digest = 0;
-    const page = await this.#pull(replica, -1, 0, (change) => {
-      theirs.add(change.id);
+    const page = await this.#pull(replica, NO_DIGEST, 0, (change) => {
+      theirIds.add(change.id);
       digest = (digest + weightOf(change)) % DIGEST_RANGE;
-      if (log.find(change.id) === undefined) stale.push(change);
+      if (log.find(change.id) === undefined) onlyTheirs.push(change);
     });
     // The copy was compacted or replaced meanwhile. The next attempt starts again.
     if (digest !== page.digest) return page;
-    await this.#writes(async () => {
-      if (page.compactedAt !== "")
-        await this.#drop(({ id, at }) => at <= page.compactedAt && !theirs.has(id));
-      await this.#adopt(page);
-    });
-    for (const changes of pagesOf(stale.filter(({ at }) => at <= log.compactedAt)))
-      await replica.write({ added: [], removed: changes });
-    for (const changes of pagesOf(log.changes.filter(({ id }) => !theirs.has(id))))
-      await replica.write({ added: changes, removed: [] });
+    // A change that one side lacks was deleted if it is older than that side's compaction. Otherwise it is missing.
+    await this.#own.adopt(page, ({ id, at }) => at <= page.compactedAt && !theirIds.has(id));
+    for (const deleted of pagesOf(onlyTheirs.filter(({ at }) => at <= log.compactedAt)))
+      await replica.write({ added: [], removed: deleted });
+    for (const missing of pagesOf(log.changes.filter(({ id }) => !theirIds.has(id))))
+      await replica.write({ added: missing, removed: [] });
     return page;
   }
 
@@ -243,56 +229,17 @@ export class SharedLog implements LogReplica {
     if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
     const head = this.#head();
     const history = await this.#run(historyOf(log, toMs(timers.timestamp())));
-    let bytes = [...history.values()].reduce((sum, size) => sum + size, 0);
-    this.#compactAtBytes = log.bytes + historyBytes / 16;
-    if (bytes <= historyBytes) return;
-    const last = Float64Array.from(history.keys())
-      .sort()
-      .find((ms) => {
-        bytes -= history.get(ms)!;
-        return bytes <= historyBytes / 2;
-      })!;
-    const next = { ...head, compactedAt: toIso(last) };
-    this.#compactAtBytes = 0;
-    if (await primary.write({ head: next, added: [], removed: [] }))
-      await this.#writes(() => this.#adopt(next));
+    const untilMs = findCut(history, historyBytes);
+    // Changes in force count for the size of the log too. Measure again only after it has grown.
+    this.#compactAtBytes = untilMs === undefined ? log.bytes + historyBytes / 16 : 0;
+    if (untilMs === undefined) return;
+    const next = { ...head, compactedAt: toIso(untilMs) };
+    if (await primary.write({ head: next, added: [], removed: [] })) await this.#own.adopt(next);
   }
 
   #head(): LogHead {
     const { digest, secret, compactedAt } = this.log;
     return { digest, secret, compactedAt };
-  }
-
-  #merge(changes: readonly Change[]): Promise<void> {
-    return this.#writes(() => this.#add(changes));
-  }
-
-  async #add(changes: readonly Change[]): Promise<void> {
-    const added = await this.#run(addAll(this.log, changes));
-    if (added.length > 0) await this.#options.changed(added, []);
-  }
-
-  async #drop(isOver: (change: Change) => boolean): Promise<void> {
-    const dropped = await this.#run(this.log.drop(isOver));
-    if (dropped.length > 0) await this.#options.changed([], dropped);
-  }
-
-  /** @param head its `compactedAt` must be that of a copy whose changes this one has. */
-  async #adopt({ secret, compactedAt }: LogHead): Promise<void> {
-    const { log } = this;
-    if (secret !== "" && secret < log.secret) log.secret = secret;
-    if (compactedAt <= log.compactedAt) return;
-    log.compactedAt = compactedAt;
-    const ms = toMs(compactedAt);
-    await this.#drop((change) => log.overAt(change) <= ms);
-  }
-
-  #saveOrReport(): Promise<void> {
-    const { problems, file } = this.#options;
-    return this.#writes(async () => file?.save(this.log)).then(
-      () => problems.set("save", []),
-      (error: unknown) => problems.set("save", [messageOf(error)]),
-    );
   }
 
   #run<Result>(steps: Steps<Result>): Promise<Result> {
@@ -311,21 +258,6 @@ function refuse(outcome: string): (error: unknown) => never {
   };
 }
 
-const entriesOf = (changes: readonly Change[]) => mapSteps(changes, entryOf);
-const parseAll = (texts: readonly string[]) => mapSteps(texts, parseChange);
-
-/** Adds the changes that a log lacks, and returns them. */
-function* addAll(log: ChangeLog, changes: readonly Change[]): Steps<Change[]> {
-  const added: Change[] = [];
-  for (const change of changes) {
-    if (!log.lacks(change)) continue;
-    log.add(change);
-    added.push(change);
-    yield;
-  }
-  return added;
-}
-
 /** Returns the bytes of the changes that are no longer in force, by the millisecond since which they are history. */
 function* historyOf(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
   const history = new Map<number, number>();
@@ -335,6 +267,17 @@ function* historyOf(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
     yield;
   }
   return history;
+}
+
+/** Returns the time up to which a history must go to shrink to half of `maxBytes`; undefined if it is within these. */
+function findCut(history: ReadonlyMap<number, number>, maxBytes: number): number | undefined {
+  let bytes = [...history.values()].reduce((sum, size) => sum + size, 0);
+  if (bytes <= maxBytes) return undefined;
+  for (const ms of Float64Array.from(history.keys()).sort()) {
+    bytes -= history.get(ms)!;
+    if (bytes <= maxBytes / 2) return ms;
+  }
+  return undefined;
 }
 
 function* pagesOf(changes: readonly Change[]): Generator<LogEntry[]> {

@@ -34,7 +34,7 @@ export async function explain(
     request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
   const { revision, fileHash } = policies;
-  const { options, overrides } = policies.byName.get(request.policy)!;
+  const { definition: options, overrides } = policies.byName.get(request.policy)!;
   const decision = await node.limiter.peek(request);
   const { override: pattern, plan, ownLimits, candidate } = decision;
   const applied = pattern === undefined ? undefined : overrides.get(pattern);

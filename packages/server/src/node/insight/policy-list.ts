@@ -2,22 +2,17 @@
 
 import type { OverrideOptions } from "tidegate";
 import type { Change } from "../control/change-log.ts";
-import {
-  defineOverride,
-  definePolicy,
-  summarizeLimits,
-  summarizeOverride,
-} from "../control/definitions.ts";
+import { defineOverride, summarizeLimits, summarizeOverride } from "../control/definitions.ts";
 import type { LivePolicies } from "../control/live-policies.ts";
 import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
-  const { options, change, overrides } = policies.byName.get(name)!;
-  const { limits, plans, candidate } = options;
+  const { definition, change, overrides } = policies.byName.get(name)!;
+  const { limits, plans, candidate } = definition;
   return {
     name,
-    coordination: policies.coordinationOf(options),
-    definition: definePolicy(options),
+    coordination: policies.coordinationOf(definition),
+    definition,
     summary: summarizeLimits(limits),
     planSummaries:
       plans &&

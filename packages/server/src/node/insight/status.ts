@@ -113,14 +113,14 @@ function describeOutage(
   const what = isPart ? `Redis at ${sayFirst(shards)}` : "Redis";
   const { policies } = node.control;
   const stored = [...policies.byName].filter(
-    ([name, { options }]) =>
-      isShown(name) && ["central", "hybrid"].includes(policies.coordinationOf(options)),
+    ([name, { definition }]) =>
+      isShown(name) && ["central", "hybrid"].includes(policies.coordinationOf(definition)),
   );
   const effects = Object.entries(EFFECTS).flatMap(([mode, [one, several]]) => {
     const names = stored
       .filter(
-        ([, { options }]) =>
-          (options.shadow ? "allow" : (options.onStoreFailure ?? "allow")) === mode,
+        ([, { definition }]) =>
+          (definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow")) === mode,
       )
       .map(([name]) => `\`${name}\``);
     return names.length === 0 ? [] : `${sayFirst(names)} ${names.length > 1 ? several : one}`;

@@ -2,9 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Limit } from "tidegate";
-import { createLimiter, manualClock, type PolicyOptions } from "tidegate";
-import { OverrideTable } from "tidegate/validation";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { api, keysOf, onPlan, start } from "./many-support.ts";
 import { bucket } from "./support.ts";
@@ -162,36 +159,6 @@ test("no key is taken for the policy itself", async (context) => {
   const node = await start(context);
   await node.call("PUT", "/policies/api", { definition: api });
   await assert.rejects(node.call("DELETE", "/policies/api/overrides", { key: "**policy " }), /404/);
-});
-
-test("only other algorithms or units make the limiter compile a policy again", () => {
-  const table = new OverrideTable();
-  const limits = (fields: object) => [{ ...bucket(3)[0], ...fields }] as Limit[];
-  table.set("a", { key: "a", limits: limits({}) });
-  const { option } = table;
-  table.set("b", { key: "b", limits: limits({ name: "b" }) });
-  table.set("c", { key: "c", plan: "pro" });
-  assert.equal(table.option, option);
-  table.set("d", { key: "d", limits: limits({ unit: "tokens" }) });
-  assert.notEqual(table.option, option);
-});
-
-test("a plan applies from the instant at which a block ends", () => {
-  const clock = manualClock();
-  const table = new OverrideTable();
-  table.set(
-    "a",
-    { key: "a", blocked: true, until: clock.now() / 1_000 + 500 },
-    { key: "a", plan: "pro" },
-  );
-  const limiter = createLimiter({
-    clock,
-    policies: { api: { ...api, overrides: table.option } as PolicyOptions },
-  });
-  const check = () => limiter.checkNow({ policy: "api", key: "a", cost: 3 });
-  assert.partialDeepStrictEqual(check(), { allowed: false, retryAfterMs: 500 });
-  clock.advanceMs(500);
-  assert.partialDeepStrictEqual(check(), { allowed: true, limit: 5 });
 });
 
 test("a batch removes the overrides of a policy that is gone", async (context) => {

@@ -1,7 +1,7 @@
 // Finds the limit of a key in the policies that are in force.
 
 import { hash } from "node:crypto";
-import type { PolicyOptions } from "tidegate";
+import type { CompiledPolicy } from "tidegate/validation";
 import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
 import { toMs } from "../../../base/dates.ts";
 import type { DoorContext } from "../../door.ts";
@@ -13,19 +13,19 @@ export function createQuotaKeys(
 ): (policy: string, key: string) => QuotaKey {
   const { policies } = node.control;
   const { region = "" } = node.configuration;
-  const compiled = new WeakMap<PolicyOptions, ReturnType<typeof quotaLimits>>();
+  const buckets = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
   const nowUs = () => 1_000 * toMs(timers.timestamp());
   const limitOf = (policy: string, key: string) => {
-    const options = policies.byName.get(policy)?.options;
-    if (options === undefined) return UNLIMITED;
-    if (!compiled.has(options)) compiled.set(options, quotaLimits(policy, options, region));
+    const compiled = policies.byName.get(policy)?.compiled;
+    if (compiled === undefined) return UNLIMITED;
+    if (!buckets.has(compiled)) buckets.set(compiled, quotaLimits(compiled));
     // Only overrides need the date.
-    return compiled.get(options)!(key, options.overrides?.length ? nowUs() : 0);
+    return buckets.get(compiled)!(key, compiled.overrides.size > 0 ? nowUs() : 0);
   };
   let looks = 0;
   let secondEndsMs = 0;
   return (policy, key) => {
-    const options = policies.byName.get(policy)?.options;
+    const options = policies.byName.get(policy)?.definition;
     const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
     const scope = isLocal ? nodeName : options?.regions && region;
     const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);

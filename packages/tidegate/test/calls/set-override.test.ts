@@ -1,0 +1,86 @@
+// setOverride: overrides that change one at a time while the limiter runs.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
+import { compilePolicy } from "tidegate/validation";
+
+const bucket = (capacity: number, unit?: string) => [
+  tokenBucket({ capacity, refill: "1/h", ...(unit && { unit }) }),
+];
+const API = { limits: bucket(2), plans: { pro: bucket(5) } };
+
+function start(options: Partial<PolicyOptions> = {}) {
+  const clock = manualClock();
+  const limiter = createLimiter({ clock, policies: { api: { ...API, ...options } } });
+  const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
+  return { clock, limiter, check, inMs: (ms: number) => clock.now() / 1_000 + ms };
+}
+
+test("an override applies at once to its keys only, until it is removed", () => {
+  const { limiter, check } = start();
+  check("vip-1");
+  limiter.setOverride("api", "vip-*", { plan: "pro" });
+  assert.deepEqual([check("vip-1").remaining, check("other").limit], [3, 2]);
+  limiter.setOverride("api", "vip-*", undefined);
+  assert.equal(check("vip-2").limit, 2);
+});
+
+test("a dry run and a wrong override change nothing", () => {
+  const { limiter, check } = start({ overrides: [{ key: "a", plan: "pro" }] });
+  limiter.setOverride("api", "a", { blocked: true }, { dryRun: true });
+  for (const dryRun of [true, false]) {
+    assert.throws(() => limiter.setOverride("api", "a", { plan: "gold" }, { dryRun }), {
+      field: "policies.api.overrides.a.plan",
+    });
+    assert.throws(() => limiter.setOverride("api", "10.0.0.1/8", { blocked: true }, { dryRun }));
+  }
+  assert.partialDeepStrictEqual(check("a"), { allowed: true, limit: 5 });
+});
+
+test("a plan applies from the instant at which a block ends", () => {
+  const { clock, limiter, check, inMs } = start();
+  limiter.setOverride("api", "a", [{ blocked: true, until: inMs(500) }, { plan: "pro" }]);
+  assert.partialDeepStrictEqual(check("a", 3), { allowed: false, retryAfterMs: 500 });
+  clock.advanceMs(500);
+  assert.partialDeepStrictEqual(check("a", 3), { allowed: true, limit: 5 });
+});
+
+test("no override makes the limiter compile a policy again", () => {
+  const { limiter } = start();
+  const before = limiter.describe("api");
+  limiter.setOverride("api", "b", { limits: bucket(3) });
+  limiter.setOverride("api", "c", { plan: "pro" });
+  limiter.setOverride("api", "d", { limits: bucket(3, "tokens") });
+  assert.equal(limiter.describe("api"), before);
+});
+
+test("a reset clears a unit that only a removed override had", async () => {
+  const { limiter, check } = start();
+  const tokens = { limits: bucket(3, "tokens"), only: true };
+  limiter.setOverride("api", "a", tokens);
+  check("a", 3);
+  limiter.setOverride("api", "a", undefined);
+  await limiter.reset({ policy: "api", key: "a" });
+  limiter.setOverride("api", "a", tokens);
+  assert.equal(check("a", 3).allowed, true);
+});
+
+test("setPolicy replaces the option, and keeps the overrides of setOverride", () => {
+  const { limiter, check } = start({ overrides: [{ key: "a", blocked: true }] });
+  limiter.setOverride("api", "b", { plan: "pro" });
+  assert.throws(() => limiter.setPolicy("api", { limits: bucket(3) }), /overrides\.b\.plan/);
+  limiter.setPolicy("api", { ...API, plans: { pro: bucket(7) } });
+  assert.deepEqual([check("a").allowed, check("b").limit], [true, 7]);
+});
+
+test("overrides that have ended do not pile up", () => {
+  const { clock, limiter, inMs } = start();
+  const compiled = compilePolicy("api", API, { coordination: "local", region: "" });
+  limiter.setPolicy("api", compiled);
+  for (let index = 0; index < 1_000; index += 1) {
+    limiter.setOverride("api", `key-${index}`, { blocked: true, until: inMs(10) });
+    clock.advanceMs(1);
+  }
+  assert.ok(compiled.overrides.size < 100, `${compiled.overrides.size} overrides`);
+});
