@@ -18,7 +18,15 @@ interface Layer {
 }
 
 /** The layers below the ports. */
-const CORE = ["errors.ts", "platform/", "options/", "algorithms/", "policy/", "decision.ts"];
+const CORE = [
+  "errors.ts",
+  "platform/",
+  "options/",
+  "algorithms/",
+  "policy/",
+  "decision.ts",
+  "decisions/",
+];
 const DOWN = [...CORE, "ports/"];
 const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/"];
 
@@ -35,6 +43,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
   { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },
   { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/"], packages: [] },
+  { files: ["decisions/"], may: ["algorithms/", "policy/", "decision.ts"], packages: [] },
   { files: ["limiter.ts"], may: CORE, packages: [] },
   { files: ["ports/"], may: CORE, packages: [] },
   { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },

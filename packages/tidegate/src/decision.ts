@@ -1,7 +1,6 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
 import { consumed, remainingOf, resetAfterUs, sizeOf, waitFor } from "./algorithms/dispatch.ts";
-import { freshState } from "./algorithms/key-state.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
 import {
@@ -9,7 +8,7 @@ import {
   resetAfterTokenBucket,
 } from "./algorithms/token-bucket/arithmetic.ts";
 import { MAX_UNITS } from "./options/options.ts";
-import { BLOCKED, isNever, type Policy } from "./policy/policy.ts";
+import { BLOCKED, type Policy } from "./policy/policy.ts";
 
 /**
  * Where a decision comes from.
@@ -264,46 +263,13 @@ export function createBlocked(
   };
 }
 
-/** Creates the decision of a policy that admits while the store is unavailable, with the numbers of an unused key. */
-export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {
-  // A cost above the limit is denied in any case.
-  const wait = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
-  const unused = freshState(policy.limits, now);
-  return createDecision(policy, key, unused, { cost, wait, source: "fail-open" });
-}
-
-/**
- * Creates the decision of a policy that denies while the store is unavailable. A cost of 0 and shadow mode still admit.
- * @param retryMs milliseconds until the store may answer again.
- */
-export function createFailClosed(
-  policy: Policy,
-  key: string,
-  cost: number,
-  now: number,
-  retryMs: number,
-): Decision {
-  const { retryAfterMs, ...open } = createFailOpen(policy, key, cost, now);
-  const allowed = cost === 0 || policy.shadow;
-  return {
-    ...open,
-    allowed,
-    remaining: 0,
-    retryAfterMs: allowed ? 0 : retryAfterMs === null ? null : retryMs,
-    resetAfterMs: retryMs,
-    nearLimit: true,
-    shadow: cost > 0 && policy.shadow,
-    source: "fail-closed",
-  };
-}
-
 /**
  * By denial of a fair share: the microseconds until the key alone could be admitted. Its `retryAfterMs` may be longer,
  * for a back-off or for other keys of its list.
  */
 export const EARLIEST_US = new WeakMap<Decision, number>();
 
-/** The longest time that a denial is remembered under an id, in microseconds. Lua twin: commands.lua. */
+/** The longest time that a denial is remembered under an id, in microseconds. Lua twin: take.lua. */
 const MAX_DENIAL_US = 10_000_000;
 
 /**
@@ -333,59 +299,4 @@ function delayOf({ limits }: Policy, taken: number, key: State): number {
     longest = Math.max(longest, delayLeakyBucket(limit, stateOfLimit(limits, key, index), taken));
   });
   return Math.ceil(longest / 1_000);
-}
-
-/**
- * Combines the decisions of parts that were decided as one. The numbers are those of the most restrictive part. If all
- * parts were admitted, the flags and the delay cover all of them. If one part is degraded, the whole is.
- * @param rank of parts that all admit, the lowest is the most restrictive. Default: the remaining units.
- */
-export function combineDecisions(
-  decisions: readonly Decision[],
-  rank: (decision: Decision, index: number) => number = ({ remaining }) => remaining,
-): Decision {
-  let bound = decisions[0]!;
-  if (decisions.length === 1) return bound;
-  let least = rank(bound, 0);
-  let delayMs = 0;
-  let soft = false;
-  let nearLimit = false;
-  let shadow = false;
-  for (let index = 0; index < decisions.length; index += 1) {
-    const one = decisions[index]!;
-    const own = rank(one, index);
-    const isBound = one.allowed
-      ? bound.allowed && own < least
-      : bound.allowed || waitOf(one) > waitOf(bound);
-    if (isBound) {
-      bound = one;
-      least = own;
-    }
-    delayMs = Math.max(delayMs, one.delayMs);
-    soft ||= one.soft;
-    nearLimit ||= one.nearLimit;
-    shadow ||= one.shadow;
-  }
-  const whole = withDegraded(bound, decisions);
-  return whole.allowed ? { ...whole, delayMs, soft, nearLimit, shadow } : whole;
-}
-
-/** The sources of decisions that the store did not make, the least limited first. */
-const DEGRADED: readonly Source[] = ["fail-open", "fallback", "fail-closed"];
-
-/** Gives a decision the degraded source of the other parts of its request, if they have one. */
-export function withDegraded(decision: Decision, parts: readonly Decision[]): Decision {
-  if (decision.source === "fallback" || !isCounted(decision)) return decision;
-  let least = DEGRADED.length;
-  for (const { source, allowed } of parts) {
-    if (source === decision.source) continue;
-    // A shadow policy must not turn a denial by a limit into one for an outage.
-    const rank = DEGRADED.indexOf(source === "fail-closed" && allowed ? "fail-open" : source);
-    if (rank >= 0) least = Math.min(least, rank);
-  }
-  return least === DEGRADED.length ? decision : { ...decision, source: DEGRADED[least]! };
-}
-
-function waitOf({ retryAfterMs }: Decision): number {
-  return retryAfterMs ?? Number.POSITIVE_INFINITY;
 }

@@ -1,6 +1,7 @@
 // Combines the decisions of a call's parts into one decision, and reports it.
 
-import { combineDecisions, type Decision } from "../decision.ts";
+import type { Decision } from "../decision.ts";
+import { combineDecisions } from "../decisions/combine.ts";
 import type { Cost } from "../limiter.ts";
 import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";

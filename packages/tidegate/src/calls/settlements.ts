@@ -1,6 +1,7 @@
 // settle and extend: the calls that change a reservation.
 
-import { createFailOpen, isCounted } from "../decision.ts";
+import { isCounted } from "../decision.ts";
+import { createFailOpen } from "../decisions/store-failure.ts";
 import type {
   CheckRequest,
   Cost,

@@ -3,20 +3,20 @@
 
 import type { Decision } from "../../decision.ts";
 import { invalid, show } from "../../options/problem.ts";
-import { isHash } from "../../policy/counted-key.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
-import type { GossipDebts, GossipStatus, Telemetry } from "../../ports/telemetry.ts";
+import type { GossipStatus, Telemetry } from "../../ports/telemetry.ts";
 import { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
+import { KeyPolicies } from "./key-policies.ts";
+import { sumDebts, sweepKeys } from "./key-scans.ts";
 import { createClusterView, type NodeContext } from "./node-context.ts";
 import { Peers } from "./peers.ts";
 import { Publisher } from "./publisher.ts";
 import { type CountedKey, NodeState } from "./register.ts";
-import { createAvailability } from "./remote-units.ts";
 import { RemoteUsage } from "./remote-usage.ts";
 import { Replica } from "./replica.ts";
 import { addRefill, estimateWaitUs, Shares } from "./shares.ts";
@@ -36,16 +36,10 @@ export interface GossipingOptions extends GossipContext {
 const BYTES_OF_KEY = 8;
 /** The counts of an unused key are removed after at least this time; those of other nodes after twice that. */
 const RETENTION_US = 30_000_000;
-/** Each round checks at least `SWEPT_KEYS` keys for removal, and enough to check all keys within `SWEEP_MS`. */
-const SWEPT_KEYS = 100;
-const SWEEP_MS = 60_000;
-
-/** Keys in each step of `debts()`. */
-const KEYS_PER_STEP = 1_000;
 
 /** A node that shares its limits with others by gossip. */
 export class GossipingStore implements Store {
-  readonly #options: GossipingOptions;
+  readonly #policies: KeyPolicies;
   readonly #store: CountingStore;
   readonly #context: NodeContext;
   readonly #keys: CountedKeys;
@@ -61,7 +55,6 @@ export class GossipingStore implements Store {
   constructor(options: GossipingOptions) {
     const { gossip, store, clock, random, telemetry, instance, timer, region } = options;
     const { transport, intervalMs, regionIntervalMs, maxMessageBytes } = gossip;
-    this.#options = options;
     this.#store = store;
     store.commands.keys.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
     this.#keys = new CountedKeys(options.maxKeys);
@@ -74,7 +67,7 @@ export class GossipingStore implements Store {
       region,
       cluster,
       intervalUs,
-      policyOf: (key) => this.#policyOf(key),
+      policyOf: (key) => this.#policies.of(key),
       basePolicyOf: (key) => options.policyOf(key.policyName),
       wall: () => clock.now(),
       steady: () => clock.steady(),
@@ -84,6 +77,7 @@ export class GossipingStore implements Store {
     const own = new NodeState(instance);
     Object.assign(own, { address: transport.address, region, version: 1 });
     this.#usage = new RemoteUsage(this.#context);
+    this.#policies = new KeyPolicies(options, this.#usage);
     this.#replica = new Replica(own, this.#keys, (register, previous) => {
       this.#usage.add(register, previous);
     });
@@ -111,7 +105,7 @@ export class GossipingStore implements Store {
       eachMessage: () => this.#usage.startMessage(),
       eachRound: () => {
         this.#keepShares();
-        this.#sweep();
+        sweepKeys(this.#context, this.#keys);
       },
     });
     telemetry?.gossipWatched?.(() => this.#status());
@@ -221,7 +215,7 @@ export class GossipingStore implements Store {
     const slot = this.#store.slotOf(policy, name);
     const key =
       this.#keys.findBySlot(policy.name, name, slot) ?? this.#keys.findOrAdd(policy.name, name);
-    if (key !== undefined && key.policy !== policy) this.#setPolicy(key, policy);
+    if (key !== undefined && key.policy !== policy) this.#policies.set(key, policy);
     return key;
   }
 
@@ -258,7 +252,7 @@ export class GossipingStore implements Store {
     if (key === undefined) return;
     this.#publisher.activate(key, this.#context.steady());
     // `policy` may come from equalShareOf(), with smaller limits. Publish the whole ones.
-    this.#publisher.startWindows(key, this.#policyOf(key) ?? policy);
+    this.#publisher.startWindows(key, this.#policies.of(key) ?? policy);
     key.units += units;
     this.#publisher.forgetRefunds(key);
     // This node may spend a refund at once.
@@ -280,55 +274,8 @@ export class GossipingStore implements Store {
       keys: this.#keys.size,
       keysWaiting: this.#publisher.waiting,
       forgivenUnits: this.#usage.forgivenUnits,
-      debts: () => this.#debts(),
+      debts: () => sumDebts(this.#context, this.#keys),
     };
-  }
-
-  *#debts(): Generator<GossipDebts> {
-    const availability = createAvailability();
-    const debts = { keys: 0, units: 0 };
-    let count = 0;
-    for (const key of this.#keys.all()) {
-      count += 1;
-      if (count % KEYS_PER_STEP === 0) yield debts;
-      const policy = this.#policyOf(key);
-      if (policy === undefined) continue;
-      this.#store.measureAvailability(policy, key, 0, availability);
-      if (availability.remaining >= 0) continue;
-      debts.keys += 1;
-      debts.units -= availability.remaining;
-    }
-    yield debts;
-  }
-
-  /** Applies new limits to a key. */
-  #setPolicy(key: CountedKey, policy: Policy): void {
-    // Windows of other limits begin at other times.
-    if (key.policy?.rules !== policy.rules) key.windows = [];
-    key.policy = policy;
-    key.generation = this.#generationOf(key);
-    key.round = -1;
-    key.allowance = 0;
-    key.granted = 0;
-    this.#usage.restoreForgiven(key, policy);
-  }
-
-  /** Returns the present policy of a key; undefined if gossip does not decide the key on this node. */
-  #policyOf(key: CountedKey): Policy | undefined {
-    if (key.generation === this.#options.generation()) return key.policy;
-    // Patterns of overrides match the whole key, which is unknown here. So the limits of its last check apply.
-    if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
-      return key.policy;
-    const policy = this.#options.policyOf(key.policyName, key.name);
-    if (policy !== undefined && policy !== key.policy) this.#setPolicy(key, policy);
-    key.policy = policy;
-    key.generation = this.#generationOf(key);
-    return policy;
-  }
-
-  /** Returns the generation for which a key's policy is valid: -1, for none, if an override may end at any time. */
-  #generationOf({ policyName }: CountedKey): number {
-    return this.#options.hasOverrides(policyName) ? -1 : this.#options.generation();
   }
 
   /** Updates the shares of the active keys if nodes became unreachable or came back. */
@@ -338,35 +285,9 @@ export class GossipingStore implements Store {
     if (changedAt === this.#freshChangedAt) return;
     this.#freshChangedAt = changedAt;
     for (const key of this.#publisher.active) {
-      const policy = this.#policyOf(key);
+      const policy = this.#policies.of(key);
       if (policy?.partition === "share") this.#shares.updateShares(key, policy);
     }
-  }
-
-  /** Removes unused keys that have not changed for a while. */
-  #sweep(): void {
-    const { steady, retentionUs } = this.#context;
-    const now = steady();
-    const part = this.#options.gossip.intervalMs / SWEEP_MS;
-    const count = Math.max(SWEPT_KEYS, Math.ceil(this.#keys.size * part));
-    for (const key of this.#keys.sweep(count)) {
-      if (key.activeSince !== Number.POSITIVE_INFINITY || !this.#isUnused(key)) continue;
-      const { own } = key;
-      if (own !== undefined) {
-        if (now - own.updatedAt <= retentionUs) continue;
-        own.node.removeRegister(own);
-        Object.assign(key, { own: undefined, units: 0, resets: 0, windows: [] });
-      }
-      if (key.registers.some(({ updatedAt }) => now - updatedAt <= 2 * retentionUs)) continue;
-      for (const register of key.registers) register.node.removeRegister(register);
-      this.#keys.remove(key);
-    }
-  }
-
-  #isUnused(key: CountedKey): boolean {
-    const policy = this.#policyOf(key);
-    if (policy === undefined) return true;
-    return this.#store.decide(policy, key.name, 0, false).resetAfterMs === 0;
   }
 }
 

@@ -5,6 +5,8 @@ import { OVERLOADED } from "../../errors.ts";
 import type { Thenable } from "../../ports/store.ts";
 import { type CallKind, type Deadline, type Load, PendingCall, STEPS } from "./deadline.ts";
 
+/** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
+export const HEAVY = 2;
 /** Weight in flight at the default deadline of 50 ms. Redis needs a few milliseconds for it. */
 const IN_FLIGHT = 500;
 /** A distant store needs more in flight for the same rate, and its callers have longer deadlines. */
@@ -23,11 +25,19 @@ const KEPT_SHARE = 0.8;
 /** A call in the last step of its deadline is not sent: it would be charged, and answered too late. */
 const TOO_OLD = (STEPS - 1) / STEPS;
 
+/**
+ * The calls of a key compete only within their line. So a flood of checks cannot keep its permits from being released
+ * ("change"), or make its finished work free ("charge").
+ */
+type QueueLine = "check" | "charge" | "change";
+
 /** One kind of calls. Its `fallback` receives OVERLOADED for a call that is shed. */
 export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
   send(request: Request): Answer | Thenable<Answer>;
   /** Returns the names of the call's keys. The calls of one list share the array, so that it is read once. */
   namesOf(request: Request): readonly string[];
+  /** Default: "check". */
+  lineOf?(request: Request): QueueLine;
   /** Whether a call must not wait, because units would be lost if it were shed. */
   isUrgent?(request: Request): boolean;
   /** Returns an answer from memory, if a waiting call has one by its turn. */
@@ -45,6 +55,7 @@ interface Waiting {
   readonly call: PendingCall<unknown, unknown>;
   readonly kind: QueuedKind<unknown, unknown>;
   readonly weight: number;
+  readonly line: QueueLine;
   readonly names: readonly string[];
 }
 
@@ -57,7 +68,7 @@ export class CallQueue implements Load {
   #waiting: Waiting[] = [];
   #willSend = false;
   /** The keys of a burst: the calls from the moment that the queue is full until its next answer. */
-  readonly #burst = new Set<string>();
+  readonly #burst = new Map<QueueLine, Set<string>>();
   #isBurstOver = false;
 
   constructor(options: CallQueueOptions) {
@@ -85,12 +96,13 @@ export class CallQueue implements Load {
     weight: number,
   ): Promise<Answer> {
     const names = this.isFull && !kind.isUrgent?.(request) ? kind.namesOf(request) : undefined;
-    if (names === undefined || this.#joinBurst(names)) {
+    const line = kind.lineOf?.(request) ?? "check";
+    if (names === undefined || this.#joinBurst(line, names)) {
       const answer = kind.send(request);
       return this.#count(new PendingCall(deadline, kind, request, this), weight).wait(answer);
     }
     const call = new PendingCall(deadline, kind, request, this);
-    const count = this.#waiting.push({ call, kind, weight, names } as Waiting);
+    const count = this.#waiting.push({ call, kind, weight, line, names } as Waiting);
     if (count > WAITING_FACTOR * this.#maxInFlight) {
       this.#sort();
       for (const last of this.#waiting.splice(KEPT_SHARE * count))
@@ -100,11 +112,13 @@ export class CallQueue implements Load {
   }
 
   /** Returns whether a call may be sent as a part of a burst: it must bring a new key. */
-  #joinBurst(names: readonly string[]): boolean {
+  #joinBurst(line: QueueLine, names: readonly string[]): boolean {
     if (this.#isBurstOver || this.#inFlight >= BURST_IN_FLIGHT) return false;
-    const { size } = this.#burst;
-    for (const name of names) this.#burst.add(name);
-    return this.#burst.size > size;
+    const known = this.#burst.get(line) ?? new Set();
+    const { size } = known;
+    for (const name of names) known.add(name);
+    this.#burst.set(line, known);
+    return known.size > size;
   }
 
   shed(): Error {
@@ -157,17 +171,23 @@ export class CallQueue implements Load {
    */
   #sort(): void {
     const waiting = this.#waiting.filter(({ call }) => !call.isOver && call.age < TOO_OLD);
-    const lists = new Map<readonly string[], number>();
-    for (const { names } of waiting) lists.set(names, (lists.get(names) ?? 0) + 1);
-    const counts = new Map<string, number>();
-    for (const [names, calls] of lists) {
-      for (const name of names) counts.set(name, (counts.get(name) ?? 0) + calls);
-    }
-    for (const names of lists.keys()) {
-      const sum = names.reduce((sum, name) => sum + counts.get(name)!, 0);
-      lists.set(names, sum);
-    }
-    const groups = Map.groupBy(waiting, ({ call, names }) => lists.get(names)! + call.age);
+    const ranks = new Map<readonly string[], number>();
+    for (const calls of Map.groupBy(waiting, ({ line }) => line).values()) rankLists(calls, ranks);
+    const groups = Map.groupBy(waiting, ({ call, names }) => ranks.get(names)! + call.age);
     this.#waiting = [...groups].sort(([a], [b]) => a - b).flatMap(([, calls]) => calls);
   }
+}
+
+/** Sets the rank of each list of names: the number of calls that wait for its keys. */
+function rankLists(calls: readonly Waiting[], ranks: Map<readonly string[], number>): void {
+  const lists = new Map<readonly string[], number>();
+  for (const { names } of calls) lists.set(names, (lists.get(names) ?? 0) + 1);
+  const counts = new Map<string, number>();
+  for (const [names, count] of lists)
+    for (const name of names) counts.set(name, (counts.get(name) ?? 0) + count);
+  for (const names of lists.keys())
+    ranks.set(
+      names,
+      names.reduce((sum, name) => sum + counts.get(name)!, 0),
+    );
 }

@@ -5,7 +5,7 @@
 import { messageOf, TidegateError } from "../../errors.ts";
 import { MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Store } from "../../ports/store.ts";
+import type { Part, Store } from "../../ports/store.ts";
 import type { CircuitState, Telemetry } from "../../ports/telemetry.ts";
 import { CallQueue } from "./call-queue.ts";
 import {
@@ -286,6 +286,12 @@ export class Circuits {
     if (store.nodeOf !== undefined) return this.#find(store.nodeOf(policy, key), deadlineMs);
     if (this.#last?.deadlineMs !== deadlineMs) this.#last = this.#find("", deadlineMs);
     return this.#last;
+  }
+
+  /** Returns the circuit of a group of parts, with their shortest deadline. */
+  ofParts(parts: readonly Part[]): Circuit {
+    const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
+    return this.of(parts[0]!.policy, parts[0]!.key, deadlineMs);
   }
 
   /** Stops all probes for good, and sends the calls that wait. */

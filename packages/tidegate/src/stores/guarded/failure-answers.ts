@@ -1,11 +1,8 @@
 // Decides requests by their policy's `onStoreFailure`, when the store does not answer, and those that are shed.
 
-import {
-  combineDecisions,
-  createFailClosed,
-  createFailOpen,
-  type Decision,
-} from "../../decision.ts";
+import type { Decision } from "../../decision.ts";
+import { combineDecisions } from "../../decisions/combine.ts";
+import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";

@@ -7,10 +7,9 @@ import { OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { mayBeRecorded, nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
+import { mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
 import type {
   Command,
-  LeaseCommand,
   Outcome,
   Part,
   Store,
@@ -18,25 +17,17 @@ import type {
   TakeCommand,
 } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { CallQueue, QueuedKind } from "./call-queue.ts";
+import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
-import {
-  type ChangeCommand,
-  FailureAnswers,
-  shedCheck,
-  shedTake,
-  throwUnavailable,
-  uncountedOutcome,
-} from "./failure-answers.ts";
+import { FailureAnswers, shedCheck, shedTake, uncountedOutcome } from "./failure-answers.ts";
+import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
 const PING_MS = 1_000;
-/** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
-const HEAVY = 2;
 
 export interface GuardOptions extends StoreContext {
   /** The store that all nodes share. */
@@ -53,9 +44,9 @@ interface GuardedCheck extends Part {
   readonly circuit: Circuit;
 }
 
-/** A command with the circuit of its server. */
-interface Routed<Kind extends Command> {
-  readonly command: Kind;
+/** A take with the circuit of its server. */
+interface RoutedTake {
+  readonly command: TakeCommand;
   readonly circuit: Circuit;
   /** Whether the caller of a take got a denial in place of the store's answer. */
   wasDenied?: boolean;
@@ -70,6 +61,7 @@ export class GuardedStore implements Store {
   readonly #circuits: Circuits;
   readonly #nodes: LiveNodes;
   readonly #answers: FailureAnswers;
+  readonly #changes: GuardedChanges;
   readonly #late: LateTakes;
   #users = 0;
   #shortestDeadlineMs = MAX_DEADLINE_MS;
@@ -91,7 +83,14 @@ export class GuardedStore implements Store {
       isAway: () => this.#circuits.away !== undefined,
     });
     this.#answers = new FailureAnswers(memory, clock, () => this.#nodes.count);
-    this.#late = new LateTakes(options.timer, (command) => this.#change(command));
+    this.#changes = new GuardedChanges({
+      store,
+      clock,
+      circuits: this.#circuits,
+      denials: this.#denials,
+      answers: this.#answers,
+    });
+    this.#late = new LateTakes(options.timer, (command) => this.#changes.change(command));
   }
 
   /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
@@ -157,9 +156,9 @@ export class GuardedStore implements Store {
       case "take":
         return this.#take(command);
       case "lease":
-        return this.#lease(command);
+        return this.#changes.lease(command);
       default:
-        return this.#answers.change(command) ?? this.#change(command);
+        return this.#answers.change(command) ?? this.#changes.change(command);
     }
   }
 
@@ -178,20 +177,11 @@ export class GuardedStore implements Store {
     return this.#circuits.of(policy, key).queue;
   }
 
-  /** Decides a check without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
-  decideAlone(check: Part, error?: Error): Decision {
-    if (error === OVERLOADED) return shedCheck(check, this.#clock.now());
-    const { policy, key, cost } = check;
-    const circuit = this.#circuits.of(policy, key);
-    if (error !== undefined) circuit.report(error);
-    return this.#answers.decide({ policy, key, cost }, true, circuit.untilProbeMs);
-  }
-
-  /** Like decideAlone(), for a plain take. */
+  /** Decides a plain take without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
   takeAlone(parts: readonly Part[], error?: Error): Outcome {
     const take = { kind: "take", parts } as const;
     if (error === OVERLOADED) return shedTake(take, this.#clock.now());
-    const circuit = this.#circuitOf(parts);
+    const circuit = this.#circuits.ofParts(parts);
     if (error !== undefined) circuit.report(error);
     return this.#answers.take(take, circuit.untilProbeMs);
   }
@@ -249,17 +239,11 @@ export class GuardedStore implements Store {
     const command = { kind: "take", parts } as const;
     // In a Cluster, the servers of other parts may still answer.
     const isAway = parts.every(({ policy, key }) => this.isAway(policy, key));
-    return this.#takeKnown({ command, circuit: this.#circuitOf(parts) }, isAway);
-  }
-
-  /** Returns the circuit of a group of parts, with their shortest deadline. */
-  #circuitOf(parts: readonly Part[]): Circuit {
-    const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
-    return this.#circuits.of(parts[0]!.policy, parts[0]!.key, deadlineMs);
+    return this.#takeKnown({ command, circuit: this.#circuits.ofParts(parts) }, isAway);
   }
 
   #take(take: TakeCommand): Outcome | Promise<Outcome> {
-    const circuit = this.#circuitOf(take.parts);
+    const circuit = this.#circuits.ofParts(take.parts);
     const routed = { command: take, circuit, wasDenied: false, wasSent: false };
     const weight = HEAVY * take.parts.length;
     const known = this.#takeKnown(routed, circuit.state !== "closed");
@@ -267,21 +251,19 @@ export class GuardedStore implements Store {
   }
 
   /** Like #decideKnown(), for a take. */
-  #takeKnown({ command, circuit }: Routed<TakeCommand>, away: boolean): Outcome | undefined {
+  #takeKnown({ command, circuit }: RoutedTake, away: boolean): Outcome | undefined {
     const denial = this.#denialOf(command, away);
     return denial ?? (away ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
   }
 
-  readonly #takes: QueuedKind<Routed<TakeCommand>, Outcome> = {
+  readonly #takes: QueuedKind<RoutedTake, Outcome> = {
     send: (routed) => {
       routed.wasSent = true;
       return this.#store.run(routed.command);
     },
-    namesOf: ({ command: { whole, parts, chargeDenied } }) => {
-      // Apart from the other checks of the key: a flood of those must not make finished work free.
-      if (chargeDenied) return parts.map((part) => `+${nameOfPart(part)}`);
-      return whole === undefined ? parts.map(nameOfPart) : namesOfList(whole);
-    },
+    namesOf: ({ command: { whole, parts } }) =>
+      whole === undefined ? parts.map(nameOfPart) : namesOfList(whole),
+    lineOf: ({ command }) => (command.chargeDenied ? "charge" : "check"),
     known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
     fallback: (routed, error) => {
       const outcome =
@@ -302,7 +284,7 @@ export class GuardedStore implements Store {
       const settlement = this.#late.arrived(take, wasDenied);
       if (!receipts.some((receipt) => receipt !== undefined && receipt.cost > 0)) return;
       this.reportLate(decision);
-      if (settlement !== undefined) this.#undo(settlement);
+      if (settlement !== undefined) this.#changes.undo(settlement);
     },
   };
 
@@ -319,76 +301,6 @@ export class GuardedStore implements Store {
       ({ policy, cost }, at) => denials[at] || !isNever(policy, cost),
     );
     return isKnown && denials.some(Boolean) ? uncountedOutcome(denials, now) : undefined;
-  }
-
-  /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */
-  #lease(command: LeaseCommand): Promise<Outcome> {
-    // Not async, which would cost each lease another promise.
-    try {
-      const { policy, key } = command.part;
-      // The units that go back may admit a request that was denied for lack of them.
-      if (command.ask.backs.length > 0 && !this.#denials.isEmpty)
-        this.#denials.drop(policy, key, this.#clock.now());
-      const circuit = this.#circuits.of(policy, key);
-      return circuit.queue.add(circuit.deadline, this.#leases, { command, circuit }, 1);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  readonly #changes: QueuedKind<Routed<ChangeCommand | LeaseCommand>, Outcome> = {
-    send: ({ command, circuit }) => {
-      if (circuit.state !== "closed") throw circuit.awayError();
-      return this.#store.run(command);
-    },
-    // Apart from the checks of the key: a flood of those must not keep its permits from being released.
-    namesOf: ({ command }) => partsOf(command).map((part) => ` ${nameOfPart(part)}`),
-    // These return units that the store has granted, so callers cannot make more of them than it answers.
-    isUrgent: ({ command }) =>
-      command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
-    fallback: throwUnavailable,
-  };
-
-  readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
-    ...this.#changes,
-    // Undoes the request: returns its units, and refunds the debt, which is charged again.
-    late: ({ command: { part, ask } }, { lease, receipts, at }) => {
-      const [receipt] = receipts;
-      if (lease !== undefined && receipt !== undefined) {
-        const backs = [{ units: lease.units, takenAt: at, receipt }];
-        this.#undo({ kind: "lease", part, ask: { ...ask, want: 0, owed: 0, backs } });
-      }
-      if (ask.owed > 0) {
-        const owed = { ...part, cost: ask.owed };
-        this.#undo({ kind: "give", part: owed, takenAt: Number.POSITIVE_INFINITY });
-      }
-    },
-  };
-
-  /** Undoes a command answered too late. If this fails, units return with time, and permits when their ttl ends. */
-  #undo(command: Command): void {
-    Promise.resolve(this.#store.run(command)).catch(() => undefined);
-  }
-
-  /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
-  async #change(command: ChangeCommand): Promise<Outcome> {
-    const parts = partsOf(command);
-    const circuit = this.#circuitOf(parts);
-    if (circuit.state !== "closed") throw circuit.awayError();
-    try {
-      const outcome = await circuit.queue.add(
-        circuit.deadline,
-        this.#changes,
-        { command, circuit },
-        HEAVY * parts.length,
-      );
-      // Only after the store: if it fails, the caller gets the error and nothing is cleared.
-      if (command.kind === "reset") this.#answers.reset(command);
-      return outcome;
-    } finally {
-      // Also after an error, since the store may still carry out the change.
-      for (const { policy, key } of parts) this.#denials.drop(policy, key, this.#clock.now());
-    }
   }
 }
 

@@ -110,7 +110,7 @@ export class LeaseKeeper {
   wait(lease: Lease, cost: number): Decision | Promise<Decision> {
     const { policy, key } = lease;
     const check = { policy, key, cost, requests: 0 };
-    if (this.#isAway(lease)) return this.#options.store.decideAlone(check);
+    if (this.#isAway(lease)) return this.#options.store.takeAlone([check]).decision;
     const call = this.begin(this.#checks, check, check, policy.deadlineMs);
     if (!call.isOver) this.enqueue(lease, call, policy.deadlineMs);
     return call.answer;
@@ -141,7 +141,7 @@ export class LeaseKeeper {
   }
 
   readonly #checks: CallKind<WaitingCheck, Decision> = {
-    fallback: (check, error) => this.#options.store.decideAlone(check, error),
+    fallback: (check, error) => this.#options.store.takeAlone([check], error).decision,
     late: (_check, decision) => {
       const isTaken = decision.allowed && decision.source === "store";
       if (isTaken) this.#options.store.reportLate(decision);

@@ -1,6 +1,7 @@
 // The state of one key on one node: units to spend, demand, waiting checks, debt, and the store's last answer.
 
-import { createFailOpen, type Decision } from "../../decision.ts";
+import type { Decision } from "../../decision.ts";
+import { createFailOpen } from "../../decisions/store-failure.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { LeaseRequest, Outcome } from "../../ports/store.ts";
 import type { PendingCall } from "../guarded/deadline.ts";

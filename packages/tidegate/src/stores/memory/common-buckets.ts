@@ -14,17 +14,14 @@ const UNUSED = new Float64Array(COMMON_WIDTH);
 export class CommonBuckets {
   readonly #byName = new Map<string, Float64Array>();
 
-  /** Copies the common numbers into the state of a key, if its policy is a fair share. Returns the state. */
-  join({ name, fairShare }: Policy, state: State): State {
-    if (fairShare === undefined) return state;
+  /** Copies the common numbers into the state of a key. Only for a policy with a fair share. */
+  join({ name, fairShare }: Policy, state: State): void {
     state.numbers.set(this.#byName.get(name) ?? UNUSED, state.at);
-    advanceFairShare(fairShare, state);
-    return state;
+    advanceFairShare(fairShare!, state);
   }
 
   /** Copies them back. */
-  publish({ name, fairShare }: Policy, { numbers, at }: State): void {
-    if (fairShare === undefined) return;
+  publish({ name }: Policy, { numbers, at }: State): void {
     if (!this.#byName.has(name)) this.#byName.set(name, UNUSED.slice());
     const common = this.#byName.get(name)!;
     for (let index = 0; index < COMMON_WIDTH; index += 1) common[index] = numbers[at + index]!;

@@ -6,8 +6,9 @@ import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import { type CountName, KeyTable, type MemoryUsage } from "./key-table.ts";
+import { type CountName, KeyTable } from "./key-table.ts";
 import { recordName } from "./records.ts";
+import type { MemoryUsage } from "./shared-values.ts";
 
 /** Tables of one policy name, by width: the count of numbers per key. */
 type Tables = Map<number, KeyTable>;

@@ -16,10 +16,8 @@ import {
 import { type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Random } from "../../ports/random.ts";
-
-const CHUNK_BITS = 10;
-const CHUNK_SLOTS = 1 << CHUNK_BITS;
-const CHUNK_MASK = CHUNK_SLOTS - 1;
+import { type MemoryUsage, SharedValues } from "./shared-values.ts";
+import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotNumbers } from "./slot-numbers.ts";
 
 /** Random slots compared for an eviction. The best of 16 is in the best 6 % on average. */
 const EVICTION_SAMPLES = 16;
@@ -29,16 +27,9 @@ export const NO_SLOT = 0;
 
 /** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
 const KEY_BYTES = 64;
-/** Size of a limit in a list, in bytes, as measured. With own `limits`, each key may have its own list. */
-const LIMIT_BYTES = 400;
 
 /** The name of a count: a key, or a number if keys share the count for lack of room. */
 export type CountName = string | number;
-
-/** Size of the counts of all tables of a store, in bytes. */
-export interface MemoryUsage {
-  bytes: number;
-}
 
 /** The keys of one policy with the same state width. A slot is a number. */
 export class KeyTable {
@@ -48,13 +39,11 @@ export class KeyTable {
   #limits: readonly CompiledLimit[];
   /** Limits by slot, if `mixed`. */
   #definitions: (readonly CompiledLimit[])[] = [];
-  /** Number of slots with each list of limits other than #limits. */
-  readonly #holders = new Map<readonly CompiledLimit[], number>();
   /** Logs and permits by slot; undefined until there are any. */
   #entries: (KeyEntries | undefined)[] | undefined;
   /** Extras by slot; undefined until there are any. */
   #extras: (KeyExtras | undefined)[] | undefined;
-  readonly #choices = new Map<string, { readonly extras: KeyExtras; holders: number }>();
+  readonly #shared: SharedValues;
   /** Size of the entries and extras by slot, as counted in #usage. */
   readonly #entryBytes: number[] = [];
   readonly #usage: MemoryUsage;
@@ -65,16 +54,17 @@ export class KeyTable {
   readonly #keys: (CountName | undefined)[] = [undefined];
   readonly #chunks: Float64Array[] = [];
   /** 1 if the key's last request was denied. */
-  readonly #denied: Uint8Array[] = [];
+  readonly #denied = new SlotNumbers(Uint8Array);
   #deniedCount = 0;
-  /** By slot, in chunks: the instant until which receipts may be used. See MemoryKeys.keepRefunds(). */
-  readonly #receipts: (Float64Array | undefined)[] = [];
+  /** The instant until which receipts may be used. See MemoryKeys.keepRefunds(). */
+  readonly #receipts = new SlotNumbers(Float64Array);
   readonly #free: number[] = [];
   #hand = 0;
 
   constructor(limits: readonly CompiledLimit[], usage: MemoryUsage) {
     this.#limits = limits;
     this.#usage = usage;
+    this.#shared = new SharedValues(usage);
     this.#stride = limits.reduce((sum, { width }) => sum + width, 0);
     this.#grow();
   }
@@ -169,39 +159,19 @@ export class KeyTable {
     const before = this.#extras?.[slot];
     let own = isAny ? extras : undefined;
     if (own === before) return;
-    if (before !== undefined && isChoiceOnly(before)) this.#shareChoice(before, -1);
-    if (own !== undefined && isChoiceOnly(own)) own = this.#shareChoice(own, 1);
+    if (before !== undefined && isChoiceOnly(before)) this.#shared.countChoice(before, -1);
+    if (own !== undefined && isChoiceOnly(own)) own = this.#shared.countChoice(own, 1);
     this.#mix();
     this.#extras ??= [];
     this.#extras[slot] = own;
     this.weigh(slot);
   }
 
-  /** Keys whose only extra is the same choice share one object, whose size counts once. Returns that object. */
-  #shareChoice(extras: KeyExtras, change: 1 | -1): KeyExtras {
-    const shared = this.#choices.get(extras.choice) ?? { extras, holders: 0 };
-    if (shared.holders === 0 || shared.holders + change === 0)
-      this.#usage.bytes += change * bytesOfExtras(extras);
-    shared.holders += change;
-    if (shared.holders === 0) this.#choices.delete(extras.choice);
-    else this.#choices.set(extras.choice, shared);
-    return shared.extras;
-  }
-
   #define(slot: number, limits: readonly CompiledLimit[]): void {
-    this.#countHolder(this.#definitions[slot] ?? this.#limits, -1);
-    this.#countHolder(limits, 1);
+    const before = this.#definitions[slot] ?? this.#limits;
+    if (before !== this.#limits) this.#shared.countLimits(before, -1);
+    if (limits !== this.#limits) this.#shared.countLimits(limits, 1);
     this.#definitions[slot] = limits;
-  }
-
-  /** The size of a list counts once, for as long as any slot has it. */
-  #countHolder(limits: readonly CompiledLimit[], change: 1 | -1): void {
-    if (limits === this.#limits) return;
-    const before = this.#holders.get(limits) ?? 0;
-    const after = before + change;
-    if (after === 0) this.#holders.delete(limits);
-    else this.#holders.set(limits, after);
-    if (before === 0 || after === 0) this.#usage.bytes += change * LIMIT_BYTES * limits.length;
   }
 
   /** Copies a state to a slot. */
@@ -220,13 +190,11 @@ export class KeyTable {
   }
 
   receiptsUntil(slot: number): number {
-    return this.#receipts[slot >> CHUNK_BITS]?.[slot & CHUNK_MASK] ?? 0;
+    return this.#receipts.get(slot);
   }
 
   setReceiptsUntil(slot: number, instant: number): void {
-    if (instant === this.receiptsUntil(slot)) return;
-    this.#receipts[slot >> CHUNK_BITS] ??= new Float64Array(CHUNK_SLOTS);
-    this.#receipts[slot >> CHUNK_BITS]![slot & CHUNK_MASK] = instant;
+    this.#receipts.set(slot, instant);
   }
 
   /** Adds a key with a copy of its state. The caller has made room. */
@@ -309,13 +277,15 @@ export class KeyTable {
   #shrink(): void {
     const copies = [...this.#slots].map(([name, slot]) => {
       const { numbers, at, ...rest } = this.wholeOf(slot, 0);
-      const denied = this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1;
+      const denied = this.#denied.get(slot) === 1;
       const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
       const limits = this.limitsOf(slot);
       this.remove(slot);
       return { name, limits, state, denied, until: this.receiptsUntil(slot) };
     });
-    for (const list of [this.#keys, this.#chunks, this.#denied, this.#receipts]) list.length = 1;
+    for (const list of [this.#keys, this.#chunks]) list.length = 1;
+    this.#denied.clear();
+    this.#receipts.clear();
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
     this.#extras = undefined;
@@ -350,7 +320,7 @@ export class KeyTable {
 
   /** Whether the key's last request was denied, or it is blocked, or any limit has no units left or holds permits. */
   #limited(slot: number, now: number): boolean {
-    if (this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1) return true;
+    if (this.#denied.get(slot) === 1) return true;
     const extras = this.#extras?.[slot];
     if (extras !== undefined && isLimiting(extras, now)) return true;
     return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
@@ -378,15 +348,12 @@ export class KeyTable {
   }
 
   #setDenied(slot: number, denied: 0 | 1): void {
-    const flags = this.#denied[slot >> CHUNK_BITS]!;
-    const at = slot & CHUNK_MASK;
-    this.#deniedCount += denied - flags[at]!;
-    flags[at] = denied;
+    this.#deniedCount += denied - this.#denied.get(slot);
+    this.#denied.set(slot, denied);
   }
 
   #grow(): void {
     this.#chunks.push(new Float64Array(CHUNK_SLOTS * this.#stride));
-    this.#denied.push(new Uint8Array(CHUNK_SLOTS));
   }
 }
 

@@ -19,6 +19,7 @@ import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
 import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
+import { takeParts } from "./memory-take.ts";
 import { nameOfRecord, Recorded, type RecordedPart, shortName } from "./recorded-answers.ts";
 import { Records } from "./records.ts";
 
@@ -96,7 +97,7 @@ export class MemoryCommands {
     if (known !== undefined) return this.#repeat(known, parts, permit, now);
     const held = command.freshPermit ? undefined : this.#findHeld(parts, permit, now);
     if (held !== undefined) return { ...this.#standing(parts, true, now), held };
-    const answers = this.keys.take(command, now);
+    const answers = takeParts(this.keys, command, now);
     const outcome = outcomeOf(parts, answers, now, "local");
     const { allowed, retryAfterMs } = outcome.decision;
     if (record !== undefined) {

@@ -1,10 +1,9 @@
-// Operations on the keys of a memory store, under any policy: take, give back, charge, and change permits. Lua twin:
+// Operations on the keys of a memory store, under any policy: find, give back, charge, and change permits. Lua twin:
 // redis/lua/key-state.lua.
 
 import { sameRules } from "../../algorithms/changed-limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
-import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
 import {
   chargeTo,
   findPermit,
@@ -13,17 +12,15 @@ import {
   giveBack,
   type Returned,
   type releasePermit,
-  takeFrom,
 } from "../../algorithms/key-state.ts";
 import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import { createState, type State } from "../../algorithms/state.ts";
-import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
-import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
-import type { Part, TakeCommand } from "../../ports/store.ts";
+import { hasOnlyPermits } from "../../ports/parts.ts";
+import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { CommonBuckets } from "./common-buckets.ts";
 import { KeyHistories, type KeyHistory, refundsOf } from "./key-histories.ts";
@@ -33,7 +30,7 @@ import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./k
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
 
 /** The place of a part, found or created, and its answer. */
-interface Located extends PartAnswer {
+export interface Located extends PartAnswer {
   wait: number;
   /** Empty until a peek fills it. */
   readonly waits: number[];
@@ -46,7 +43,7 @@ interface Located extends PartAnswer {
 }
 
 export class MemoryKeys {
-  readonly #keys: KeySpace;
+  readonly space: KeySpace;
   readonly histories: KeyHistories;
   readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
@@ -54,74 +51,8 @@ export class MemoryKeys {
 
   /** @param maxBytes maximum size of all histories. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
-    this.#keys = keys;
+    this.space = keys;
     this.histories = new KeyHistories(maxBytes, sweeps);
-  }
-
-  /** Takes the costs of all parts, or none. The states in the answers are valid until the next operation. */
-  take(command: Omit<TakeCommand, "kind">, now: number): Located[] {
-    const { parts, receiptUs = 0, deniedUs } = command;
-    const permit = command.freshPermit ? (command.permit ?? "") : ownCopy(command.permit ?? "");
-    const located = this.locate(parts, now);
-    let admitted = true;
-    let isJoined = false;
-    for (let index = 0; index < parts.length; index += 1) {
-      const { policy, cost } = parts[index]!;
-      const one = located[index]!;
-      const { state, waits } = one;
-      const own = policy.fairShare
-        ? this.#peekShare(parts, index, one)
-        : peek(policy.limits, state, cost, waits);
-      const wait = Math.max(own, deniedUs?.[index] ?? 0);
-      one.blockedUs = blockedFor(state);
-      one.wait = Math.max(wait, one.blockedUs);
-      if (one.wait > 0 && !policy.shadow) admitted = false;
-      if (one.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
-    }
-    if (isJoined) joinUnits(parts, located, now);
-    for (let index = 0; index < parts.length; index += 1) {
-      const part = parts[index]!;
-      const { policy, key, cost } = part;
-      const one = located[index]!;
-      const { place, wait } = one;
-      const isTaken = admitted && wait === 0;
-      // Without a permit, concurrency limits give nothing.
-      const isCharged = isTaken && cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
-      if (isTaken) {
-        const refunds =
-          receiptUs > 0
-            ? this.keepRefunds(part, receiptUs, now, isCharged ? place : undefined)
-            : undefined;
-        one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
-        const name = one.holdsPermit ? permitName(place, key, permit) : "";
-        this.onCharge?.(policy, key, cost);
-        if (isCharged) place.table.choose(place.slot, policy.choice);
-        // An earlier part may have taken from the same fair share.
-        if (cost > 0) this.commons.join(policy, one.state);
-        one.receipt = takeFrom(policy.limits, one.state, { cost, permit: name }, refunds);
-        if (cost > 0) this.commons.publish(policy, one.state);
-        place.table.weigh(place.slot);
-      }
-      if (one.inserted) {
-        if (one.blockedUs === 0 && !isCharged) place.table.remove(place.slot);
-      } else if (cost > 0 && wait !== Number.POSITIVE_INFINITY) {
-        place.table.markDenied(place.slot, wait > 0);
-      }
-    }
-    this.#keys.trim(parts[0]!.policy, located, now);
-    return located;
-  }
-
-  /** Returns the wait of a part with a fair share. The earlier parts may take from the same bucket. */
-  #peekShare(parts: readonly Part[], index: number, { state, waits }: Located): number {
-    const { policy, cost } = parts[index]!;
-    let ahead = 0;
-    for (const part of parts.slice(0, index))
-      if (part.policy.name === policy.name) ahead += part.cost;
-    // Also for a denial: it may begin the reserve, or follow a step of the clock.
-    this.commons.publish(policy, this.commons.join(policy, state));
-    waits[0] = waitFairShare(policy.fairShare!, state, cost, ahead);
-    return waits[0];
   }
 
   /**
@@ -153,13 +84,13 @@ export class MemoryKeys {
     const history =
       this.histories.find(policy, key, now) ??
       this.histories.create(policy, key, this.#receiptsUntil(part));
-    const place = this.#keys.findAnywhere(policy, key);
+    const place = this.space.findAnywhere(policy, key);
     place?.table.setReceiptsUntil(place.slot, 0);
     return history;
   }
 
   #receiptsUntil({ policy, key }: Part): number {
-    const place = this.#keys.findAnywhere(policy, key);
+    const place = this.space.findAnywhere(policy, key);
     return place?.table.receiptsUntil(place.slot) ?? 0;
   }
 
@@ -174,31 +105,35 @@ export class MemoryKeys {
       history?.refunds ??
       (now < this.#receiptsUntil(part) ? refundsOf(policy, noRefundsUs) : undefined);
     const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
-    giveBack(policy.limits, this.commons.join(policy, state), returned, refunds);
-    this.commons.publish(policy, state);
+    if (policy.fairShare) this.commons.join(policy, state);
+    giveBack(policy.limits, state, returned, refunds);
+    if (policy.fairShare) this.commons.publish(policy, state);
     this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
+    // A key gets a history only once a refund has moved the marks of receipts that are still in use.
     if (history !== undefined) this.histories.remember(history, 0, now);
     else if (refunds?.some((one) => totalOf(one) !== noRefundsUs))
       this.histories.remember({ ...this.historyOf(part, now), refunds }, 0, now);
     return true;
   }
 
+  /** Charges units whether or not the limits admit them. */
   charge(part: Part, units: number, now: number, storesChoice = false): void {
+    const { policy, key } = part;
     const located = this.locate([part], now);
     const { state, place } = located[0]!;
-    if (storesChoice && !hasOnlyPermits(part.policy))
-      place.table.choose(place.slot, part.policy.choice);
-    chargeTo(part.policy.limits, this.commons.join(part.policy, state), units);
-    this.commons.publish(part.policy, state);
+    if (storesChoice && !hasOnlyPermits(policy)) place.table.choose(place.slot, policy.choice);
+    if (policy.fairShare) this.commons.join(policy, state);
+    chargeTo(policy.limits, state, units);
+    if (policy.fairShare) this.commons.publish(policy, state);
     place.table.weigh(place.slot);
-    this.#keys.trim(part.policy, located, now);
-    this.onCharge?.(part.policy, part.key, units);
+    this.space.trim(policy, located, now);
+    this.onCharge?.(policy, key, units);
   }
 
   /** Removes a key. Units taken before can no longer be given back. */
   reset(part: Part, now: number): void {
     const history = this.historyOf(part, now);
-    this.#keys.remove(part.policy, part.key);
+    this.space.remove(part.policy, part.key);
     this.histories.remember({ ...history, resetAt: now }, 1_000 * MAX_RECORD_MS, now);
   }
 
@@ -212,7 +147,8 @@ export class MemoryKeys {
 
   /** Answers for a cost, and changes nothing. */
   look({ policy, key }: Part, cost: number, now: number): PartAnswer {
-    const state = this.commons.join(policy, this.#keys.look(policy, key, now));
+    const state = this.space.look(policy, key, now);
+    if (policy.fairShare) this.commons.join(policy, state);
     const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
@@ -224,10 +160,10 @@ export class MemoryKeys {
    * stored, or a shared one if there is no room.
    */
   advance({ policy, key }: Part, now: number): State {
-    const own = this.#keys.find(policy, key, now);
+    const own = this.space.find(policy, key, now);
     const place =
       own ??
-      (this.#keys.hasRoom(policy, now) ? undefined : this.#keys.findShared(policy, key, now));
+      (this.space.hasRoom(policy, now) ? undefined : this.space.findShared(policy, key, now));
     const state = place === undefined ? freshState(policy.limits, now) : stateAt(place, now);
     peek(policy.limits, state, 0);
     return state;
@@ -249,7 +185,7 @@ export class MemoryKeys {
       peek(policy.limits, state, 0);
       return visit(policy.limits, state, permitName(place, key, permit));
     };
-    return at(this.#keys.find(policy, key, now)) || at(this.#keys.findShared(policy, key, now));
+    return at(this.space.find(policy, key, now)) || at(this.space.findShared(policy, key, now));
   }
 
   findPermit(part: Part, permit: string, now: number): PermitHeld | undefined {
@@ -259,18 +195,18 @@ export class MemoryKeys {
   /** Releases or extends a permit. If the key does not hold it, even under absent limits, nothing changes. */
   changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
     const { policy, key } = part;
-    const place = this.#keys.findAnywhere(policy, key);
+    const place = this.space.findAnywhere(policy, key);
     const isSame =
       place === undefined || sameRules(place.table.limitsOf(place.slot), policy.limits);
     // Under other limits, the permit must outlast the conversion.
-    const state = isSame ? place && stateAt(place, now) : this.#keys.look(policy, key, now);
+    const state = isSame ? place && stateAt(place, now) : this.space.look(policy, key, now);
     const holds = (one: unknown) =>
       one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =
       state !== undefined &&
       (state.entries?.some(holds) ||
         extrasOf(state).absent.some(({ entries }) => holds(entries?.[0])));
-    const mayHold = isHeld || (policy.hasPermits && this.#keys.hasShared(policy, key));
+    const mayHold = isHeld || (policy.hasPermits && this.space.hasShared(policy, key));
     return mayHold && this.#visitPermit(part, permit, change, now) === true;
   }
 
@@ -278,10 +214,10 @@ export class MemoryKeys {
   locate(parts: readonly Part[], now: number): Located[] {
     const located: Located[] = [];
     for (const { policy, key } of parts) {
-      const known = this.#keys.find(policy, key, now);
+      const known = this.space.find(policy, key, now);
       const place =
         known ??
-        this.#keys.add(policy, key, createState(ZEROS, now, freshEntries(policy.limits)), located);
+        this.space.add(policy, key, createState(ZEROS, now, freshEntries(policy.limits)), located);
       located.push({
         place,
         state: stateAt(place, now),
@@ -294,26 +230,6 @@ export class MemoryKeys {
       });
     }
     return located;
-  }
-}
-
-/**
- * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, all are blocked,
- * unless the cost is above a limit: no wait would admit it. A shared place belongs to many keys.
- */
-function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
-  for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
-    const wait = Math.max(...indexes.map((index) => located[index]!.wait));
-    const blockedUs = Math.max(...indexes.map((index) => located[index]!.blockedUs));
-    for (const index of indexes) {
-      const { shadow, blockUs } = parts[index]!.policy;
-      if (wait === 0 || (!shadow && blockUs === 0)) continue;
-      const one = located[index]!;
-      const starts = blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(one.place);
-      one.blockedUs = starts ? blockUs : blockedUs;
-      if (one.blockedUs > blockedUs) one.place.table.block(one.place.slot, blockUs, now);
-      one.wait = Math.max(shadow ? wait : one.wait, one.blockedUs);
-    }
   }
 }
 

@@ -3,7 +3,7 @@
 // executed is never sent again.
 
 import type { Decision } from "../../decision.ts";
-import { messageOf, OVERLOADED, type TidegateError } from "../../errors.ts";
+import { OVERLOADED } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
@@ -21,17 +21,16 @@ import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/pauses.ts";
 import { ANNOUNCE } from "./announce.ts";
-import { readReply } from "./answer.ts";
 import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
-import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
-import { type KeyNames, slotOf } from "./key.ts";
+import type { KeyNames } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
 import type { Script } from "./script.ts";
+import { ScriptCalls } from "./script-calls.ts";
 import { type ShardOptions, Shards } from "./shards.ts";
 
 /** Group of all batches if Redis has no shards. */
@@ -41,9 +40,6 @@ const ANY_GROUP = -1;
 const MAX_WAITING_COMMANDS = 100_000;
 /** Maximum of calls in flight, about a kilobyte each. In a Cluster each command may need its own call. */
 const MAX_WAITING_CALLS = 10_000;
-
-/** Attempts for a call whose calendar windows do not contain Redis' time. */
-const CALENDAR_TRIES = 3;
 
 /** Maximum of Cluster nodes with a sample key for probes. */
 const MAX_SAMPLES = 10_000;
@@ -65,15 +61,6 @@ export interface InRedisOptions {
   readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
-interface ScriptCall {
-  /** Its name in the telemetry. */
-  readonly operation: string;
-  /** In microseconds. The call is not sent later than `deadlineMs` after it. */
-  readonly askedAt: number;
-  readonly deadlineMs: number;
-  readonly isRepeated?: boolean;
-}
-
 /** The store over given commands. Tests pass their own script. */
 export class InRedis implements Store {
   readonly #commands: RedisCommands;
@@ -91,26 +78,28 @@ export class InRedis implements Store {
   readonly #samples = new Map<string, string>();
   /** Only in a Cluster: a single server needs no name. */
   readonly nodeOf?: (policy: Policy, key: string) => string;
-  /** Servers to which a call is sending the script's text. */
-  readonly #loading = new Set<string>();
-  /** Redis' clock minus this node's clock, as of the last reply. */
-  #aheadUs = 0;
+  readonly #calls: ScriptCalls;
   #waitingCommands = 0;
   #users = 0;
   /** Whether the last limiter has closed the connection. */
   closed = false;
-  #hasCheckedEviction = false;
   readonly #shards: Shards;
   readonly #connecting: Connecting;
   #pauses: PauseWatch | undefined;
   #stopWatching: (() => void) | undefined;
-  /** Whether the last call has failed. The loss of the connection is then no routine. */
-  #isFailing = false;
 
   constructor(commands: RedisCommands, script: Script, options: InRedisOptions) {
     this.#commands = commands;
     this.#script = script;
     this.#options = options;
+    const { clock } = options;
+    this.#calls = new ScriptCalls({
+      commands,
+      script,
+      clock,
+      listeners: this.#listeners,
+      warn: this.#warn,
+    });
     this.#shards = new Shards(commands, this.#warn, options.proxy);
     this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);
     if (commands.cluster && commands.nodeOf !== undefined) {
@@ -194,13 +183,18 @@ export class InRedis implements Store {
       if (connecting !== undefined) await connecting;
       const askedAt = this.#options.clock.now();
       const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt };
-      if (!this.#shards.isKnown) await this.#shards.find().then(() => this.#requireTime(call));
+      if (!this.#shards.isKnown)
+        await this.#shards.find().then(() => this.#calls.requireTime(call));
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
-      else batch.resolve(await this.#callScript(call, batch));
+      else {
+        const reply = await this.#calls.sendBatch(call, batch);
+        this.#shards.refresh(askedAt);
+        batch.resolve(reply);
+      }
     } catch (error) {
       // If write() has thrown, the check that filled the batch has not got its callbacks yet.
       await Promise.resolve();
-      batch.reject(this.#fault(error));
+      batch.reject(storeUnavailable(error, this.#commands.cluster));
     }
     this.#waitingCommands -= batch.size;
     this.#waitingCalls -= 1;
@@ -213,78 +207,9 @@ export class InRedis implements Store {
     this.#flush();
   }
 
-  async #callScript(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
-    let reply: readonly number[] = [];
-    // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
-    for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
-      if (tries > 0) this.#requireTime(call);
-      const args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs);
-      reply = readReply(await this.#call(call, args));
-      this.#aheadUs = reply[0]! - call.askedAt;
-    }
-    this.#shards.refresh(call.askedAt);
-    return reply;
-  }
-
-  /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
-  async #call(call: ScriptCall, args: string[]): Promise<unknown> {
-    const { operation, deadlineMs } = call;
-    try {
-      const reply = await this.#commands.send(args[3]!, args, deadlineMs);
-      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
-      if (!this.#hasCheckedEviction) void findEviction(this.#commands, args[3]!, this.#warn);
-      this.#hasCheckedEviction = true;
-      this.#isFailing = false;
-      return reply;
-    } catch (error) {
-      this.#isFailing = true;
-      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
-      if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
-      return this.#loadScript(call, args);
-    }
-  }
-
-  /**
-   * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. Only one call sends the
-   * long text: the calls behind it on the same connection find the script loaded.
-   */
-  async #loadScript(call: ScriptCall, args: string[]): Promise<unknown> {
-    // A late ping does no harm, and the process may have been frozen while it connected.
-    if (call.operation !== "ping") this.#requireTime(call);
-    const server = this.#serverOf(args[3]!);
-    if (this.#loading.has(server) && !call.isRepeated)
-      return this.#call({ ...call, isRepeated: true }, args);
-    this.#loading.add(server);
-    try {
-      const operation = call.operation === "evalsha" ? "eval" : call.operation;
-      return await this.#call(
-        { ...call, operation },
-        args.toSpliced(0, 2, "EVAL", this.#script.text),
-      );
-    } finally {
-      this.#loading.delete(server);
-    }
-  }
-
-  /** Returns the name of the server that has a Redis key; "" without a Cluster. */
-  #serverOf(name: string): string {
-    return (this.#commands.cluster && this.#commands.nodeOf?.(slotOf(name))) || "";
-  }
-
-  /** Throws if the deadline has passed: the caller has given up, so the call must not run now. */
-  #requireTime({ askedAt, deadlineMs }: ScriptCall): void {
-    const takenUs = this.#options.clock.now() - askedAt;
-    if (takenUs >= 0 && takenUs < deadlineMs * 1_000) return;
-    throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);
-  }
-
   readonly #warn = (warning: Warning): void => {
     for (const telemetry of this.#listeners.all) telemetry.warned?.(warning);
   };
-
-  #fault(error: unknown): TidegateError {
-    return storeUnavailable(error, this.#commands.cluster);
-  }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
     const { groupOf } = this.#shards;
@@ -295,7 +220,7 @@ export class InRedis implements Store {
 
   /** Returns the name of a key's server, and keeps the key as a sample to probe that server with. */
   #sample(name: string): string {
-    const node = this.#serverOf(name);
+    const node = this.#calls.serverOf(name);
     if (this.#samples.has(node)) return node;
     if (this.#samples.size >= MAX_SAMPLES) this.#samples.clear();
     this.#samples.set(node, name);
@@ -333,21 +258,12 @@ export class InRedis implements Store {
     const sample = node === undefined ? undefined : this.#samples.get(node);
     // The braces hold a hash tag, so all keys of the probe are in one slot: that of the sample.
     const name = sample === undefined ? `${this.#options.prefix}:{ping}` : `${sample}:ping`;
-    await this.#callAlone("ping", this.#probe.write(this.#script.sha, name));
+    await this.#calls.sendAlone("ping", this.#probe.write(this.#script.sha, name));
   }
 
   async announce(limiter: string, ttlMs: number): Promise<number> {
     const args = ["EVAL", ANNOUNCE, "1", `${this.#options.prefix}:nodes`, limiter, String(ttlMs)];
-    return Number(await this.#callAlone("announce", args));
-  }
-
-  async #callAlone(operation: string, args: string[]): Promise<unknown> {
-    const askedAt = this.#options.clock.now();
-    try {
-      return await this.#call({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
-    } catch (error) {
-      throw this.#fault(error);
-    }
+    return Number(await this.#calls.sendAlone("announce", args));
   }
 
   attach(telemetry: Telemetry | undefined): void {
@@ -363,7 +279,8 @@ export class InRedis implements Store {
       if (this.#connecting.hasBegun) this.#connecting.begin();
     };
     const lost = () => {
-      if (!this.#isFailing || this.#connecting.pending !== undefined) interrupted();
+      // After a failed call, the loss of the connection is no routine.
+      if (!this.#calls.isFailing || this.#connecting.pending !== undefined) interrupted();
     };
     this.#pauses = this.#options.watchPauses?.(interrupted);
     this.#stopWatching = this.#commands.watch?.({ lost, warned: this.#warn });

@@ -89,6 +89,9 @@ local function runGeneral()
     link('any-state')
     link('key-state')
     link('records')
+    link('answers')
+    link('take')
+    link('reservations')
     link('commands')
   end
   if policy or list[listAt] then runCommands() end

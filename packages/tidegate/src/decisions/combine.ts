@@ -1,0 +1,58 @@
+// Combines the decisions of several parts into one.
+
+import { type Decision, isCounted, type Source } from "../decision.ts";
+
+/**
+ * Combines the decisions of parts that were decided as one. The numbers are those of the most restrictive part. If all
+ * parts were admitted, the flags and the delay cover all of them. If one part is degraded, the whole is.
+ * @param rank of parts that all admit, the lowest is the most restrictive. Default: the remaining units.
+ */
+export function combineDecisions(
+  decisions: readonly Decision[],
+  rank: (decision: Decision, index: number) => number = ({ remaining }) => remaining,
+): Decision {
+  let bound = decisions[0]!;
+  if (decisions.length === 1) return bound;
+  let least = rank(bound, 0);
+  let delayMs = 0;
+  let soft = false;
+  let nearLimit = false;
+  let shadow = false;
+  for (let index = 0; index < decisions.length; index += 1) {
+    const one = decisions[index]!;
+    const own = rank(one, index);
+    const isBound = one.allowed
+      ? bound.allowed && own < least
+      : bound.allowed || waitOf(one) > waitOf(bound);
+    if (isBound) {
+      bound = one;
+      least = own;
+    }
+    delayMs = Math.max(delayMs, one.delayMs);
+    soft ||= one.soft;
+    nearLimit ||= one.nearLimit;
+    shadow ||= one.shadow;
+  }
+  const whole = withDegraded(bound, decisions);
+  return whole.allowed ? { ...whole, delayMs, soft, nearLimit, shadow } : whole;
+}
+
+/** The sources of decisions that the store did not make, the least limited first. */
+const DEGRADED: readonly Source[] = ["fail-open", "fallback", "fail-closed"];
+
+/** Gives a decision the degraded source of the other parts of its request, if they have one. */
+export function withDegraded(decision: Decision, parts: readonly Decision[]): Decision {
+  if (decision.source === "fallback" || !isCounted(decision)) return decision;
+  let least = DEGRADED.length;
+  for (const { source, allowed } of parts) {
+    if (source === decision.source) continue;
+    // A shadow policy must not turn a denial by a limit into one for an outage.
+    const rank = DEGRADED.indexOf(source === "fail-closed" && allowed ? "fail-open" : source);
+    if (rank >= 0) least = Math.min(least, rank);
+  }
+  return least === DEGRADED.length ? decision : { ...decision, source: DEGRADED[least]! };
+}
+
+function waitOf({ retryAfterMs }: Decision): number {
+  return retryAfterMs ?? Number.POSITIVE_INFINITY;
+}

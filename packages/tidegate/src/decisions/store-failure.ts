@@ -1,0 +1,38 @@
+// The decisions of policies that admit or deny without a count while their store is unavailable.
+
+import { freshState } from "../algorithms/key-state.ts";
+import { createDecision, type Decision } from "../decision.ts";
+import { isNever, type Policy } from "../policy/policy.ts";
+
+/** Creates the decision of a policy that admits while the store is unavailable, with the numbers of an unused key. */
+export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {
+  // A cost above the limit is denied in any case.
+  const wait = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
+  const unused = freshState(policy.limits, now);
+  return createDecision(policy, key, unused, { cost, wait, source: "fail-open" });
+}
+
+/**
+ * Creates the decision of a policy that denies while the store is unavailable. A cost of 0 and shadow mode still admit.
+ * @param retryMs milliseconds until the store may answer again.
+ */
+export function createFailClosed(
+  policy: Policy,
+  key: string,
+  cost: number,
+  now: number,
+  retryMs: number,
+): Decision {
+  const { retryAfterMs, ...open } = createFailOpen(policy, key, cost, now);
+  const allowed = cost === 0 || policy.shadow;
+  return {
+    ...open,
+    allowed,
+    remaining: 0,
+    retryAfterMs: allowed ? 0 : retryAfterMs === null ? null : retryMs,
+    resetAfterMs: retryMs,
+    nearLimit: true,
+    shadow: cost > 0 && policy.shadow,
+    source: "fail-closed",
+  };
+}

@@ -1,0 +1,47 @@
+// The limits of each counted key. Peers send only counts, so each node finds the limits by itself, and caches them.
+
+import { isHash } from "../../policy/counted-key.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { GossipContext } from "../../ports/gossip-context.ts";
+import type { CountedKey } from "./register.ts";
+import type { RemoteUsage } from "./remote-usage.ts";
+
+export class KeyPolicies {
+  readonly #options: GossipContext;
+  readonly #usage: RemoteUsage;
+
+  constructor(options: GossipContext, usage: RemoteUsage) {
+    this.#options = options;
+    this.#usage = usage;
+  }
+
+  /** Applies new limits to a key. */
+  set(key: CountedKey, policy: Policy): void {
+    // Windows of other limits begin at other times.
+    if (key.policy?.rules !== policy.rules) key.windows = [];
+    key.policy = policy;
+    key.generation = this.#generationOf(key);
+    key.round = -1;
+    key.allowance = 0;
+    key.granted = 0;
+    this.#usage.restoreForgiven(key, policy);
+  }
+
+  /** Returns the present policy of a key; undefined if gossip does not decide the key on this node. */
+  of(key: CountedKey): Policy | undefined {
+    if (key.generation === this.#options.generation()) return key.policy;
+    // Patterns of overrides match the whole key, which is unknown here. So the limits of its last check apply.
+    if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
+      return key.policy;
+    const policy = this.#options.policyOf(key.policyName, key.name);
+    if (policy !== undefined && policy !== key.policy) this.set(key, policy);
+    key.policy = policy;
+    key.generation = this.#generationOf(key);
+    return policy;
+  }
+
+  /** Returns the generation for which a key's policy is valid: -1, for none, if an override may end at any time. */
+  #generationOf({ policyName }: CountedKey): number {
+    return this.#options.hasOverrides(policyName) ? -1 : this.#options.generation();
+  }
+}

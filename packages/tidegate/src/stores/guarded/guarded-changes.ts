@@ -1,0 +1,103 @@
+// The commands that only the store can answer: leases, and changes of keys and of reservations. `onStoreFailure` does
+// not apply to them: without an answer in time, they reject.
+
+import type { Clock } from "../../ports/clock.ts";
+import { nameOfPart, partsOf } from "../../ports/parts.ts";
+import type { Command, LeaseCommand, Outcome, Store } from "../../ports/store.ts";
+import { HEAVY, type QueuedKind } from "./call-queue.ts";
+import type { Circuit, Circuits } from "./circuit.ts";
+import type { DenialCache } from "./denial-cache.ts";
+import { type ChangeCommand, type FailureAnswers, throwUnavailable } from "./failure-answers.ts";
+
+export interface GuardedChangesOptions {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly circuits: Circuits;
+  readonly denials: DenialCache;
+  readonly answers: FailureAnswers;
+}
+
+/** A command with the circuit of its server. */
+interface Routed<Kind extends Command> {
+  readonly command: Kind;
+  readonly circuit: Circuit;
+}
+
+export class GuardedChanges {
+  readonly #options: GuardedChangesOptions;
+
+  constructor(options: GuardedChangesOptions) {
+    this.#options = options;
+  }
+
+  /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline. */
+  lease(command: LeaseCommand): Promise<Outcome> {
+    // Not async, which would cost each lease another promise.
+    try {
+      const { policy, key } = command.part;
+      // The units that go back may admit a request that was denied for lack of them.
+      if (command.ask.backs.length > 0 && !this.#options.denials.isEmpty)
+        this.#options.denials.drop(policy, key, this.#options.clock.now());
+      const circuit = this.#options.circuits.of(policy, key);
+      return circuit.queue.add(circuit.deadline, this.#leases, { command, circuit }, 1);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  readonly #changes: QueuedKind<Routed<ChangeCommand | LeaseCommand>, Outcome> = {
+    send: ({ command, circuit }) => {
+      if (circuit.state !== "closed") throw circuit.awayError();
+      return this.#options.store.run(command);
+    },
+    namesOf: ({ command }) => partsOf(command).map(nameOfPart),
+    lineOf: () => "change",
+    // These return units that the store has granted, so callers cannot make more of them than it answers.
+    isUrgent: ({ command }) =>
+      command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
+    fallback: throwUnavailable,
+  };
+
+  readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
+    ...this.#changes,
+    // Undoes the request: returns its units, and refunds the debt, which is charged again.
+    late: ({ command: { part, ask } }, { lease, receipts, at }) => {
+      const [receipt] = receipts;
+      if (lease !== undefined && receipt !== undefined) {
+        const backs = [{ units: lease.units, takenAt: at, receipt }];
+        this.undo({ kind: "lease", part, ask: { ...ask, want: 0, owed: 0, backs } });
+      }
+      if (ask.owed > 0) {
+        const owed = { ...part, cost: ask.owed };
+        this.undo({ kind: "give", part: owed, takenAt: Number.POSITIVE_INFINITY });
+      }
+    },
+  };
+
+  /** Undoes a command answered too late. If this fails, units return with time, and permits when their ttl ends. */
+  undo(command: Command): void {
+    Promise.resolve(this.#options.store.run(command)).catch(() => undefined);
+  }
+
+  /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
+  async change(command: ChangeCommand): Promise<Outcome> {
+    const parts = partsOf(command);
+    const circuit = this.#options.circuits.ofParts(parts);
+    if (circuit.state !== "closed") throw circuit.awayError();
+    try {
+      const outcome = await circuit.queue.add(
+        circuit.deadline,
+        this.#changes,
+        { command, circuit },
+        HEAVY * parts.length,
+      );
+      // Only after the store: if it fails, the caller gets the error and nothing is cleared.
+      if (command.kind === "reset") this.#options.answers.reset(command);
+      return outcome;
+    } finally {
+      // Also after an error, since the store may still carry out the change.
+      for (const { policy, key } of parts)
+        this.#options.denials.drop(policy, key, this.#options.clock.now());
+    }
+  }
+}

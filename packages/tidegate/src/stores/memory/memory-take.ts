@@ -1,0 +1,121 @@
+// Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
+
+import { peek } from "../../algorithms/decide.ts";
+import { blockedFor } from "../../algorithms/extras.ts";
+import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
+import { takeFrom } from "../../algorithms/key-state.ts";
+import { ownCopy } from "../../policy/counted-key.ts";
+import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
+import type { Part, TakeCommand } from "../../ports/store.ts";
+import { isShared, permitName } from "./key-space.ts";
+import type { Located, MemoryKeys } from "./memory-keys.ts";
+
+type Take = Omit<TakeCommand, "kind">;
+
+/** Takes the costs of all parts, or none. The states in the answers are valid until the next operation. */
+export function takeParts(keys: MemoryKeys, command: Take, now: number): Located[] {
+  const { parts } = command;
+  const located = keys.locate(parts, now);
+  const isAdmitted = findWaits(keys, command, located, now);
+  for (let index = 0; index < parts.length; index += 1) {
+    const part = parts[index]!;
+    const one = located[index]!;
+    const { table, slot } = one.place;
+    // In shadow mode, a part with a wait is admitted, but not taken.
+    const isCharged = isAdmitted && one.wait === 0 && takePart(keys, command, part, one, now);
+    // A new key stays only if it has something to store.
+    if (one.inserted && !isCharged && one.blockedUs === 0) table.remove(slot);
+    if (!one.inserted && part.cost > 0 && one.wait !== Number.POSITIVE_INFINITY)
+      table.markDenied(slot, one.wait > 0);
+  }
+  keys.space.trim(parts[0]!.policy, located, now);
+  return located;
+}
+
+/** Writes the wait of each part into `located`. Returns whether all parts admit. */
+function findWaits(
+  keys: MemoryKeys,
+  { parts, deniedUs }: Take,
+  located: readonly Located[],
+  now: number,
+): boolean {
+  let isAdmitted = true;
+  let isJoined = false;
+  for (let index = 0; index < parts.length; index += 1) {
+    const { policy, cost } = parts[index]!;
+    const one = located[index]!;
+    const own = policy.fairShare
+      ? peekShare(keys, parts, index, one)
+      : peek(policy.limits, one.state, cost, one.waits);
+    one.blockedUs = blockedFor(one.state);
+    one.wait = Math.max(own, deniedUs?.[index] ?? 0, one.blockedUs);
+    if (one.wait > 0 && !policy.shadow) isAdmitted = false;
+    if (one.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
+  }
+  if (isJoined) joinUnits(parts, located, now);
+  return isAdmitted;
+}
+
+/** Takes the cost of a part, and writes its receipt. Returns whether that has changed the key. */
+function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now: number): boolean {
+  const { permit = "", freshPermit, receiptUs = 0 } = command;
+  const { policy, key, cost } = part;
+  const { place, state } = one;
+  // Without a permit, concurrency limits give nothing.
+  const isCharged = cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
+  const refunds =
+    receiptUs > 0
+      ? keys.keepRefunds(part, receiptUs, now, isCharged ? place : undefined)
+      : undefined;
+  one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
+  const name = one.holdsPermit
+    ? permitName(place, key, freshPermit ? permit : ownCopy(permit))
+    : "";
+  keys.onCharge?.(policy, key, cost);
+  if (isCharged) place.table.choose(place.slot, policy.choice);
+  const isShare = policy.fairShare !== undefined && cost > 0;
+  // An earlier part may have taken from the same fair share.
+  if (isShare) keys.commons.join(policy, state);
+  one.receipt = takeFrom(policy.limits, state, { cost, permit: name }, refunds);
+  if (isShare) keys.commons.publish(policy, state);
+  place.table.weigh(place.slot);
+  return isCharged;
+}
+
+/** Returns the wait of a part with a fair share. The earlier parts may take from the same bucket. */
+function peekShare(
+  { commons }: MemoryKeys,
+  parts: readonly Part[],
+  index: number,
+  { state, waits }: Located,
+): number {
+  const { policy, cost } = parts[index]!;
+  let ahead = 0;
+  for (const part of parts.slice(0, index))
+    if (part.policy.name === policy.name) ahead += part.cost;
+  commons.join(policy, state);
+  // Also for a denial: it may begin the reserve, or follow a step of the clock.
+  commons.publish(policy, state);
+  waits[0] = waitFairShare(policy.fairShare!, state, cost, ahead);
+  return waits[0];
+}
+
+/**
+ * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, all are blocked,
+ * unless the cost is above a limit: no wait would admit it. A shared place belongs to many keys.
+ */
+function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
+  for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
+    const wait = Math.max(...indexes.map((index) => located[index]!.wait));
+    const blockedUs = Math.max(...indexes.map((index) => located[index]!.blockedUs));
+    for (const index of indexes) {
+      const { shadow, blockUs } = parts[index]!.policy;
+      if (wait === 0 || (!shadow && blockUs === 0)) continue;
+      const one = located[index]!;
+      const starts = blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(one.place);
+      one.blockedUs = starts ? blockUs : blockedUs;
+      if (one.blockedUs > blockedUs) one.place.table.block(one.place.slot, blockUs, now);
+      one.wait = Math.max(shadow ? wait : one.wait, one.blockedUs);
+    }
+  }
+}

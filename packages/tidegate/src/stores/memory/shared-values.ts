@@ -1,0 +1,43 @@
+// Values that many keys of a table share: lists of limits, and choices. The size of each counts once.
+
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { bytesOfExtras, type KeyExtras } from "../../algorithms/extras.ts";
+
+/** Size of a limit in a list, in bytes, as measured. With own `limits`, each key may have its own list. */
+const LIMIT_BYTES = 400;
+
+/** Size of the counts of all tables of a store, in bytes. */
+export interface MemoryUsage {
+  bytes: number;
+}
+
+export class SharedValues {
+  readonly #usage: MemoryUsage;
+  /** Number of keys with each list of limits. */
+  readonly #holders = new Map<readonly CompiledLimit[], number>();
+  readonly #choices = new Map<string, { readonly extras: KeyExtras; holders: number }>();
+
+  constructor(usage: MemoryUsage) {
+    this.#usage = usage;
+  }
+
+  /** Keys whose only extra is the same choice share one object, whose size counts once. Returns that object. */
+  countChoice(extras: KeyExtras, change: 1 | -1): KeyExtras {
+    const shared = this.#choices.get(extras.choice) ?? { extras, holders: 0 };
+    if (shared.holders === 0 || shared.holders + change === 0)
+      this.#usage.bytes += change * bytesOfExtras(extras);
+    shared.holders += change;
+    if (shared.holders === 0) this.#choices.delete(extras.choice);
+    else this.#choices.set(extras.choice, shared);
+    return shared.extras;
+  }
+
+  /** The size of a list counts once, for as long as any slot has it. */
+  countLimits(limits: readonly CompiledLimit[], change: 1 | -1): void {
+    const before = this.#holders.get(limits) ?? 0;
+    const after = before + change;
+    if (after === 0) this.#holders.delete(limits);
+    else this.#holders.set(limits, after);
+    if (before === 0 || after === 0) this.#usage.bytes += change * LIMIT_BYTES * limits.length;
+  }
+}

@@ -1,0 +1,119 @@
+-- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
+
+local now, list, KINDS, absentOf, releaseAbsent, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN,
+  HOLDS, charge, giveBack, keepRefunds, findPermit, changePermit, readRecord, changeRecord, readPart, receiptOf,
+  answerStanding = ...
+
+-- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
+-- for the parts that an open record took. Returns its letter and its ttl; nil if it took nothing or was undone.
+local function eachReserved(number, first, last, work)
+  local status, _, ttlUs, at, position, to = readRecord(number)
+  if not status or status == 'U' then return nil end
+  local i, indexes, isAny = first, nil, false
+  while position < to do
+    local after, key, rules, cost, flags, from = readPart(number, position)
+    -- Most settlements have the parts of their take, in the same order.
+    if not indexes and (i > last or KEYS[list[i]] ~= key) then
+      indexes = {}
+      for n = first, last, 3 do indexes[KEYS[list[n]]] = n end
+    end
+    if flags % 2 == TAKEN then
+      local own = not indexes and i or indexes[key]
+      if own and status == 'A' then work(own, number, at, ttlUs, rules, cost, flags, from) end
+      isAny = true
+    end
+    position, i = after, i + 3
+  end
+  return isAny and status, ttlUs
+end
+
+-- Replaces the estimate of a part by its true cost, if the command has one.
+local function settlePart(i, number, at, _, rules, cost, flags, from)
+  local actual = list[i + 1]
+  if not actual or actual == cost then return end
+  local state = stateOf(list[i])
+  if actual > cost then return charge(state, actual - cost) end
+  local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
+  if not layout then return end
+  local marks, lacking = receiptOf(layout, cost, number, flags, from)
+  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, marks, lacking) end
+  giveBack(state, cost - actual, at, marks, lacking)
+end
+
+-- Whether a key holds a permit, if only under limits that are not in force. Changes nothing.
+local function holds(state, permit)
+  if state.policy.hasPermits and findPermit(state, permit) then return true end
+  if state.extras.absentUntil <= now then return false end
+  for _, count in ipairs((absentOf(state))) do
+    if count.limit.kind == 'cc' then
+      -- Kvrocks may refuse this Redis key, see releaseAbsent().
+      local isRead, units, ends = pcall(KINDS.cc.find, count.limit, count.s, 1, permit)
+      if isRead and units and ends > now then return true end
+    end
+  end
+  return false
+end
+
+-- Whether a stored key is under the rules of its policy, and none of its limits would write by advancing.
+local function isCurrent(state)
+  if state.extras ~= state.policy.extras then return false end
+  local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+  for i = 1, #limits do
+    local limit, at = limits[i], ats[i]
+    if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+  end
+  return true
+end
+
+-- Releases a permit. Returns false, and changes nothing, if the key does not hold it.
+local function release(position, permit)
+  local state = lookAt(position)
+  if not state.policy.hasPermits and state.extras.isShared then return false end
+  if state.policy.hasPermits and isCurrent(state) then
+    -- Without the search before it, a permit and its release take a fifth less time.
+    if not changePermit(state, 'release', permit) then return false end
+    for i = 1, #state.limits do
+      if state.limits[i].entries then state.limits[i].skip = false end
+    end
+    states[position] = state
+    return true
+  end
+  if not holds(state, permit) then return false end
+  local isReleased = changePermit(stateOf(position), 'release', permit)
+  return releaseAbsent(stateOf(position), permit) or isReleased
+end
+
+local function settle(first, last, permit)
+  local done = 0
+  for i = first, last, 3 do
+    local status = list[i + 2] and eachReserved(list[i + 2], first, last, settlePart)
+    if status then done = 1 end
+    if status == 'A' then changeRecord(list[i + 2], 'S') end
+  end
+  for i = first, last, 3 do
+    if release(list[i], permit) then done = 1 end
+  end
+  answerStanding(done, first, last)
+end
+
+-- Restarts the ttl of the records and the permits. HeldCommand in ports/store.ts says when that is done.
+local function extend(first, last, permit, hasOnlyPermits)
+  local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
+  for i = first, last, 3 do
+    if holds(lookAt(list[i]), permit) and changePermit(stateOf(list[i]), 'extend', permit) then held[i] = true
+    elseif list[i + 1] > 0 then isWhole = false end
+  end
+  local function extendPart(i, _, _, ttlUs, _, _, flags)
+    if policyOf[list[i]].hasBucket then keepRefunds(stateOf(list[i]), ttlUs) end
+    if flags >= HOLDS and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
+  end
+  for i = first, last, 3 do
+    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart)
+    if status then isFound = true end
+    if status == 'S' then isLost = true elseif status then changeRecord(list[i + 2], 'A', now + ttlUs) end
+  end
+  local done = not isLost and (isFound or isWhole and next(held))
+  answerStanding(done and 1 or 0, first, last)
+end
+
+return settle, extend

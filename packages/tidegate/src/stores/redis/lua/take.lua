@@ -1,0 +1,111 @@
+-- Takes the costs of several parts, all or nothing. Twin of memory/memory-take.ts.
+
+local reply, filled, ceil, max, min, list, NEVER, blockedFor, block, policyOf, states, stateOf, TAKEN, HOLDS, peek,
+  takeFrom, charge, keepRefunds, append, commons, publish, partText, writeRecord, push, answerStanding, repeatAnswer,
+  answerHeld = ...
+
+-- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
+local DENIAL_US = 10000000
+
+-- Lets the units of a key share a denial. Twin of joinUnits() in memory-take.ts, which says how.
+local function joinUnits(first, last, delays)
+  local waits, blocks = {}, {}
+  -- The last braces have the policy and the key. A hash tag may come before them, and the unit after them.
+  local function nameAt(i) return string.match(stateOf(list[i]).key, '({[^}]*})[^}]*$') end
+  for i = first, last, 3 do
+    local name = nameAt(i)
+    delays[i] = delays[i] or { wait = 0 }
+    waits[name] = max(waits[name] or 0, delays[i].wait)
+    blocks[name] = max(blocks[name] or 0, blockedFor(stateOf(list[i])))
+  end
+  for i = first, last, 3 do
+    local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2]
+    local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+    if wait > 0 and (isShadow or blockUs > 0) then
+      if blockUs > 0 and blockedUs == 0 and wait < NEVER then
+        block(state, blockUs)
+        blockedUs = blockUs
+      end
+      delay.wait, delay.blockedUs = max(isShadow and wait or delay.wait, blockedUs), blockedUs
+    end
+  end
+end
+
+-- Returns the longest wait of the parts that are not in shadow mode. If any part or limit has a wait, also returns
+-- these parts by their index in the list: { wait, waits by limit, blockedUs that the units of its key share }.
+local function peekAll(first, last)
+  local longest, delays, isJoined = 0, nil, false
+  for i = first, last, 3 do
+    local state = stateOf(list[i])
+    local wait, waits = peek(state, list[i + 1])
+    local common = state.policy.common
+    if common then
+      -- Also for a denial: it may begin the reserve, or follow a step of the clock.
+      publish(common, state.s)
+      common.ahead = common.ahead + list[i + 1]
+    end
+    if wait > 0 or waits then
+      delays = delays or {}
+      delays[i] = { wait = wait, waits = waits }
+      isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
+    end
+  end
+  for i = first, commons and last or 0, 3 do
+    local common = policyOf[list[i]].common
+    if common then common.ahead = 0 end
+  end
+  if not delays then return 0 end
+  if isJoined then joinUnits(first, last, delays) end
+  for i = first, last, 3 do
+    if delays[i] and not list[i + 2] then longest = max(longest, delays[i].wait) end
+  end
+  return longest, delays
+end
+
+-- The stored forms of the parts of a take.
+local texts = {}
+
+-- Takes the costs of all parts, or none. The arguments from `number` on are those of its record. Without a record,
+-- returns the longest wait.
+local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
+  if number and repeatAnswer(number, first, last, permit, asked, hash) then return end
+  permit = permit ~= '' and permit
+  if permit and not isFresh and answerHeld(first, last, permit) then return end
+  local longest, delays = peekAll(first, last)
+  local count = 0
+  push(longest == 0 and 1 or 0)
+  for i = first, last, 3 do
+    count = count + 1
+    local state, cost, from = states[list[i]], list[i + 1], filled + 1
+    local delay = delays and delays[i]
+    local wait, waits = delay and delay.wait or 0, delay and delay.waits
+    if longest == 0 and wait == 0 then
+      local refunds = receiptUs and keepRefunds(state, receiptUs)
+      local units = (waits or refunds) and {}
+      local isHeld = permit and cost > 0 and state.policy.hasPermits
+      takeFrom(state, cost, isHeld and permit, units)
+      append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
+    else
+      append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs)
+    end
+    if number then texts[count] = partText(state, cost, from) end
+  end
+  if not number then return longest end
+  if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), DENIAL_US) end
+  local parts = count == 1 and texts[1] or table.concat(texts, '', 1, count)
+  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, parts)
+end
+
+-- Like take(). If that denies, drops its answer, and charges the costs as a debt.
+local function takeOrCharge(first, last)
+  local start = filled
+  if take(first, last) == 0 then return end
+  for n = start + 1, filled do reply[n] = nil end
+  filled = start
+  for i = first, last, 3 do
+    if list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1], true) end
+  end
+  answerStanding(0, first, last, true)
+end
+
+return take, takeOrCharge

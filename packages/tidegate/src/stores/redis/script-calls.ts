@@ -1,0 +1,130 @@
+import { messageOf } from "../../errors.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Listeners } from "../../ports/listeners.ts";
+import type { Warning } from "../../ports/telemetry.ts";
+import { readReply } from "./answer.ts";
+import type { ScriptBatch } from "./batch.ts";
+import type { RedisCommands } from "./client.ts";
+import { findEviction } from "./eviction.ts";
+import { storeUnavailable } from "./faults.ts";
+import { slotOf } from "./key.ts";
+import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { Script } from "./script.ts";
+
+/** Attempts for a call whose calendar windows do not contain Redis' time. */
+const CALENDAR_TRIES = 3;
+
+interface ScriptCall {
+  /** Its name in the telemetry. */
+  readonly operation: string;
+  /** In microseconds. The call is not sent later than `deadlineMs` after it. */
+  readonly askedAt: number;
+  readonly deadlineMs: number;
+  readonly isRepeated?: boolean;
+}
+
+export interface ScriptCallsOptions {
+  readonly commands: RedisCommands;
+  readonly script: Script;
+  readonly clock: Clock;
+  readonly listeners: Listeners;
+  readonly warn: (warning: Warning) => void;
+}
+
+export class ScriptCalls {
+  /** Whether the last call has failed. */
+  isFailing = false;
+  readonly #commands: RedisCommands;
+  readonly #script: Script;
+  readonly #clock: Clock;
+  readonly #listeners: Listeners;
+  readonly #warn: ScriptCallsOptions["warn"];
+  /** Servers to which a call is sending the script's text. */
+  readonly #loading = new Set<string>();
+  /** Redis' clock minus this node's clock, as of the last reply. */
+  #aheadUs = 0;
+  #hasCheckedEviction = false;
+
+  constructor({ commands, script, clock, listeners, warn }: ScriptCallsOptions) {
+    this.#commands = commands;
+    this.#script = script;
+    this.#clock = clock;
+    this.#listeners = listeners;
+    this.#warn = warn;
+  }
+
+  /** Calls the script for a batch, and returns its reply. */
+  async sendBatch(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
+    let reply: readonly number[] = [];
+    // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
+    for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
+      if (tries > 0) this.requireTime(call);
+      const args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs);
+      reply = readReply(await this.#call(call, args));
+      this.#aheadUs = reply[0]! - call.askedAt;
+    }
+    return reply;
+  }
+
+  /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
+  async #call(call: ScriptCall, args: string[]): Promise<unknown> {
+    const { operation, deadlineMs } = call;
+    try {
+      const reply = await this.#commands.send(args[3]!, args, deadlineMs);
+      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
+      if (!this.#hasCheckedEviction) void findEviction(this.#commands, args[3]!, this.#warn);
+      this.#hasCheckedEviction = true;
+      this.isFailing = false;
+      return reply;
+    } catch (error) {
+      this.isFailing = true;
+      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
+      if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
+      return this.#loadScript(call, args);
+    }
+  }
+
+  /**
+   * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. Only one call sends the
+   * long text: the calls behind it on the same connection find the script loaded.
+   */
+  async #loadScript(call: ScriptCall, args: string[]): Promise<unknown> {
+    // A late ping does no harm, and the process may have been frozen while it connected.
+    if (call.operation !== "ping") this.requireTime(call);
+    const server = this.serverOf(args[3]!);
+    if (this.#loading.has(server) && !call.isRepeated)
+      return this.#call({ ...call, isRepeated: true }, args);
+    this.#loading.add(server);
+    try {
+      const operation = call.operation === "evalsha" ? "eval" : call.operation;
+      return await this.#call(
+        { ...call, operation },
+        args.toSpliced(0, 2, "EVAL", this.#script.text),
+      );
+    } finally {
+      this.#loading.delete(server);
+    }
+  }
+
+  /** Returns the name of the server that has a Redis key; "" without a Cluster. */
+  serverOf(name: string): string {
+    return (this.#commands.cluster && this.#commands.nodeOf?.(slotOf(name))) || "";
+  }
+
+  /** Throws if the deadline has passed: the caller has given up, so the call must not run now. */
+  requireTime({ askedAt, deadlineMs }: ScriptCall): void {
+    const takenUs = this.#clock.now() - askedAt;
+    if (takenUs >= 0 && takenUs < deadlineMs * 1_000) return;
+    throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);
+  }
+
+  /** Sends a call that belongs to no batch. */
+  async sendAlone(operation: string, args: string[]): Promise<unknown> {
+    const askedAt = this.#clock.now();
+    try {
+      return await this.#call({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
+    } catch (error) {
+      throw storeUnavailable(error, this.#commands.cluster);
+    }
+  }
+}
