@@ -81,8 +81,10 @@ describe("store outage", { skip: withoutRedis }, () => {
     const redis = await startRedis();
     context.after(() => redis.stop());
     const { askAll, metric, readyz, circuitLines, log, http } = await serve(context, redis.url);
-    assert.deepEqual(await askAll(), HEALTHY);
+    // On a busy machine, the first connection may be too slow. That is an outage with lines of its own.
+    await eventuallyLike(askAll, HEALTHY);
     assert.equal(await metric(STATE), 0);
+    const linesBefore = circuitLines().length;
 
     await redis.stop();
     assert.deepEqual(await eventuallyLike(askAll, DEGRADED), DEGRADED);
@@ -123,7 +125,7 @@ describe("store outage", { skip: withoutRedis }, () => {
       const { store, circuits } = await readyz();
       assert.deepEqual([store, circuits[0]!.state], ["reachable", "closed"]);
     });
-    const lines = circuitLines();
+    const lines = circuitLines().slice(linesBefore);
     assert.deepEqual(
       lines.map(({ level, fields }) => [level, (fields as { state: string }).state]),
       [

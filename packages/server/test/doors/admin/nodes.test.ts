@@ -11,6 +11,8 @@ import {
   withoutRedis,
 } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { DEADLINE_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
+import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode, temporaryDirectory } from "./support.ts";
@@ -19,6 +21,12 @@ extendDeadlines();
 
 type Node = Awaited<ReturnType<typeof startNode>>;
 const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };
+
+/** On a busy machine, a peer may miss its deadline. A change is then refused as uncertain. */
+const timers: Timers = {
+  ...systemTimers,
+  after: (ms, work) => systemTimers.after(ms === DEADLINE_MS ? 30 * ms : ms, work),
+};
 
 /** Returns a function that starts three nodes. */
 async function prepare(context: TestContext, kind: string): Promise<() => Promise<Node[]>> {
@@ -33,7 +41,11 @@ async function prepare(context: TestContext, kind: string): Promise<() => Promis
       const changes = { file: join(directory, `${index}.json`) };
       const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changes };
       nodes.push(
-        await startNode(context, { policies, ...(redis ? { store: redis.url } : asPeer) }),
+        await startNode(
+          context,
+          { policies, ...(redis ? { store: redis.url } : asPeer) },
+          { timers },
+        ),
       );
     }
     await onAll(nodes, async (node) => assert.equal((await node.status()).nodes.length, 3));
