@@ -60,3 +60,8 @@ export class Readiness {
     for (const changed of this.#watchers) changed(this.check().ready);
   }
 }
+
+/** Returns whether a node cannot use its store, or one of the store's servers. */
+export function hasOutage({ store, circuits }: ReadinessAnswer): boolean {
+  return store === "unavailable" || circuits.some(({ state }) => state !== "closed");
+}

@@ -9,7 +9,7 @@ import { inSlices, mapSteps, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { StepPage, StepStore } from "../cluster/cluster.ts";
-import type { Readiness } from "../readiness.ts";
+import { hasOutage, type Readiness } from "../readiness.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import { type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
 import type { HistorySettings } from "./history-settings.ts";
@@ -248,11 +248,11 @@ export class Recorder {
   }
 
   #watch(): void {
-    const { store, circuits, reason } = this.#options.readiness.check();
-    const isDown = store === "unavailable" || circuits.some(({ state }) => state !== "closed");
+    const readiness = this.#options.readiness.check();
+    const isDown = hasOutage(readiness);
     const outage = this.#outage();
     if (outage !== undefined) Object.assign(outage, { seenMs: this.#now(), isOver: !isDown });
-    else if (isDown) this.#begin("outage", reason?.slice(0, MAX_REASON));
+    else if (isDown) this.#begin("outage", readiness.reason?.slice(0, MAX_REASON));
   }
 
   #outage(): Span | undefined {

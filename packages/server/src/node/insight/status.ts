@@ -3,6 +3,7 @@
 import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
 import { sayFirst } from "../../base/words.ts";
+import { hasOutage } from "../readiness.ts";
 import type { ClusterStatus, NodeStatus, PolicyTraffic } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import {
@@ -100,9 +101,7 @@ function describeOutage(
 ): string[] {
   const openOf = ({ readiness }: NodeStatus) =>
     readiness.circuits.filter(({ state }) => state !== "closed");
-  const cut = nodes.filter(
-    (one) => one.readiness.store === "unavailable" || openOf(one).length > 0,
-  );
+  const cut = nodes.filter(({ readiness }) => hasOutage(readiness));
   if (cut.length === 0) return [];
   const times = cut.flatMap(openOf).map(({ since }) => since);
   if (node.storeWatch.state === "unavailable") times.push(node.storeWatch.since);
