@@ -14,7 +14,8 @@ for (const [name, least] of Object.entries(NUMBERS)) {
   if (!/^\d{1,10}$/.test(value) || Number(value) < least) {
     fail(`--${name} must be a whole number from ${least} on, got ${JSON.stringify(value)}`);
   }
-  process.env[`TIDEGATE_RACES_${name.toUpperCase()}`] = value;
+  process.env[name === "seed" ? "TIDEGATE_TEST_SEED" : `TIDEGATE_RACES_${name.toUpperCase()}`] =
+    value;
 }
 
 // The rest is the same as `npm run test:long -- FILES`.

@@ -1,7 +1,7 @@
 // Random histories of a fair share. Its bucket is seldom full in them, because a full bucket ends all debts.
 
-import fc from "fast-check";
 import { fairShare, tokenBucket } from "tidegate";
+import { fc } from "./fast-check.ts";
 import { type Act, CHECKED_ACTS, gapArbitrary, type History, policyOf } from "./histories.ts";
 
 interface Bucket {

@@ -1,7 +1,6 @@
 // Random histories of store operations, for tests that compare two stores: mixed policies of all algorithms, changed
 // limits, clock steps, batches, reservations, permits, ids, leases, blocks after denials, and restarted limiters.
 
-import fc from "fast-check";
 import {
   type CalendarWindowOptions,
   calendarWindow,
@@ -19,6 +18,8 @@ import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/po
 import type { PolicyOptions } from "../../packages/tidegate/src/policy/policy-options.ts";
 import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
+import type { Aims } from "./edges.ts";
+import { fc } from "./fast-check.ts";
 
 /** One step of a history. */
 export interface Step {
@@ -32,6 +33,8 @@ export interface Step {
   readonly id: number;
   /** The further parts of "every" and "whole". */
   readonly others: readonly { readonly key: string; readonly cost: number }[];
+  /** Replace the gap and the costs. */
+  readonly aims?: Aims | undefined;
 }
 
 export type Act =

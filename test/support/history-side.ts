@@ -48,7 +48,7 @@ export class Side {
     this.#history = history;
     this.#clock = clock;
     this.#openStore = openStore;
-    this.#node = openNode(history, clock, openStore());
+    this.#node = openNode(history, openStore());
   }
 
   get store(): Store {
@@ -66,12 +66,11 @@ export class Side {
   /** Restarts the limiters. Only the data in the store and the callers' ids survive. */
   async restart(): Promise<void> {
     await this.close();
-    this.#node = openNode(this.#history, this.#clock, this.#openStore());
+    this.#node = openNode(this.#history, this.#openStore());
   }
 
   async close(): Promise<void> {
-    const { limiters, inSlots } = this.#node;
-    await Promise.all([...limiters, ...inSlots].map((limiter) => limiter.close()));
+    await Promise.all([...this.#node.limiters.values()].map((limiter) => limiter.close()));
   }
 
   async takeEvery(step: Step): Promise<Outcome> {
@@ -136,8 +135,22 @@ export class Side {
     }
     if (this.#whole === undefined) return undefined;
     const { policy, requests, inSlots } = this.#whole;
-    const limiters = inSlots ? this.#node.inSlots : this.#node.limiters;
-    return limiters[policy]!.check(requests, { id: "r0" });
+    return this.#limiterOf(policy, inSlots).check(requests, { id: "r0" });
+  }
+
+  /** Opens a limiter at its first use, because most histories need few. `inSlots` gives each key a slot of its own. */
+  #limiterOf(policy: number, inSlots: boolean): Limiter {
+    const { store, limiters } = this.#node;
+    const name = `${policy} ${inSlots}`;
+    if (!limiters.has(name)) {
+      const both = [this.#history.policies[policy]!, this.#history.other];
+      const policies = Object.fromEntries(
+        both.map((one) => [withoutUnit(one.name), optionsOf(one)]),
+      );
+      const own = bareStore(inSlots ? splitByKey(store) : store);
+      limiters.set(name, createLimiter({ store: own, clock: this.#clock, policies }));
+    }
+    return limiters.get(name)!;
   }
 }
 
@@ -147,28 +160,17 @@ interface Node {
   /** The history's policies, as this process parsed them. */
   readonly policies: readonly Policy[];
   readonly other: Policy;
-  /** A limiter for each policy. */
-  readonly limiters: readonly Limiter[];
-  /** The same, with each key in a slot of its own. */
-  readonly inSlots: readonly Limiter[];
+  readonly limiters: Map<string, Limiter>;
 }
 
-function openNode(history: History, clock: ManualClock, store: Store): Node {
+function openNode(history: History, store: Store): Node {
   const again = (policy: Policy) =>
     withChoice(createPolicy(withoutUnit(policy.name), optionsOf(policy)), policy.choice);
-  const slots = splitByKey(store);
-  const open = (own: Policy, over: Store) => {
-    const policies = Object.fromEntries(
-      [own, history.other].map((policy) => [withoutUnit(policy.name), optionsOf(policy)]),
-    );
-    return createLimiter({ store: bareStore(over), clock, policies });
-  };
   return {
     store,
     policies: history.policies.map(again),
     other: again(history.other),
-    limiters: history.policies.map((policy) => open(policy, store)),
-    inSlots: history.policies.map((policy) => open(policy, slots)),
+    limiters: new Map(),
   };
 }
 

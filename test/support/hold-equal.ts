@@ -1,7 +1,6 @@
 // Runs random histories through the memory store and a real Redis, and compares every result.
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { type Decision, memoryStore, tokenBucket } from "tidegate";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
@@ -9,6 +8,8 @@ import {
   createServerClock,
   type ManualClock,
 } from "../../packages/tidegate/test/support/manual-clock.ts";
+import { EdgeFinder } from "./edges.ts";
+import { fc } from "./fast-check.ts";
 import type { History, Step } from "./histories.ts";
 import { listCommand, Side } from "./history-side.ts";
 import { openManualRedis, setRedisClock } from "./manual-redis.ts";
@@ -26,32 +27,42 @@ export async function holdEqual(
   const clock = createServerClock();
   let answers = 0;
   await loadScripts(server, clock);
-  await fc.assert(
-    fc.asyncProperty(histories, async (history) => {
-      const kept = memoryStore({ clock, sweepSlots: 0 });
-      const memory = new Side(history, clock, () => kept);
-      const redis = new Side(history, clock, () => openManualRedis(server, clock, "differential"));
-      clock.setUs(START_US);
-      await server.client.flushdb();
-      for (const [index, step] of history.steps.entries()) {
-        clock.setUs(clock.now() + step.gapUs);
-        await setRedisClock(server, clock.now());
-        if (step.act === "restart") {
-          await Promise.all([redis.restart(), memory.restart()]);
-          continue;
-        }
-        const asks = asksOf(step, index);
-        const actual = await Promise.all(asks.map((ask) => answerOf(ask, redis)));
-        for (const [at, ask] of asks.entries()) {
-          const expected = await answerOf(ask, memory);
-          assert.deepEqual(actual[at], expected, `step ${index}, ${step.act}`);
-          answers += 1;
-        }
-      }
-      await Promise.all([redis.close(), memory.close()]);
-    }),
-    parameters,
-  );
+  const property = fc.asyncProperty(histories, async (history) => {
+    answers += await compareHistory(server, history, clock);
+  });
+  await fc.assert(property, parameters);
+  return answers;
+}
+
+async function compareHistory(server: RedisServer, history: History, clock: ManualClock) {
+  const kept = memoryStore({ clock, sweepSlots: 0 });
+  const memory = new Side(history, clock, () => kept);
+  const redis = new Side(history, clock, () => openManualRedis(server, clock, "differential"));
+  let answers = 0;
+  async function compare(asks: readonly Ask[], label: string): Promise<void> {
+    // The connection keeps the order, so the script reads this time.
+    const [, ...actual] = await Promise.all([
+      setRedisClock(server, clock.now()),
+      ...asks.map((ask) => answerOf(ask, redis)),
+    ]);
+    for (const [at, ask] of asks.entries()) {
+      const expected = await answerOf(ask, memory);
+      assert.deepEqual(actual[at], expected, `${label}, at ${clock.now()} us`);
+    }
+    answers += asks.length;
+  }
+  clock.setUs(START_US);
+  await server.client.flushdb();
+  const edges = new EdgeFinder(history, kept, clock);
+  for (const [index, drawn] of history.steps.entries()) {
+    const step = edges.goTo(drawn);
+    if (step.act === "restart") await Promise.all([redis.restart(), memory.restart()]);
+    else await compare(asksOf(step, index), `step ${index}, ${step.act}`);
+    // A wrong write may change no answer of its own step.
+    if (step.aims?.looks || index === history.steps.length - 1)
+      await compare(looksAfter(step), `the looks after step ${index}`);
+  }
+  await Promise.all([redis.close(), memory.close()]);
   return answers;
 }
 
@@ -81,11 +92,21 @@ async function answerOf(ask: Ask, side: Side): Promise<unknown> {
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
     const { decision, done, receipts, held, lease } = answer as Outcome;
+    // A denial was done at no instant.
+    const at = done ? (answer as Outcome).at : undefined;
     const decisions = (answer as Outcome).decisions.map(withoutSource);
-    return { ...decision, source: undefined, decisions, done, receipts, held, lease };
+    return { ...decision, source: undefined, decisions, done, receipts, held, lease, at };
   } catch (error) {
     return (error as Error).message;
   }
+}
+
+/** Returns a look at each key that a step may have changed. */
+function looksAfter({ policy, cost }: Step): Ask[] {
+  return ["a", "b"].flatMap((key): Ask[] => [
+    async ({ store, policies }) => store.decide(policies[policy]!, key, cost, false),
+    async ({ store, other }) => store.decide(other, key, 1, false),
+  ]);
 }
 
 /** Returns the operation of a step, and others of the same turn. */

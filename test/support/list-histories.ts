@@ -1,6 +1,6 @@
 // Turns histories into histories of lists with units. The arbitraries stay as they are, and so do their stored seeds.
 
-import fc from "fast-check";
+import { fc } from "./fast-check.ts";
 import type { Act, History } from "./histories.ts";
 
 const FOR_LISTS: Partial<Record<Act, Act>> = {

@@ -1,9 +1,9 @@
 // Runs a race: many concurrent calls of a fleet, chosen by a seed. Some workers are killed in the middle.
 
 import assert from "node:assert/strict";
-import { randomInt } from "node:crypto";
 import { FLEET_SIZE, type Fleet, insist, Unanswered } from "./fleet.ts";
 import type { RedisServer } from "./redis-server.ts";
+import { SEED } from "./seed.ts";
 import { createSeededRandom, type SeededRandom } from "./seeded-random.ts";
 
 /** One round of a race. */
@@ -28,10 +28,10 @@ export async function runRounds(
   calls: number,
   race: (round: Round) => Promise<void>,
 ): Promise<void> {
-  const { TIDEGATE_RACES_CALLS, TIDEGATE_RACES_SECONDS, TIDEGATE_RACES_SEED } = process.env;
+  const { TIDEGATE_RACES_CALLS, TIDEGATE_RACES_SECONDS } = process.env;
   const endMs = performance.now() + 1_000 * Number(TIDEGATE_RACES_SECONDS ?? 0);
   const size = Number(TIDEGATE_RACES_CALLS ?? calls);
-  let seed = Number(TIDEGATE_RACES_SEED ?? randomInt(2 ** 31));
+  let seed = SEED;
   do {
     for (const { client } of servers) await client.flushall();
     try {

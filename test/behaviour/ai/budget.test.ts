@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
-import fc from "fast-check";
 import {
   adaptive,
   createLimiter,
@@ -14,6 +13,7 @@ import {
 import { limitFetch } from "tidegate/ai";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { eventually } from "../../support/eventually.ts";
+import { fc } from "../../support/fast-check.ts";
 import { sized } from "../../support/size.ts";
 
 import { CHAT, open, policies, said, setUp, sse, streamed, USER, usage } from "./support.ts";

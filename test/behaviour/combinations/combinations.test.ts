@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { SEED } from "../../support/seed.ts";
 import { sized } from "../../support/size.ts";
 import { findFault } from "./run-history.ts";
 import { createWorlds } from "./worlds.ts";
@@ -23,7 +24,7 @@ for (const [name, kind] of Object.entries(createWorlds(() => server!))) {
     skip: needsRedis && withoutRedis,
   }, async () => {
     if (needsRedis) server ??= await startRedis();
-    for (let seed = 1; seed <= (HISTORIES[name] ?? sized(20, 2)); seed += 1) {
+    for (let seed = SEED; seed < SEED + (HISTORIES[name] ?? sized(20, 2)); seed += 1) {
       const fault = await findFault(name, kind, seed);
       if (fault !== undefined) assert.fail(fault);
     }

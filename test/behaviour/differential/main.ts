@@ -1,5 +1,6 @@
 // Compares memory and Redis over many random histories, and prints its progress. Started by `npm run differential`.
 
+import { withEdges } from "../../support/edges.ts";
 import { ALGORITHMS, historyArbitrary } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
 import { withLists } from "../../support/list-histories.ts";
@@ -23,7 +24,7 @@ try {
     for (let slice = 0; done < count; slice += 1) {
       const numRuns = Math.min(SLICE, count - done);
       const sliceSeed = Number(seed) + slice;
-      answers += await holdEqual(server, withLists(historyArbitrary(one, true)), {
+      answers += await holdEqual(server, withEdges(withLists(historyArbitrary(one, true))), {
         numRuns,
         seed: sliceSeed,
       }).catch((error) => {

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import type { Algorithm } from "../../../packages/tidegate/test/support/any-limit.ts";
+import { withEdges, withSomeEdges } from "../../support/edges.ts";
 import { FAIR_SHARES } from "../../support/fair-share-histories.ts";
 import {
   ALGORITHMS,
@@ -41,13 +42,15 @@ test("histories that differed in the past", { skip: onlyLong || withoutRedis }, 
 test("memory and Redis grant the same leases after many refunds", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), BUSY_LEASES, { numRuns: sized(300) });
+  await holdEqual(await startOwnRedis(context), withSomeEdges(BUSY_LEASES), {
+    numRuns: sized(300),
+  });
 });
 
 test("memory and Redis decide lists of short policies alike", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withPlainLists(BUSY_LEASES), {
+  await holdEqual(await startOwnRedis(context), withEdges(withPlainLists(BUSY_LEASES)), {
     numRuns: sized(100, 6),
   });
 });
@@ -55,13 +58,13 @@ test("memory and Redis decide lists of short policies alike", {
 test("memory and Redis keep the same counts, blocks and choices while limits change", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withLists(CHANGING_LIMITS), {
+  await holdEqual(await startOwnRedis(context), withSomeEdges(withLists(CHANGING_LIMITS)), {
     numRuns: sized(500, 20),
   });
 });
 
 test("memory and Redis divide a fair share alike", { skip: withoutRedis }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withLists(FAIR_SHARES), {
+  await holdEqual(await startOwnRedis(context), withSomeEdges(withLists(FAIR_SHARES)), {
     numRuns: sized(400, 15),
   });
 });
@@ -71,9 +74,13 @@ for (const algorithm of ALGORITHMS) {
     skip: withoutRedis,
   }, async (context) => {
     const server = await startOwnRedis(context);
-    const answers = await holdEqual(server, withLists(historyArbitrary(algorithm, true)), {
-      numRuns: HISTORIES,
-    });
+    const answers = await holdEqual(
+      server,
+      withEdges(withLists(historyArbitrary(algorithm, true))),
+      {
+        numRuns: HISTORIES,
+      },
+    );
     assert.ok(answers > HISTORIES, `${answers} answers were compared`);
   });
 }

@@ -7,7 +7,6 @@ import { APP_GUARD } from "@nestjs/core";
 import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from "@nestjs/throttler";
 import express from "express";
 import { MemoryStore, type Options, rateLimit } from "express-rate-limit";
-import fc from "fast-check";
 import Fastify from "fastify";
 import { manualClock, memoryStore } from "tidegate";
 import {
@@ -23,6 +22,7 @@ import {
   createController,
 } from "../../../packages/tidegate/test/middleware/nest-application.ts";
 import { eventually } from "../../support/eventually.ts";
+import { fc } from "../../support/fast-check.ts";
 import { freePort } from "../../support/free-port.ts";
 import { extendDeadlines } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";

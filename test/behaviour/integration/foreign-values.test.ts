@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
-import fc from "fast-check";
 import {
   calendarWindow,
   concurrency,
@@ -19,6 +18,7 @@ import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy
 import { recordKey, redisKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
+import { fc } from "../../support/fast-check.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { sized } from "../../support/size.ts";

@@ -42,13 +42,14 @@ export function drawScenario(seed: number): Scenario {
 function drawSteady(seed: number, random: SeededRandom): Scenario {
   const count = random.between(2, 5);
   const units = random.between(50, 200);
-  // Of fewer units in all, chance has too large a part to judge convergence by.
-  const keys = Math.ceil(random.between(750, 1_000) / units);
+  const fewest = Math.ceil(random.between(750, 1_000) / units);
   const limits = [tokenBucket({ capacity: units, refill: `${units}/s` })];
   const half = Math.ceil(count / 2);
   const nodes = Array.from({ length: count }, (_, node) => node + 1);
   const sides = [nodes.slice(0, half), nodes.slice(half)];
   const isCut = chance(random) < 0.5;
+  // Convergence is judged within 2 %. With the fewest keys, chance alone has a standard deviation of 0.7 %.
+  const keys = isCut ? 2 * fewest : fewest;
   const configurations = drawConfigurations(random, limits, { count });
   const { gossip } = configurations;
   return {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { SEED } from "../../support/seed.ts";
 import { onlyLong, sized } from "../../support/size.ts";
 import { runSeed } from "./run-seed.ts";
 
@@ -10,9 +11,9 @@ const SEEDS = sized(500, 8);
 const SEEDS_IN_TEST = sized(50, 4);
 const checks = new Set<string>();
 
-for (let first = 1; first <= SEEDS; first += SEEDS_IN_TEST) {
+for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
   const next = first + SEEDS_IN_TEST;
-  test(`seeds ${first} to ${next - 1}`, async () => {
+  test(`scenarios ${first - SEED + 1} to ${next - SEED}`, async () => {
     for (let seed = first; seed < next; seed += 1) {
       const finding = await runSeed(seed);
       assert.equal(finding.wrong, undefined);

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { codeBlocks } from "../../../../test/support/code-blocks.ts";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, refused } from "./support.ts";

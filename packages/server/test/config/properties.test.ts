@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import {
   burst,
   calendarWindow,
@@ -17,6 +16,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { stringify } from "yaml";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { onlyLong, sized } from "../../../../test/support/size.ts";
 import { accepted, load, problemsOf } from "./support.ts";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { redactText } from "tidegate-schema";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { VARIABLES } from "../../src/configuration.ts";
 import { load, POLICIES, refused } from "./support.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { Histogram, Registry } from "prom-client";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { PlainHistogram } from "../../src/telemetry/plain-histogram.ts";
 
 test("buckets, sum and count equal those of prom-client", async () => {

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { calendarWindow, type Limit } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window/arithmetic.ts";
 import { ZONES } from "../support/any-limit.ts";

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import {
   CALENDAR_PERIODS,

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { concurrency, type Decision, type Limit, memoryStore } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import {
   createLimiter,
   fairShare,
@@ -12,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { describeLimit } from "tidegate/validation";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { fixedWindow } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { admissionsOf, createTestKey } from "../support/test-key.ts";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { burst, createLimiter, type Limit, manualClock, tokenBucket } from "tidegate";
 import { ALGORITHMS, createPolicy, describeLimit, validateLimit } from "tidegate/validation";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { limitArbitraries } from "../support/any-limit.ts";
 
 const BURST = { rate: "100/s", upTo: "150/s", for: "5s" };

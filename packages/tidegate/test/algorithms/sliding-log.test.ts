@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { type Limit, memoryStore, tokenBucket } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import {
   createBucketOracle,

@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import fc from "fast-check";
 import { type Item, parseList } from "structured-headers";
 import {
   calendarWindow,
@@ -24,6 +23,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 
 const START_US = Date.UTC(2026, 1, 27, 22) * 1_000;
 /** Decisions are in milliseconds, rounded up. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { isIPv6 } from "node:net";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { addressKey, validateIpv6Prefix } from "../../src/options/client-address.ts";
 

@@ -1,8 +1,8 @@
 // Writes durations and rates in the many ways that people do, for tests of the parsers.
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { TidegateError } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 
 /** The units from the largest, with the words that mean them. */
 export const UNITS: readonly { readonly unitMs: number; readonly words: readonly string[] }[] = [

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import {
   calendarWindow,
   concurrency,
@@ -14,6 +13,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import { createPolicy, shareOfPolicy } from "../../src/policy/policy.ts";
 import { partOfLimit } from "../../src/policy/share.ts";
 import { hardLimit } from "../support/any-limit.ts";

@@ -1,6 +1,5 @@
 // Random limits of every algorithm, for properties that all of them share.
 
-import fc from "fast-check";
 import {
   type AlgorithmName,
   calendarWindow,
@@ -12,6 +11,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 
 /** The algorithms with a fixed size for each key. The others have tests of their own. */
 export type Algorithm = Exclude<AlgorithmName, "adaptive" | "fair-share">;

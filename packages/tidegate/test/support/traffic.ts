@@ -1,8 +1,8 @@
 // Random traffic in the measure of a limit: bursts at one instant, waits of parts of its window and of the time that
 // a unit takes, instants just before, at and after its boundaries, costs up to a little above it.
 
-import fc from "fast-check";
 import type { Limit } from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
 import type { ManualClock } from "./manual-clock.ts";
 import { numbersOf } from "./numbers-of.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { status } from "@grpc/grpc-js";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { type Decision, fixedWindow, type LimitStatus } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { decodeHeldRequest } from "../../../src/doors/grpc/read-requests.ts";
 import {

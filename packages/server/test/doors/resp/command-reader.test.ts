@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { CommandReader, ProtocolError } from "../../../src/doors/resp/command-reader.ts";
 import { bulk } from "../../../src/doors/resp/replies.ts";
 

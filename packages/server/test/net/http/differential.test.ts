@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
+import { SEED } from "../../../../../test/support/seed.ts";
 import { createSeededRandom } from "../../../../../test/support/seeded-random.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { type Conversation, drawConversation } from "./conversations.ts";
@@ -50,7 +51,7 @@ async function play(port: ReturnType<typeof openMemoryPort>, all: readonly Conve
 test("the lane and node:http see the same requests and give the same answers", async (context) => {
   const [lane, alone] = [openMemoryPort(context, true), openMemoryPort(context, false)];
   const count = { requests: 0, inLane: 0 };
-  for (let seed = 1; count.requests < REQUESTS; seed += 1) {
+  for (let seed = SEED; count.requests < REQUESTS; seed += 1) {
     const random = createSeededRandom(seed);
     const all = Array.from({ length: AT_ONCE }, () => drawConversation(random));
     const [ours, theirs] = await Promise.all([play(lane, all), play(alone, all)]);

@@ -1,7 +1,8 @@
-// Mutated frames from a seed. RPC_FUZZ_FRAMES and RPC_FUZZ_SEED set the number of frames and the seed.
+// Mutated frames from a seed. RPC_FUZZ_FRAMES sets the number of frames.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { SEED } from "../../../../../test/support/seed.ts";
 import {
   createSeededRandom,
   type SeededRandom,
@@ -14,7 +15,6 @@ import { until } from "../../service-support.ts";
 import { answerOf, connectRaw, data, frame, head, startTestServer } from "./raw-client.ts";
 
 const FRAMES = Number(process.env.RPC_FUZZ_FRAMES ?? sized(20_000));
-const SEED = Number(process.env.RPC_FUZZ_SEED ?? 1);
 const PATHS = ["/test/Echo", "/test/Stream", "/test/Big", "/test/Nope"];
 
 test(`the server survives ${FRAMES} mutated frames`, async (context) => {

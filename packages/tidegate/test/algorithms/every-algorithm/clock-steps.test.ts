@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import {
   calendarWindow,
   fixedWindow,
@@ -13,6 +12,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import type { CompiledLimit } from "../../../src/algorithms/dispatch.ts";
 import { ALGORITHMS, type Algorithm, COUNTING, limitArbitraries } from "../../support/any-limit.ts";
 import { numbersOf } from "../../support/numbers-of.ts";

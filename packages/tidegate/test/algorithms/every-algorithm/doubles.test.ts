@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import {
   calendarWindow,
   fixedWindow,
@@ -12,6 +11,7 @@ import {
   slidingLog,
   slidingWindow,
 } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { MAX_UNITS } from "../../../src/options/options.ts";
 import { ceilDivide } from "../../support/bucket-oracle.ts";
 import { numbersOf } from "../../support/numbers-of.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { ByteReader, ByteWriter, MalformedMessage } from "../../../src/stores/gossip/bytes.ts";
 
 const malformed = (work: () => unknown) => assert.throws(work, MalformedMessage);

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { SEED } from "../../../../../test/support/seed.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
@@ -27,7 +28,7 @@ const SECRET = "a secret of the cluster";
 
 /** Three nodes that were in use for a while, and the messages that they sent. */
 async function createTarget(seed: number, secret?: string, interval = "100ms") {
-  const random = createSeededRandom(seed);
+  const random = createSeededRandom(SEED + seed - 1);
   const cluster = new Cluster({
     policies,
     nodes: 3,

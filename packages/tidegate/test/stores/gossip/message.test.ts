@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { ByteWriter, MalformedMessage } from "../../../src/stores/gossip/bytes.ts";
 import { MAX_SENT_UNITS, MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { readMessage, versionOf } from "../../../src/stores/gossip/read-message.ts";

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
 import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import type { NodeState, Register } from "../../../src/stores/gossip/register.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { RegistersById } from "../../../src/stores/gossip/register-log.ts";
@@ -88,7 +88,7 @@ test("the log returns all current registers in order, for random histories", () 
         registers.filter((register) => register !== undefined).length,
       );
     }),
-    { numRuns: 200, seed: 20_261_129 },
+    { numRuns: 200 },
   );
 });
 

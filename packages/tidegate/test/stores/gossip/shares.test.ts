@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import { decodeDemand, encodeDemand } from "../../../src/stores/gossip/demand.ts";
 import { Levelling } from "../../../src/stores/gossip/levelling.ts";

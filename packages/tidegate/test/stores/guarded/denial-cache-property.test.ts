@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { fixedWindow } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { DenialCache } from "../../../src/stores/guarded/denial-cache.ts";

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import {
   concurrency,
   type Decision,
@@ -12,6 +11,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";
 import { FailureAnswers } from "../../../src/stores/guarded/failure-answers.ts";

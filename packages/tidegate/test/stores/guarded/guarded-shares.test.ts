@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { fixedWindow, type Limit, memoryStore } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { FailureAnswers } from "../../../src/stores/guarded/failure-answers.ts";
 import { ALGORITHMS, limitArbitraries } from "../../support/any-limit.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import { fc } from "../../../../../test/support/fast-check.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { createKeyNames, redisKey, slotOf } from "../../../src/stores/redis/key.ts";
 

@@ -1,0 +1,148 @@
+// Moves the steps of random histories to the edges: to the microsecond in which a window, a block or a record ends,
+// and to the cost that just fits. Independent random numbers hardly ever hit them.
+
+import type { Decision, Store } from "tidegate";
+import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
+import type { Policy } from "../../packages/tidegate/src/policy/policy.ts";
+import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
+import { fc } from "./fast-check.ts";
+import type { History, Step } from "./histories.ts";
+
+/** Selects one of the edges of a kind, and a place before, at or after it. */
+interface Aim<Kind> {
+  readonly kind: Kind;
+  readonly pick: number;
+  readonly offset: number;
+}
+
+/** The edges depend on the state of the key, so they are found while the history runs. */
+export interface Aims {
+  readonly time: Aim<"reported" | "window" | "since" | "beyond"> | undefined;
+  readonly cost: Aim<"left" | "size"> | undefined;
+  /** For the further parts of a list. */
+  readonly others: Aim<"left"> | undefined;
+  /** Whether looks at the step's keys follow it. */
+  readonly looks: boolean;
+}
+
+/** The times for which the steps keep leases, ids and reservations, and the times of their blocks. */
+const RECORD_SPANS_US = [4e6, 5e6, 10e6, 10e6, 60e6, 1e3, 1e4, 1e5, 1e6];
+/** A bucket may take a century to fill. Several such pauses would leave the range of exact numbers. */
+const LONGEST_GAP_US = 400 * 86_400e6;
+
+/** Returns no aim in half of the cases. */
+function aimArbitrary<const Kind>(...kinds: Kind[]) {
+  const aim = fc.record({
+    kind: fc.constantFrom(...kinds),
+    pick: fc.nat(719),
+    offset: fc.constantFrom(0, 0, 1, -1),
+  });
+  return fc.oneof(fc.constant(undefined), aim);
+}
+
+const aimsArbitrary: fc.Arbitrary<Aims> = fc.record({
+  time: aimArbitrary("reported", "reported", "reported", "window", "since", "since", "beyond"),
+  cost: aimArbitrary("left", "left", "left", "size"),
+  others: aimArbitrary("left"),
+  looks: fc.constantFrom(false, false, true),
+});
+
+/** Adds aims to the steps. The arbitraries of histories stay as they are, and so do their stored seeds. */
+export function withEdges(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
+  const aims = fc.array(aimsArbitrary, { minLength: 25, maxLength: 25 });
+  return fc.tuple(histories, aims).map(([history, all]) => ({
+    ...history,
+    steps: history.steps.map((step, index) => ({ ...step, aims: all[index % all.length] })),
+  }));
+}
+
+/** Leaves half of the histories as they are. They need a key that stays busy, and most edges lie after a pause. */
+export function withSomeEdges(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
+  return fc.oneof(histories, withEdges(histories));
+}
+
+/** Finds edges by looks at the memory store, and moves the clock. */
+export class EdgeFinder {
+  readonly #history: History;
+  readonly #store: Store;
+  readonly #clock: ManualClock;
+  /** The instants of the steps so far, the latest first. */
+  readonly #instants: number[];
+
+  constructor(history: History, store: Store, clock: ManualClock) {
+    this.#history = history;
+    this.#store = store;
+    this.#clock = clock;
+    this.#instants = [clock.now()];
+  }
+
+  /** Sets the clock to the instant of a step. Returns the step with the costs at which it aims. */
+  goTo(step: Step): Step {
+    const { time, cost, others } = step.aims ?? {};
+    const { policies, other } = this.#history;
+    const policy = policies[step.policy]!;
+    const nowUs = this.#clock.now();
+    const gapUs = time === undefined ? step.gapUs : this.#edge(time, policy, step) - nowUs;
+    this.#clock.setUs(nowUs + (Math.abs(gapUs) > LONGEST_GAP_US ? step.gapUs : gapUs));
+    this.#instants.unshift(this.#clock.now());
+    return {
+      ...step,
+      cost: this.#cost(cost, policy, step),
+      others: step.others.map((one) => ({ ...one, cost: this.#cost(others, other, one) })),
+    };
+  }
+
+  #look(policy: Policy, key: string, cost: number) {
+    return this.#store.decide(policy, key, cost, false) as Required<Decision>;
+  }
+
+  #edge({ kind, pick, offset }: NonNullable<Aims["time"]>, policy: Policy, step: Step): number {
+    const nowUs = this.#clock.now();
+    const windows = policy.limits.map(({ windowUs }) => Math.ceil(windowUs));
+    const windowUs = choose(windows, pick);
+    switch (kind) {
+      case "reported":
+        return this.#reportedEdge(pick, policy, step) + offset;
+      case "window":
+        return nowUs - (nowUs % windowUs) + windowUs + offset;
+      case "since": {
+        // A clock that steps back by a window is an edge too.
+        const own = [windowUs, windowUs, windowUs, 2 * windowUs, -windowUs];
+        const spanUs = choose([...own, ...own, ...RECORD_SPANS_US], pick);
+        return choose(this.#instants.slice(0, 3), pick) + spanUs + offset;
+      }
+      case "beyond":
+        return nowUs + Math.ceil((1 + (pick % 8) / 4) * Math.max(...windows)) + 1;
+    }
+  }
+
+  /** Returns the exact end of the wait for the step's cost, or that of a limit's count. */
+  #reportedEdge(pick: number, policy: Policy, { key, cost }: Step): number {
+    const nowUs = this.#clock.now();
+    const waitsAfter = (us: number) => {
+      this.#clock.setUs(nowUs + us);
+      const { retryAfterMs, limits } = this.#look(policy, key, cost);
+      return [retryAfterMs ?? 0, ...limits.map(({ resetAfterMs }) => resetAfterMs)];
+    };
+    const waits = [...waitsAfter(0).entries()].filter(([, ms]) => ms > 0);
+    if (waits.length === 0) return nowUs;
+    const [index, ms] = choose(waits, pick);
+    // The wait is rounded up to milliseconds. A search finds the microsecond in which it falls.
+    let [before, after] = [0, 1_000];
+    while (after - before > 1) {
+      const middle = (before + after) >> 1;
+      if (waitsAfter(middle)[index]! < ms) after = middle;
+      else before = middle;
+    }
+    return nowUs + 1_000 * (ms - 1) + after;
+  }
+
+  #cost(aim: Aims["cost"], policy: Policy, { key, cost }: Step["others"][number]): number {
+    if (aim === undefined) return cost;
+    const { limit, remaining } = choose(this.#look(policy, key, 0).limits, aim.pick);
+    const aimed = (aim.kind === "left" ? remaining : limit) + aim.offset;
+    return Math.min(Math.max(aimed, 0), MAX_UNITS);
+  }
+}
+
+const choose = <Value>(values: readonly Value[], pick: number) => values[pick % values.length]!;
