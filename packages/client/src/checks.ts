@@ -48,10 +48,14 @@ export function createChecks(remote: Remote) {
     peek: (request, options) =>
       abortable(options?.signal, () => {
         const body = checkBody(request);
-        const fallback = async (denials: RequestDenials) => ({
-          limits: [],
-          ...(await remote.decideAlone(body, denials, () => mirror.limiter.peek(body))),
-        });
+        const fallback = async (denials: RequestDenials) => {
+          const status = await remote.decideAlone(body, denials, () => mirror.limiter.peek(body));
+          const { limitName: name, limit, remaining, resetAfterMs } = status;
+          const limits = mirror.lacks(body.policy)
+            ? []
+            : [{ name, limit, remaining, resetAfterMs }];
+          return { limits, ...status };
+        };
         return remote.call({ method: "peek", body }, { fallback });
       }),
   } satisfies Partial<Limiter>;

@@ -9,6 +9,7 @@ import {
   validateDuration,
   validateWord,
 } from "tidegate/validation";
+import type { LocalFallback } from "./local-fallback.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
 /** Options of createClient(). */
@@ -24,6 +25,11 @@ export interface ClientOptions {
   readonly deadline?: string | number;
   /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
   readonly onServiceFailure?: OnStoreFailure;
+  /**
+   * Pass `localFallback` of this package to count in the client's memory under "local". Without it, the client admits
+   * the requests of such policies, and warns. `expectedClients` and `initialPolicies` need it.
+   */
+  readonly localFallback?: LocalFallback;
   /** Number of clients, 1 to 10,000; default 1. The fallback "local" divides each limit by it. */
   readonly expectedClients?: number;
   /** Policies for the fallback, until the service has sent its own. They matter if it is down from the start. */
@@ -47,6 +53,7 @@ const OPTIONS = [
   "token",
   "deadline",
   "onServiceFailure",
+  "localFallback",
   "expectedClients",
   "initialPolicies",
   "telemetry",
@@ -78,7 +85,19 @@ export function readSettings(options: ClientOptions): ClientSettings {
     if (typeof value !== "object" || value === null) throw optionError(field, "an object", value);
   }
   validatePort("timer", options.timer, "after");
+  validateFallback(options);
   return { ...options, urls, deadlineMs: validateDuration("deadline", deadline, DEADLINE) };
+}
+
+function validateFallback(options: ClientOptions): void {
+  const { localFallback, onServiceFailure, expectedClients, initialPolicies } = options;
+  if (typeof localFallback === "function") return;
+  const isNeeded =
+    onServiceFailure === "local" || (expectedClients ?? initialPolicies) !== undefined;
+  if (!isNeeded && localFallback === undefined) return;
+  const expected = 'the function of this name from "tidegate-client"';
+  const remedy = 'expectedClients, initialPolicies and onServiceFailure: "local" need it';
+  throw optionError("localFallback", expected, localFallback, remedy);
 }
 
 function validateUrl(url: unknown, { fetch }: ClientOptions): void {

@@ -1,24 +1,21 @@
-// The client's copy of the service's policies, as a limiter in memory. It describes limits without a call, and decides
-// while the service is unavailable.
+// The client's copy of the service's policies. It describes limits without a call, and decides while the service is
+// unavailable: by the descriptions, or with a limiter if the application has passed `localFallback`.
 
 import {
   type CheckRequest,
-  createLimiter,
   type Decision,
   type KeyStatus,
   type LimitChoice,
   type Limiter,
   type PolicyDescription,
-  type PolicyOptions,
-  type Store,
   type Telemetry,
   TidegateError,
 } from "tidegate";
-import { fieldsOf } from "tidegate/internal";
-import { countedKey, messageOf } from "tidegate/validation";
+import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/validation";
 import type { ClientSettings } from "./client-options.ts";
-import { createFallbackStore, createSheddingStore } from "./fallback-store.ts";
+import type { LocalFallback } from "./local-fallback.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
+import { decideUncounted, failOpen, RETRY_MS } from "./uncounted.ts";
 
 /** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
 const MAX_OVERRIDES = 10_000;
@@ -26,32 +23,55 @@ const MAX_OVERRIDES = 10_000;
 export class Mirror {
   /** Version of the catalog; undefined until the service has sent one. */
   version: string | undefined;
-  #shedding: Limiter | undefined;
+  #catalog: PolicyCatalog | undefined;
+  /** By policy, and by plan: "" for none. */
+  readonly #descriptions = new Map<string, Map<string, PolicyDescription>>();
+  /** Both are undefined without `localFallback`. */
+  readonly #createLimiter: ReturnType<LocalFallback> | undefined;
   #limiter: Limiter | undefined;
   readonly #settings: ClientSettings;
   readonly #telemetry: Telemetry;
-  /** Keeps the counts of the fallback when the policies change. */
-  readonly #store: Store;
   readonly #overrides = new Map<string, PolicyDescription>();
 
   constructor(settings: ClientSettings, telemetry: Telemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
-    this.#store = createFallbackStore(settings.expectedClients ?? 1);
-    this.#open(Object.entries(settings.initialPolicies ?? {}), {});
+    this.#createLimiter = settings.localFallback?.(settings.expectedClients ?? 1);
+    this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
-  /** Decides by `onStoreFailure`. */
+  /** Decides the requests for which decide() returns undefined. */
   get limiter(): Limiter {
     if (this.#limiter !== undefined) return this.#limiter;
-    const message = "the service has sent no policy; check the rights of the client's token";
-    throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
+    throw noPolicies();
+  }
+
+  /** Decides a request without the service. Returns undefined if `limiter` must decide it. */
+  decide(request: CheckRequest): Decision | undefined {
+    const { onServiceFailure } = this.#settings;
+    if (this.lacks(request.policy)) {
+      const open = failOpen(request);
+      if (onServiceFailure !== "deny" || request.cost === 0) return open;
+      return {
+        ...open,
+        allowed: false,
+        remaining: 0,
+        retryAfterMs: RETRY_MS,
+        source: "fail-closed",
+      };
+    }
+    if (this.#limiter !== undefined) return undefined;
+    const policy = this.#describeCommon(request.policy, request.key, request);
+    const answer = onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
+    return decideUncounted(policy, request, answer === "deny" ? "fail-closed" : "fail-open");
   }
 
   /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
-  async shed(request: CheckRequest): Promise<Decision | undefined> {
-    if (this.#shedding === undefined) return undefined;
-    return denialOf(await this.#shedding.peek(fieldsOf(request)));
+  shed(request: CheckRequest): Decision | undefined {
+    if (this.lacks(request.policy)) return undefined;
+    const policy = this.#describeCommon(request.policy, request.key, request);
+    const decision = decideUncounted(policy, request, "overload");
+    return decision.allowed ? undefined : decision;
   }
 
   /** Whether the client has no information about this policy, not even that it does not exist. */
@@ -64,8 +84,17 @@ export class Mirror {
   update(catalog: PolicyCatalog): void {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
+    this.#catalog = catalog;
+    this.#descriptions.clear();
+    this.#warnWithoutFallback(catalog);
     try {
-      this.#open(Object.entries(catalog.policies), catalog);
+      for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
+        const plans = new Map<string, PolicyDescription>();
+        for (const [plan, limits] of Object.entries(catalog.limits[name]!))
+          plans.set(plan, { name, limits, shadow });
+        this.#descriptions.set(name, plans);
+      }
+      this.#openLimiter(catalog);
     } catch (error) {
       const message = `The client cannot read the policies of the service; update it: ${messageOf(error)}`;
       this.#telemetry.warned?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
@@ -75,7 +104,7 @@ export class Mirror {
   /** See Limiter.describe(). */
   describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
     if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
-    const common = this.limiter.describe(policy, key, choice);
+    const common = this.#describeCommon(policy, key, choice);
     if (key === undefined || this.#overrides.size === 0) return common;
     return this.#overrides.get(nameOf({ ...choice, policy, key })) ?? common;
   }
@@ -93,24 +122,56 @@ export class Mirror {
     }
   }
 
-  #open(
-    policies: readonly [string, PolicyOptions][],
-    { defaultPolicy, region = "" }: Partial<PolicyCatalog>,
-  ): void {
-    if (policies.length === 0) return;
-    const { onServiceFailure: onStoreFailure } = this.#settings;
-    const entries = policies.map(([name, one]) => [
-      name,
-      { ...one, onStoreFailure: onStoreFailure ?? one.onStoreFailure },
-    ]);
-    const options = {
-      policies: Object.fromEntries(entries),
-      region,
-      defaultPolicy,
-    };
-    this.#limiter = createLimiter<string>({ ...options, store: this.#store });
-    this.#shedding = createLimiter<string>({ ...options, store: createSheddingStore() });
+  /** Describes a policy or a plan, whatever override the key has. */
+  #describeCommon(policy = "", key?: string, choice: LimitChoice = {}): PolicyDescription {
+    if (this.#limiter !== undefined) return this.#limiter.describe(policy, key, choice);
+    const all = this.#descriptions;
+    if (all.size === 0) throw noPolicies();
+    const standard = key === undefined ? undefined : this.#catalog?.defaultPolicy;
+    const plans = all.get(policy) ?? all.get(standard ?? "");
+    if (plans === undefined) {
+      const message = unknownName("policy", policy, "this limiter", [...all.keys()]);
+      throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
+    }
+    const description = plans.get(choice.plan ?? "");
+    if (description !== undefined) return description;
+    const expected = `a plan of the policy ${plans.get("")!.name}`;
+    const problem = { path: ["plan"], expected, got: show(choice.plan), isUnknownPlan: true };
+    throw invalid(problem, "INVALID_REQUEST");
   }
+
+  #warnWithoutFallback({ policies }: PolicyCatalog): void {
+    const { localFallback, onServiceFailure } = this.#settings;
+    const names = Object.keys(policies).filter(
+      (name) => policies[name]!.onStoreFailure === "local",
+    );
+    if (names.length === 0 || (localFallback ?? onServiceFailure) !== undefined) return;
+    const message =
+      `These policies have onStoreFailure: local, but the client has no local fallback: ${names.join(", ")}. ` +
+      "While the service is unavailable, it admits their requests without a count. " +
+      'Import localFallback from "tidegate-client", and pass it to createClient().';
+    this.#telemetry.warned?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
+  }
+
+  #openLimiter({
+    policies,
+    defaultPolicy,
+    region,
+  }: Omit<PolicyCatalog, "version" | "limits">): void {
+    const { onServiceFailure } = this.#settings;
+    const entries = Object.entries(policies).map(([name, one]) => [
+      name,
+      { ...one, onStoreFailure: onServiceFailure ?? one.onStoreFailure },
+    ]);
+    if (entries.length === 0) return;
+    const options = { policies: Object.fromEntries(entries), defaultPolicy, region };
+    this.#limiter = this.#createLimiter?.(options);
+  }
+}
+
+function noPolicies(): TidegateError {
+  const message = "the service has sent no policy; check the rights of the client's token";
+  return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
 }
 
 function nameOf({ policy, key, plan, limits }: CheckRequest): string {

@@ -1,6 +1,6 @@
 // The messages of POST /v1/batch, as openapi.json of the service describes them.
 
-import type { PolicyDescription, PolicyOptions } from "tidegate";
+import type { LimitDescription, PolicyDescription, PolicyOptions } from "tidegate";
 
 /** Bounds of one batch. The service allows a few more bytes, for the JSON around the calls. */
 export const MAX_CALLS = 100;
@@ -16,7 +16,7 @@ export interface BatchReply {
 /** The result of one call, or its problem. */
 export interface BatchAnswer {
   readonly result?: unknown;
-  /** For each request of the call: the limits of its key's override, or null. Absent if all are null. */
+  /** For each request of the call: the limits of its key's override, or its own, or null. Absent if all are null. */
   readonly overrides?: readonly (PolicyDescription | null)[];
   readonly problem?: ServiceProblem;
   /** Added by the client: the address that answered, unless that is the first. */
@@ -35,6 +35,8 @@ export interface ServiceProblem {
 export interface PolicyCatalog {
   readonly version: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;
+  /** By policy, and by plan: "" for none. */
+  readonly limits: Readonly<Record<string, Readonly<Record<string, readonly LimitDescription[]>>>>;
   readonly defaultPolicy?: string;
   readonly region?: string;
 }

@@ -14,8 +14,8 @@ import {
   type Timer,
 } from "tidegate";
 import {
+  combineDecisions,
   createSystemClock,
-  createUnlimited,
   createWarningTelemetry,
   emitWarning,
   isUnavailable,
@@ -24,7 +24,6 @@ import {
   SERVICE_TEXTS,
   withDegraded,
 } from "tidegate/internal";
-import { countedKey } from "tidegate/validation";
 import { Batches, UnavailableError } from "./batches.ts";
 import type { ClientSettings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
@@ -33,6 +32,7 @@ import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts"
 import { QueuedCalls } from "./queued-calls.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
+import { RETRY_MS } from "./uncounted.ts";
 
 /** A call of the method with this name. */
 export interface RemoteCall {
@@ -52,16 +52,12 @@ export interface CallHandlers<Result> {
   readonly held?: Held;
 }
 
-/** Time to retry for a denial without the service, and between two requests for a newer catalog. */
-const RETRY_MS = 1_000;
-
 export class Remote {
   readonly mirror: Mirror;
   readonly telemetry: Telemetry;
   readonly resender: Resender;
   /** Whether the fallback has decided a call, and so may hold units. */
   #hasFallenBack = false;
-  readonly #settings: ClientSettings;
   readonly #endpoints: readonly Endpoint[];
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
@@ -79,7 +75,6 @@ export class Remote {
     const endpoints = settings.urls.map(
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );
-    this.#settings = settings;
     this.#endpoints = endpoints;
     this.telemetry = createTelemetry();
     this.resender = new Resender({
@@ -166,20 +161,20 @@ export class Remote {
 
   /**
    * Decides without the service.
-   * @param local decides the requests that are not denied already, and whose policies the mirror has.
+   * @param local decides the requests that are not denied already, and that the mirror leaves to its limiter.
    */
   async decideAlone<Result extends Decision>(
     body: RequestsBody,
     denials: RequestDenials,
     local: (known: Requests) => Promise<Result>,
   ): Promise<Result | Decision> {
-    const parts = listIn(body).map((one, index) => denials[index] ?? this.#decideUnknown(one));
+    const parts = listIn(body).map((one, index) => denials[index] ?? this.mirror.decide(one));
     if (!("requests" in body)) return parts[0] ?? local(body);
     const known = body.requests.filter((_, index) => parts[index] === undefined);
     const fixed = parts.filter((part) => part !== undefined);
-    const final =
-      fixed.find(({ allowed }) => !allowed) ?? (known.length === 0 ? fixed[0] : undefined);
-    if (final !== undefined) return { ...final, parts };
+    const denial = fixed.find(({ allowed }) => !allowed);
+    if (denial !== undefined) return { ...denial, parts };
+    if (known.length === 0) return { ...combineDecisions(fixed), parts };
     const decision = await local(known);
     const own = [...decision.parts!];
     return { ...withDegraded(decision, fixed), parts: parts.map((part) => part ?? own.shift()) };
@@ -192,14 +187,6 @@ export class Remote {
     if (answer?.result === undefined) return undefined;
     this.mirror.remember([request], answer);
     return denialOf(answer.result as KeyStatus);
-  }
-
-  /** Decides a request whose policy the client has never received. Returns undefined for any other request. */
-  #decideUnknown(request: CheckRequest): Decision | undefined {
-    if (!this.mirror.lacks(request.policy)) return undefined;
-    const open = failOpen(request);
-    if (this.#settings.onServiceFailure !== "deny" || request.cost === 0) return open;
-    return { ...open, allowed: false, remaining: 0, retryAfterMs: RETRY_MS, source: "fail-closed" };
   }
 
   describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
@@ -224,11 +211,6 @@ export class Remote {
     this.#closing ??= this.resender.close().then(() => this.#calls.close());
     return this.#closing;
   }
-}
-
-/** Admits a request without a count. */
-export function failOpen({ policy = "", key }: CheckRequest): Decision {
-  return { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
 }
 
 function errorOf({ status, detail, field }: ServiceProblem): TidegateError {

@@ -10,8 +10,9 @@ import {
   validateSettleOptions,
 } from "tidegate/internal";
 import { MAX_RECORD_MS } from "tidegate/validation";
-import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
+import type { Remote, RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
+import { failOpen } from "./uncounted.ts";
 
 export function createReservations(
   remote: Remote,

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { concurrency, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
-import { type ClientOptions, createClient } from "tidegate-client";
+import { type ClientOptions, createClient, localFallback } from "tidegate-client";
 import type { Configuration } from "../../server/src/configuration.ts";
 import type { ServicePorts } from "../../server/src/service.ts";
 import { startTestService } from "../../server/test/service-support.ts";
@@ -53,7 +53,7 @@ export async function serve(
 
 /** Creates a silent client with a deadline that a busy machine meets. */
 export function connect(t: TestContext, options: ClientOptions): Limiter {
-  const client = createClient({ deadline: "1m", telemetry: {}, ...options });
+  const client = createClient({ deadline: "1m", telemetry: {}, localFallback, ...options });
   t.after(() => client.close());
   return client;
 }

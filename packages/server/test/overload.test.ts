@@ -7,7 +7,7 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, type PolicyOptions } from "tidegate";
 import { systemTimer } from "tidegate/internal";
-import { createClient } from "tidegate-client";
+import { createClient, localFallback } from "tidegate-client";
 import {
   assertFloodIsLimited,
   createPacedStore,
@@ -198,6 +198,7 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     const client = createClient({
       url,
       onServiceFailure: onStoreFailure,
+      localFallback,
       telemetry: {},
       async fetch(to, init) {
         fetching += 1;

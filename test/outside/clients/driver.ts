@@ -10,7 +10,7 @@ import { text } from "node:stream/consumers";
 import express from "express";
 import type { Limiter, Reservation } from "tidegate";
 import { rateLimit } from "tidegate/express";
-import { createClient } from "tidegate-client";
+import { createClient, localFallback } from "tidegate-client";
 
 let client: Limiter;
 let reservation: Reservation;
@@ -36,7 +36,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     await client?.close();
     warnings = 0;
     const fetch = ca && fetchWith({ ca, cert, key });
-    client = createClient({ ...options, deadline: deadlineMs, fetch });
+    client = createClient({ ...options, deadline: deadlineMs, fetch, localFallback });
   },
   ping: () => client.ping(),
   check: ({ id, ...request }) => client.check(request, { id }),

@@ -9,7 +9,7 @@ import { adaptive, createLimiter, tokenBucket } from "tidegate";
 import { gossip, httpTransport } from "tidegate/gossip";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
-import { createClient } from "tidegate-client";
+import { createClient, localFallback } from "tidegate-client";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { read } from "../../tidy/repository-files.ts";
@@ -43,6 +43,7 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
   const client = createClient({
     telemetry,
     url: `http://127.0.0.1:${await freePort()}`,
+    localFallback,
     initialPolicies: { remote: { limits } },
   });
   t.after(() => Promise.all([limiter.close(), client.close()]));

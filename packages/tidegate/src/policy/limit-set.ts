@@ -55,13 +55,16 @@ export function createLimitSet(
 }
 
 /** Returns the part of a cost that a policy counts; undefined if the cost does not name its unit. */
-export function unitsOf({ unit }: Policy, cost: Cost): number | undefined {
+export function unitsOf(
+  { unit }: { readonly unit?: string | undefined },
+  cost: Cost,
+): number | undefined {
   if (typeof cost === "number") return cost;
   return unit !== undefined && Object.hasOwn(cost, unit) ? cost[unit] : undefined;
 }
 
 /** Returns the units that a request takes from a policy. */
-export function costOf(policy: Policy, cost: Cost = 1): number {
+export function costOf(policy: { readonly unit?: string | undefined }, cost: Cost = 1): number {
   return unitsOf(policy, cost) ?? (policy.unit === undefined ? 1 : 0);
 }
 

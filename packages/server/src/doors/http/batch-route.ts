@@ -35,7 +35,7 @@ const batchItem = v.strictObject({
 const body = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
-  ready: v.optional(flag("Adds `headers` and `denial` to decisions, and `limits` to the catalog")),
+  ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
 });
 
 const batchAnswer = v.strictObject({
@@ -48,8 +48,8 @@ const batchAnswer = v.strictObject({
           { type: "object" },
         ),
       ),
-      "For each request: the limits of its key's override, as describe() of the library returns them, or null. " +
-        "Absent if all are null.",
+      "For each request: the limits of its key's override, or its own, as describe() of the library returns " +
+        "them, or null. Absent if all are null.",
     ),
   ),
   problem: v.optional(problemDetails),
@@ -79,7 +79,7 @@ export const BATCH_ROUTE: LimiterRoute = {
     const current = catalogOf(context.node.control.policies.inForce, caller);
     if (current.version === catalogVersion)
       return { status: 200, body: JSON.stringify({ answers }) };
-    const catalog = ready ? withLimits(current, context.limiter) : current;
+    const catalog = withLimits(current, context.limiter);
     return { status: 200, body: JSON.stringify({ answers, catalog }) };
   },
 };
@@ -103,6 +103,8 @@ async function run(
     const overrides = requestsOf(input).map((request) => {
       try {
         const own = limiter.describe(request.policy ?? "", request.key, request);
+        // A client cannot describe the limits that a request brings along.
+        if (request.limits !== undefined) return own;
         return own === limiter.describe(own.name, undefined, request) ? null : own;
       } catch {
         // A reload has removed the plan of a reservation. The call is done all the same.

@@ -1,11 +1,16 @@
 // Jest without options cannot load ES modules, so this test needs the CommonJS build.
 
 const { createLimiter, tokenBucket } = require("tidegate");
-const { createClient } = require("tidegate-client");
+const { createClient, localFallback } = require("tidegate-client");
 
 it("decides with the library and with the client", async () => {
   const policies = { api: { limits: [tokenBucket({ capacity: 5, refill: "1/h" })] } };
-  const options = { initialPolicies: policies, onServiceFailure: "local", telemetry: {} };
+  const options = {
+    localFallback,
+    initialPolicies: policies,
+    onServiceFailure: "local",
+    telemetry: {},
+  };
   for (const limiter of [
     createLimiter({ policies }),
     createClient({ url: "http://127.0.0.1:2", ...options }),

@@ -1,0 +1,60 @@
+// The fallback "local": a limiter in the client's memory. It is a module of its own, so that only applications that
+// import it have a limiter in their bundle.
+
+import {
+  createLimiter,
+  type Limiter,
+  type LimiterOptions,
+  memoryStore,
+  type Store,
+} from "tidegate";
+import { createSystemClock, FailureAnswers } from "tidegate/internal";
+
+/** The type of {@link localFallback}. Only the client calls it. */
+export type LocalFallback = (
+  clients: number,
+) => (options: Pick<LimiterOptions, "policies" | "defaultPolicy" | "region">) => Limiter;
+
+/**
+ * Lets a client count in its own memory while the service is unavailable, for policies with `onStoreFailure: "local"`.
+ * @example
+ * const limiter = createClient({ url: "http://127.0.0.1:8080", localFallback });
+ */
+export const localFallback: LocalFallback = (clients) => {
+  // One store keeps the counts when the policies change.
+  const store = createFallbackStore(clients);
+  return (options) => createLimiter<string>({ ...options, store });
+};
+
+/**
+ * Created once: after an outage, each settlement asks this store first. It is no STORE_UNAVAILABLE, because the mirror
+ * must not send the settlement again.
+ */
+const NOT_HELD = new Error("the fallback does not hold these units");
+
+/**
+ * Decides as the library does while its shared store is unavailable: by `onStoreFailure`.
+ * @param clients the number by which policies with "local" divide their limits.
+ */
+function createFallbackStore(clients: number): Store {
+  const clock = createSystemClock();
+  const answers = new FailureAnswers(memoryStore({ clock }), clock, () => clients);
+  const store: Store = {
+    decide: (policy, key, cost, consume, priority) =>
+      answers.decide({ policy, key, cost, priority }, consume, 0),
+    run(command) {
+      if (command.kind === "take") return answers.take(command, 0);
+      if (command.kind === "reset") answers.reset(command);
+      const outcome = command.kind === "lease" ? undefined : answers.change(command);
+      if (outcome === undefined) throw NOT_HELD;
+      return outcome;
+    },
+    open: () => () => store,
+    adapts: true,
+    split: (parts) => [parts],
+    ping() {},
+    attach() {},
+    detach() {},
+  };
+  return store;
+}

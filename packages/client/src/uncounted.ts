@@ -1,0 +1,45 @@
+// Decisions that need no count, and so no limiter: those of "allow" and "deny", and the denial of a call that is shed.
+
+import type { CheckRequest, Decision, LimitDescription, PolicyDescription } from "tidegate";
+import { combineDecisions, costOf, createUnlimited } from "tidegate/internal";
+import { countedKey } from "tidegate/validation";
+
+/** Time to retry for a denial without the service, and between two requests for a newer catalog. */
+export const RETRY_MS = 1_000;
+
+type UncountedSource = "fail-open" | "fail-closed" | "overload";
+
+/** Admits a request without a count, and without the numbers of a limit. */
+export function failOpen({ policy = "", key }: CheckRequest): Decision {
+  return { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
+}
+
+/** Decides as if no unit were in use, for "fail-open", or else as if none were left. */
+export function decideUncounted(
+  { name: policy, limits, shadow }: PolicyDescription,
+  request: CheckRequest,
+  source: UncountedSource,
+): Decision {
+  const isOpen = source === "fail-open";
+  const decide = (limit: LimitDescription): Decision => {
+    const cost = costOf(limit, request.cost);
+    // The description may not be that of the request's own limits.
+    const isHard = !limit.soft && limit.algorithm !== "adaptive" && request.limits === undefined;
+    const isNever = isHard && cost > limit.limit;
+    const isDenied = isOpen ? isNever : cost > 0;
+    const allowed = shadow || !isDenied;
+    return {
+      ...failOpen({ policy, key: request.key }),
+      allowed,
+      limitName: limit.name,
+      limit: limit.limit,
+      remaining: isOpen ? limit.limit : 0,
+      retryAfterMs: allowed ? 0 : isNever ? null : RETRY_MS,
+      resetAfterMs: isOpen ? 0 : RETRY_MS,
+      nearLimit: !isOpen,
+      shadow: shadow && isDenied,
+      source,
+    };
+  };
+  return combineDecisions(limits.map(decide));
+}
