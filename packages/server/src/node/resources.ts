@@ -291,7 +291,6 @@ export type BatchResult = v.InferOutput<typeof batchResult>;
 export type PolicyEntry = v.InferOutput<typeof policyEntry>;
 export type PolicyList = v.InferOutput<typeof policyList>;
 export type RecentDenials = v.InferOutput<typeof recentDenials>;
-export type Outcomes = v.InferOutput<typeof outcomes>;
 
 export type KeyCount = v.InferOutput<typeof keyCount>;
 export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;

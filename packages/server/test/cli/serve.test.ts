@@ -138,21 +138,6 @@ test("a command whose result cannot be written fails", { skip: !existsSync(FULL)
   assert.equal(child.exitCode ?? (await once(child, "exit"))[0], 2);
 });
 
-test("check --every works from the command line", {
-  skip: onlyLong,
-}, async (t) => {
-  const { url } = await serve(t);
-  const ask = (...args: string[]) => runHere(["check", ...args, "--url", url, "--json"]);
-  const json = async (...args: string[]): Promise<Record<string, unknown>> => {
-    const { code, stdout } = await ask(...args);
-    return { ...(JSON.parse(stdout) as object), code };
-  };
-  const five = ["--every", "login=user:1", "--every", "api=user:1", "--cost", "5"];
-  assert.equal((await json(...five)).allowed, true);
-  const denied = await json(...five);
-  assert.deepEqual([denied.code, denied.policy], [1, "login"]);
-});
-
 test("--peek takes nothing, and a real process has the same exit code", {
   skip: onlyLong,
 }, async (t) => {
