@@ -1,16 +1,14 @@
 // Keeps the leases of one node: requests units from the store, returns unused ones, and drops the leases of idle keys.
 // One timer serves all leases.
 
-import type { Decision } from "../../decision.ts";
-import { OVERLOADED } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Outcome, Part } from "../../ports/store.ts";
+import type { Outcome } from "../../ports/store.ts";
 import type { LeaseEvent, Telemetry } from "../../ports/telemetry.ts";
-import { type CallKind, Deadline, PendingCall, type Timing } from "../guarded/deadline.ts";
+import type { Timing } from "../guarded/deadline.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
-import type { Lease, LeaseWaiter, SentLeaseRequest, WaitingCheck } from "./lease.ts";
+import type { Lease, LeaseWaiter, SentLeaseRequest } from "./lease.ts";
 import { LeaseRequests } from "./lease-requests.ts";
 import { LeaseTable } from "./lease-table.ts";
 
@@ -18,9 +16,6 @@ import { LeaseTable } from "./lease-table.ts";
 const SWEEP_MS = 250;
 /** Leases summed per step, so that a count does not block the event loop. */
 const LEASES_PER_STEP = 1_000;
-
-/** Checks that may wait for a lease at once. Further ones are shed. */
-const MAX_WAITING = 100_000;
 
 /** Open lease requests from which lists make no new ones. It is a fifth of the calls in flight. */
 const CROWDED = 100;
@@ -40,11 +35,9 @@ export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
   readonly #leases = new LeaseTable();
   readonly #requests: LeaseRequests;
-  /** Deadlines of the checks that wait for a lease, by milliseconds. */
-  readonly #deadlines = new Map<number, Deadline>();
   /** Lease requests in flight, and callbacks to run when there are none. */
   #inFlight = 0;
-  readonly #settling: (() => void)[] = [];
+  readonly #whenIdle: (() => void)[] = [];
   /**
    * Leases whose keys are being reset. Over several connections a request could overtake the reset, which would then
    * clear the debit of the new units.
@@ -103,58 +96,11 @@ export class LeaseKeeper {
     return this.#debts.size < MAX_DEBTS;
   }
 
-  /**
-   * Makes a check wait for the next grant. It is answered at once if the store is unavailable, or if too many
-   * checks wait.
-   */
-  wait(lease: Lease, cost: number): Decision | Promise<Decision> {
-    const { policy, key } = lease;
-    const check = { policy, key, cost, requests: 0 };
-    if (this.#isAway(lease)) return this.#options.store.takeAlone([check]).decision;
-    const call = this.begin(this.#checks, check, check, policy.deadlineMs);
-    if (!call.isOver) this.enqueue(lease, call, policy.deadlineMs);
-    return call.answer;
-  }
-
-  /** Starts a call that waits for the lease of a part. It is shed at once if too many wait. */
-  begin<Request, Answer>(
-    kind: CallKind<Request, Answer>,
-    request: Request,
-    { policy, key }: Part,
-    deadlineMs: number,
-  ): PendingCall<Request, Answer> {
-    const { store, telemetry } = this.#options;
-    let waiting = 0;
-    for (const { pending } of this.#deadlines.values()) waiting += pending;
-    const queue = store.queueOf(policy, key);
-    const call = new PendingCall(this.#deadlineOf(deadlineMs), kind, request, queue);
-    if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
-    else telemetry?.count?.("lease_waits", withoutUnit(policy.name));
-    return call;
-  }
-
   /** Queues a waiter for the next grant, and requests that in time. */
   enqueue(lease: Lease, waiter: LeaseWaiter, deadlineMs: number): void {
     lease.wait(waiter);
     if (!lease.isRequested) this.#request(lease);
     this.#requests.hurry(deadlineMs);
-  }
-
-  readonly #checks: CallKind<WaitingCheck, Decision> = {
-    fallback: (check, error) => this.#options.store.takeAlone([check], error).decision,
-    late: (_check, decision) => {
-      const isTaken = decision.allowed && decision.source === "store";
-      if (isTaken) this.#options.store.reportLate(decision);
-    },
-  };
-
-  #deadlineOf(deadlineMs: number): Deadline {
-    let deadline = this.#deadlines.get(deadlineMs);
-    if (deadline === undefined) {
-      deadline = new Deadline(deadlineMs, this.#options);
-      this.#deadlines.set(deadlineMs, deadline);
-    }
-    return deadline;
   }
 
   /** Returns the held units to the store, before any later call reaches it. */
@@ -196,7 +142,7 @@ export class LeaseKeeper {
 
   /** Finishes all pending requests, then returns all units to the store. */
   async close(): Promise<void> {
-    await this.#settle();
+    await this.#drain();
     this.#cancelSweep?.();
     const now = this.#options.clock.now();
     for (const lease of this.#leases.all()) {
@@ -205,14 +151,14 @@ export class LeaseKeeper {
       if (lease.hasReport(now) && !this.#isAway(lease)) this.#request(lease);
       else this.#forfeit(lease);
     }
-    await this.#settle();
+    await this.#drain();
   }
 
   /** Resolves when no lease request is pending or in flight. */
-  async #settle(): Promise<void> {
+  async #drain(): Promise<void> {
     do {
       this.#requests.flush();
-      if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#settling.push(resolve));
+      if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     } while (this.#inFlight > 0 || this.#requests.size > 0);
   }
 
@@ -231,11 +177,13 @@ export class LeaseKeeper {
     this.#debts.delete(lease);
   }
 
+  /** Adds a lease to the next batch, whatever its state is. */
   #request(lease: Lease): void {
     lease.isRequested = true;
     this.#requests.add(lease, lease.isAwaited ? lease.policy.deadlineMs : undefined);
   }
 
+  /** Sends a batch of lease requests. */
   #send(leases: readonly Lease[]): void {
     const now = this.#options.clock.now();
     for (const lease of leases) {
@@ -280,7 +228,7 @@ export class LeaseKeeper {
 
   #ended(): void {
     this.#inFlight -= 1;
-    if (this.#inFlight === 0) for (const resolve of this.#settling.splice(0)) resolve();
+    if (this.#inFlight === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
   }
 
   #receive(lease: Lease, request: SentLeaseRequest, outcome: Outcome): void {
@@ -293,6 +241,7 @@ export class LeaseKeeper {
       } else
         check.wait(this.#options.store.decide(lease.policy, lease.key, check.request.cost, true));
     }
+    // If the key was reset or its limits changed meanwhile, the rest of the grant goes back.
     if (lease.isDropped) lease.held.setAside();
     else if (lease.debtEndsAt > 0) this.#debts.add(lease);
     else this.#debts.delete(lease);
@@ -309,6 +258,7 @@ export class LeaseKeeper {
     });
   }
 
+  /** Returns the units of expired and idle leases, and drops the idle ones that have nothing left to report. */
   #sweep(): void {
     const now = this.#options.clock.now();
     for (const lease of this.#leases.takeDue(now)) {

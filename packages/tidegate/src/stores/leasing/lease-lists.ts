@@ -11,10 +11,12 @@ import { uncountedOutcome } from "../guarded/failure-answers.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
 import { type Lease, MAX_REQUESTS } from "./lease.ts";
 import type { LeaseKeeper } from "./lease-keeper.ts";
+import type { LeaseWaits } from "./lease-waits.ts";
 
 export interface LeaseListsOptions {
   readonly store: GuardedStore;
   readonly keeper: LeaseKeeper;
+  readonly waits: LeaseWaits;
   readonly clock: Clock;
   /** Whether a cost may be admitted without held units. */
   lends(lease: Lease, cost: number, now: number): boolean;
@@ -103,7 +105,7 @@ export class LeaseLists {
     const first = lacking.find(({ policy, key }) => !store.isAway(policy, key));
     if (first === undefined) return this.#decideAlone(parts);
     const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
-    const call = keeper.begin(this.#lists, parts, first, deadlineMs);
+    const call = this.#options.waits.begin(this.#lists, parts, first, deadlineMs);
     if (!call.isOver) this.#wait(call, lacking, deadlineMs);
     return call.answer;
   }

@@ -12,6 +12,7 @@ import type { GuardedStore } from "../guarded/guarded-store.ts";
 import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
 import { areLeasable, LeaseLists } from "./lease-lists.ts";
+import { LeaseWaits } from "./lease-waits.ts";
 import { Lending } from "./lending.ts";
 
 export interface LeasingStoreOptions extends LeaseKeeperOptions {
@@ -23,6 +24,7 @@ export class LeasingStore implements Store {
   readonly #store: GuardedStore;
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
+  readonly #waits: LeaseWaits;
   readonly #lending: Lending;
   readonly #lists: LeaseLists;
 
@@ -32,10 +34,12 @@ export class LeasingStore implements Store {
     // Leases use steady time: after a step back of the wall clock, a lease could be spent in the next window.
     this.#clock = { now: clock.steady.bind(clock) };
     this.#keeper = new LeaseKeeper({ ...options, clock: this.#clock });
+    this.#waits = new LeaseWaits(this.#keeper, { ...options, clock: this.#clock });
     this.#lending = new Lending(store);
     this.#lists = new LeaseLists({
       store,
       keeper: this.#keeper,
+      waits: this.#waits,
       clock: this.#clock,
       lends: (lease, cost, now) => this.#lends(lease, cost, now),
       decide: (lease, cost, now, demand) =>
@@ -190,7 +194,7 @@ export class LeasingStore implements Store {
       return this.#store.decide(policy, key, cost, true);
     const lease = this.#keeper.leaseOf(policy, key, now);
     lease.demand.requested += cost;
-    return this.#keeper.wait(lease, cost);
+    return this.#waits.wait(lease, cost);
   }
 }
 

@@ -1,5 +1,5 @@
-// Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua: a differential test
-// keeps the two equal, so change both sides.
+// Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua, take.lua and
+// reservations.lua: a differential test keeps them equal, so change both sides.
 
 import { type AdaptiveLimit, adapt, HIGH } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";

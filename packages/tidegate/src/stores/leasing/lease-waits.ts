@@ -1,0 +1,72 @@
+// The calls that wait for a lease: their deadlines, and a bound on their number.
+
+import type { Decision } from "../../decision.ts";
+import { OVERLOADED } from "../../errors.ts";
+import { withoutUnit } from "../../ports/parts.ts";
+import type { Part } from "../../ports/store.ts";
+import { type CallKind, Deadline, PendingCall } from "../guarded/deadline.ts";
+import type { Lease, WaitingCheck } from "./lease.ts";
+import type { LeaseKeeper, LeaseKeeperOptions } from "./lease-keeper.ts";
+
+/** Checks that may wait for a lease at once. Further ones are shed. */
+const MAX_WAITING = 100_000;
+
+export class LeaseWaits {
+  readonly #keeper: LeaseKeeper;
+  readonly #options: LeaseKeeperOptions;
+  /** Deadlines of the checks that wait for a lease, by milliseconds. */
+  readonly #deadlines = new Map<number, Deadline>();
+
+  constructor(keeper: LeaseKeeper, options: LeaseKeeperOptions) {
+    this.#keeper = keeper;
+    this.#options = options;
+  }
+
+  /**
+   * Makes a check wait for the next grant. It is answered at once if the store is unavailable, or if too many
+   * checks wait.
+   */
+  wait(lease: Lease, cost: number): Decision | Promise<Decision> {
+    const { policy, key } = lease;
+    const check = { policy, key, cost, requests: 0 };
+    if (this.#options.store.isAway(policy, key))
+      return this.#options.store.takeAlone([check]).decision;
+    const call = this.begin(this.#checks, check, check, policy.deadlineMs);
+    if (!call.isOver) this.#keeper.enqueue(lease, call, policy.deadlineMs);
+    return call.answer;
+  }
+
+  /** Starts a call that waits for the lease of a part. It is shed at once if too many wait. */
+  begin<Request, Answer>(
+    kind: CallKind<Request, Answer>,
+    request: Request,
+    { policy, key }: Part,
+    deadlineMs: number,
+  ): PendingCall<Request, Answer> {
+    const { store, telemetry } = this.#options;
+    let waiting = 0;
+    for (const { pending } of this.#deadlines.values()) waiting += pending;
+    const queue = store.queueOf(policy, key);
+    const call = new PendingCall(this.#deadlineOf(deadlineMs), kind, request, queue);
+    if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
+    else telemetry?.count?.("lease_waits", withoutUnit(policy.name));
+    return call;
+  }
+
+  readonly #checks: CallKind<WaitingCheck, Decision> = {
+    fallback: (check, error) => this.#options.store.takeAlone([check], error).decision,
+    late: (_check, decision) => {
+      const isTaken = decision.allowed && decision.source === "store";
+      if (isTaken) this.#options.store.reportLate(decision);
+    },
+  };
+
+  #deadlineOf(deadlineMs: number): Deadline {
+    let deadline = this.#deadlines.get(deadlineMs);
+    if (deadline === undefined) {
+      deadline = new Deadline(deadlineMs, this.#options);
+      this.#deadlines.set(deadlineMs, deadline);
+    }
+    return deadline;
+  }
+}
