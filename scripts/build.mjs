@@ -1,10 +1,11 @@
 // `npm run build [FOLDER…]`: compiles packages to their dist/, copies their other files, and writes their README.md.
 // npm pack and npm publish call it (prepack). Each package is compiled against the sources of the others, so the order
-// does not matter. A failed build leaves no dist/ behind.
+// does not matter. A failed build leaves no dist/ behind, and one that is up to date is left alone.
 
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { hashInputs, isBuilt, recordBuild } from "./packing/fingerprint.mjs";
 import { writePackedDocs } from "./packing/packed-docs.mjs";
 import { listPackages } from "./packing/workspaces.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
@@ -18,6 +19,8 @@ if (!given.every((name) => all.includes(name))) {
 }
 ensurePackages();
 for (const name of given.length === 0 ? all : given) {
+  const inputs = hashInputs(`packages/${name}`);
+  if (isBuilt(`packages/${name}`, inputs)) continue;
   const directory = join(root, "packages", name);
   const dist = join(directory, "dist");
   rmSync(dist, { recursive: true, force: true });
@@ -29,6 +32,7 @@ for (const name of given.length === 0 ? all : given) {
     if (/\.(js|css)$/.test(file)) cpSync(join(directory, "src", file), join(dist, file));
   }
   writePackedDocs(`packages/${name}`, process.env);
+  recordBuild(`packages/${name}`, inputs);
 }
 
 function compile(directory) {

@@ -1,14 +1,15 @@
 // `npm run test:outside`: installs other programs into node_modules/.cache, and tests Tidegate with them. Takes the
-// arguments of `npm test`.
+// arguments of `npm test`. `--download` only fetches the programs that `npm test` does not share.
 
+import { availableParallelism } from "node:os";
 import { delimiter, join } from "node:path";
 import { condaDirectory, installCondaProgram } from "./programs/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./programs/go-programs.mjs";
 import { downloadJavaLibrary, javaDirectory } from "./programs/java-libraries.mjs";
 import { ENVOY, installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
-import { ensurePackages } from "./setup/packages.mjs";
-import { endWithNpm, runTests } from "./testing/test-runner.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
+import { endWithNpm, runNode, runTests } from "./testing/test-runner.mjs";
 
 /** Packages of Debian, by program. */
 const DEBIAN = {
@@ -64,10 +65,16 @@ const JAVA = [
   "redis.clients:jedis:8.0.2",
 ];
 
-ensurePackages();
+/** The slowest files start first, so that no core idles at the end. */
+const SLOWEST =
+  "frameworks site install release redis-clients systemd runtimes dashboard first-start image";
+
+const given = process.argv.slice(2);
+const onlyDownloads = given[0] === "--download";
+if (!onlyDownloads) ensurePackages();
 endWithNpm();
 const problem = [
-  downloadPrograms(DEBIAN),
+  onlyDownloads ? undefined : downloadPrograms(DEBIAN),
   ...[...CONDA, ...STORES].map(installCondaProgram),
   ...GO.map(buildGoProgram),
   ...PYTHON.map(installPythonPackage),
@@ -77,6 +84,10 @@ if (problem !== undefined) {
   console.error(`The programs to test with could not be installed: ${problem}.`);
   process.exit(1);
 }
+if (onlyDownloads) process.exit(0);
+// Files that pack a package then find its build up to date, and do not delete it under each other.
+const built = await runNode([join(root, "scripts", "build.mjs")], process.env);
+if (built !== 0) process.exit(built);
 const list = (...directories) => directories.join(delimiter);
 const python = PYTHON.map(pythonDirectory);
 const programs = [
@@ -92,7 +103,7 @@ const env = {
   PYTHONPATH: list(...python),
   CLASSPATH: list(...JAVA.map((library) => join(javaDirectory(library), "*"))),
 };
-// One file at a time: the tests start whole systems.
-const all = ["test/outside/**/*.test.ts"];
-const given = process.argv.slice(2);
-process.exit(await runTests({ parallel: 1, given, all, timeoutMinutes: 30, env }));
+const all = [...SLOWEST.split(" "), "*"].map((name) => `test/outside/**/${name}.test.ts`);
+// Fewer than in `npm test`: each file starts whole systems.
+const parallel = Math.min(availableParallelism() + 1, 6);
+process.exit(await runTests({ parallel, given, all, timeoutMinutes: 30, env }));

@@ -1,21 +1,24 @@
 // `npm test`: installs missing packages, checks types and lint, and runs the tests that need only npm packages and
 // Redis, at a small size. `--fast` runs only the quick tests, which need no Redis. Other arguments (files, or options
 // of Node's test runner) run only those tests, without the checks.
-// `npm run test:long` passes `--long` first: the tests that have a full size, at that size, and the packed packages.
+// `--long` as the first argument runs the tests at their full size, and adds the slow ones and the packed packages.
+// `--seed 42` gives the random tests another seed.
 
-import { readdirSync, readFileSync } from "node:fs";
-import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
-import { endWithNpm, runNode, runTests } from "./testing/test-runner.mjs";
+import { endWithNpm, PARALLEL, runNode, runTests, TESTS } from "./testing/test-runner.mjs";
 
-const TESTS = [
-  "packages/*/test/**/*.test.ts",
-  "test/!(outside|project)/**/*.test.ts",
-  "test/project/!(package)/*.test.ts",
+/** The slowest files start first, so that no core idles at the end. */
+const LONG_TESTS = [
+  "test/behaviour/simulations/*.test.ts",
+  "test/behaviour/integration/differential.test.ts",
+  "test/project/package/*.test.ts",
+  "test/project/docs/*.test.ts",
+  "test/behaviour/**/*.test.ts",
+  "packages/{server,simulator}/test/**/*.test.ts",
+  ...TESTS,
 ];
-const PACKAGE_TESTS = "test/project/package/*.test.ts";
 /** No test of these starts another process. */
 const FAST_TESTS = [
   "packages/{tidegate,quota,schema,simulator}/test/**/*.test.ts",
@@ -35,7 +38,7 @@ if (isFast && given.length > 1) {
   process.exit(2);
 }
 let failed = false;
-if (!isLong && (given.length === 0 || isFast)) {
+if (given.length === 0 || isFast) {
   for (const project of ["tsconfig.json", "tsconfig.dashboard.json"]) {
     failed = !(await step(`Types (${project})`, "typescript/bin/tsc", ["-p", project])) || failed;
   }
@@ -43,11 +46,9 @@ if (!isLong && (given.length === 0 || isFast)) {
     !(await step("Lint and format (biome)", "@biomejs/biome/bin/biome", ["check", "."])) || failed;
   if (failed) console.log("The checks above failed, so this run will fail. The tests run anyway.");
 }
-// Many tests wait for servers, so twice as many files as cores keep the cores busy.
-const parallel = Math.min(2 * availableParallelism(), 8);
-const size = isLong ? { all: longTests(), timeoutMinutes: 20 } : { all: TESTS, timeoutMinutes: 5 };
+const size = isLong ? { all: LONG_TESTS, timeoutMinutes: 20 } : { all: TESTS, timeoutMinutes: 5 };
 const chosen = isFast ? { given: [], all: FAST_TESTS } : { given };
-const status = await runTests({ parallel, ...size, ...chosen, env });
+const status = await runTests({ parallel: PARALLEL, ...size, ...chosen, env });
 const seconds = Math.round(performance.now() / 1_000);
 console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
 if (!isLong)
@@ -55,24 +56,6 @@ if (!isLong)
     "`npm run test:long` runs the skipped tests, and the random ones at their full size.",
   );
 process.exit(status !== 0 ? status : failed ? 1 : 0);
-
-/** Leaves out the files that `npm test` runs whole, unless the arguments select tests. */
-function longTests() {
-  if (given.length > 0) return [...TESTS, PACKAGE_TESTS];
-  const sized = [
-    ...readdirSync(join(root, "packages")).map((name) => `packages/${name}/test`),
-    "test",
-  ]
-    .flatMap((folder) =>
-      readdirSync(join(root, folder), { recursive: true }).map((name) => join(folder, name)),
-    )
-    .filter(
-      (file) =>
-        file.endsWith(".test.ts") &&
-        /from "[^"]*\/size\.ts"/.test(readFileSync(join(root, file), "utf8")),
-    );
-  return [...sized, PACKAGE_TESTS];
-}
 
 function redisEnvironment() {
   if (process.env.TIDEGATE_TEST_WITHOUT_REDIS === "1") {

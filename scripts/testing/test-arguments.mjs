@@ -1,7 +1,16 @@
 // Turns the arguments of `npm test -- ...` into those of Node's test runner: options first, then files.
 
+/** The options of Node for each test file. */
+export const FILE_OPTIONS = [
+  // Node's module.stripTypeScriptTypes, which test/tidy uses.
+  "--disable-warning=ExperimentalWarning",
+  // A failed test may leave a connection open. Its file would never end.
+  "--test-force-exit",
+  `--import=${new URL("blocking-output.mjs", import.meta.url)}`,
+];
+
 const VALUED =
-  /^--test-(name-pattern|skip-pattern|concurrency|timeout|reporter|reporter-destination|shard)$/;
+  /^--test-(name-pattern|skip-pattern|concurrency|timeout|reporter|reporter-destination|shard)$|^--seed$/;
 
 /** Returns the options, then the files: `all` if no file is given. */
 export function testRunnerArguments(given, all) {

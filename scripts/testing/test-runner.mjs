@@ -1,15 +1,25 @@
 // Runs Node's test runner, or another step of the tests, on the pinned Node; passes signals on to it.
 
 import { spawn } from "node:child_process";
-import { constants } from "node:os";
+import { availableParallelism, constants } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { whenOrphaned } from "../setup/orphaned.mjs";
 import { root } from "../setup/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "../setup/pinned-node.mjs";
-import { testRunnerArguments } from "./test-arguments.mjs";
+import { FILE_OPTIONS, testRunnerArguments } from "./test-arguments.mjs";
 
 /** Node's compile cache. Each test file is a process of its own, and starts in two thirds of the time with it. */
 const COMPILED = join(root, "node_modules", ".cache", "compiled");
+
+/** The tests that need only npm packages and Redis. */
+export const TESTS = [
+  "packages/*/test/**/*.test.ts",
+  "test/!(outside|project)/**/*.test.ts",
+  "test/project/!(package)/*.test.ts",
+];
+/** Many tests wait for servers, so twice as many files as cores keep the cores busy. */
+export const PARALLEL = Math.min(2 * availableParallelism(), 8);
 
 let running;
 
@@ -23,27 +33,40 @@ export function endWithNpm() {
 
 /**
  * Runs tests, at most `parallel` files at a time; resolves with the exit code. The summary is printed last.
- * @param given the user's arguments. Without any, `all` runs, and prints a line for each file instead of each test.
+ * @param given the user's arguments. Without any, `all` runs in its order, with a line for each file.
  * @param timeoutMinutes ends a test that hangs. At least 30 times what the slowest test takes on a quiet machine.
  */
 export function runTests({ parallel, given, all, timeoutMinutes, env }) {
-  const reporter = given.length === 0 ? new URL("file-reporter.mjs", import.meta.url) : "spec";
+  if (given.length === 0)
+    return runPlan("run-files.mjs", { patterns: all, parallel, timeoutMinutes }, env);
+  const args = testRunnerArguments(given, all);
+  const seedOption = args.find((one) => one.startsWith("--seed"));
+  const seed = seedOption === undefined ? {} : { TIDEGATE_TEST_SEED: readSeed(seedOption) };
   return runNode(
     [
       SOURCE_CONDITION,
-      // Node's module.stripTypeScriptTypes, which test/tidy uses.
-      "--disable-warning=ExperimentalWarning",
       "--test",
       `--test-concurrency=${parallel}`,
-      `--test-reporter=${reporter}`,
+      "--test-reporter=spec",
       `--test-timeout=${timeoutMinutes * 60_000}`,
-      // A failed test may leave a connection open. Its file would never end.
-      "--test-force-exit",
-      `--import=${new URL("blocking-output.mjs", import.meta.url)}`,
-      ...testRunnerArguments(given, all),
+      ...FILE_OPTIONS,
+      ...args.filter((one) => one !== seedOption),
     ],
-    env,
+    { ...env, ...seed },
   );
+}
+
+function readSeed(option) {
+  const seed = option.slice("--seed=".length);
+  if (/^-?\d{1,10}$/.test(seed)) return seed;
+  console.error(`--seed must be a whole number, such as 42; got ${JSON.stringify(seed)}`);
+  process.exit(2);
+}
+
+/** Runs a program of this folder, which gets the plan as JSON; resolves with the exit code. */
+export function runPlan(program, plan, env) {
+  const file = fileURLToPath(new URL(program, import.meta.url));
+  return runNode([SOURCE_CONDITION, file, JSON.stringify(plan)], env);
 }
 
 /** Runs the pinned Node in the repository; resolves with the exit code. */

@@ -1,4 +1,4 @@
-// `npm run test:long` runs the files that import this one at their full size. `npm test` gives them fewer random
+// `npm run test:long` runs the tests at their full size. `npm test` gives them fewer random
 // cases, and leaves out tests that are slow at any size.
 
 /** Whether tests run at their full size. */

@@ -136,9 +136,10 @@ test("no ignored file is committed", () => {
 });
 
 holds(
-  "only test files ask for the size of the run, because `npm run test:long` finds them by that",
-  files.filter((path) => /(^|\/)test\/.*(?<!\.test)\.ts$/.test(path)),
-  (_path, text) => (text.includes('/size.ts"') ? ["imports size.ts"] : []),
+  "random tests take fast-check with its fixed seed",
+  files.filter((path) => isTypeScript(path) && path !== "test/support/fast-check.ts"),
+  (_path, text) =>
+    /^import .* from "fast-check"/m.test(text) ? ["import test/support/fast-check.ts"] : [],
 );
 
 const referable = { exists, read, scripts: Object.keys(manifestOf(".").scripts ?? {}) };

@@ -309,16 +309,19 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
   const one = fc.record({
     most: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
     words: fc.nat(10),
-    hasUsage: fc.boolean(),
+    // Some servers report a usage without the count of the output.
+    report: fc.constantFrom("whole", "input", "none"),
     ending: fc.constantFrom("close", "break", "cancel", "abort", "unread"),
   });
   const property = fc.asyncProperty(fc.array(one, { maxLength: 5 }), async (calls) => {
     const { call, inUse, reports, timer } = setUp(t, { defaultOutputTokens: 20, onWarning() {} });
-    const run = async ({ most, words, hasUsage, ending }: (typeof calls)[number]) => {
+    const run = async ({ most, words, report, ending }: (typeof calls)[number]) => {
       const { answer, write, writer } = open();
       const abort = new AbortController();
       const response = await call(answer, { max_tokens: most }, CHAT, abort.signal);
-      await write(sse(...Array(words).fill(said("a")), hasUsage ? usage(5, 7 * words) : {}));
+      const input = { choices: [], usage: { prompt_tokens: 5 } };
+      const last = { whole: usage(5, 7 * words), input, none: {} }[report];
+      await write(sse(...Array(words).fill(said("a")), last));
       await timer.advanceMs(0);
       if (ending === "cancel") return response.body!.cancel().then(() => abort.abort());
       if (ending === "abort") abort.abort();
@@ -328,7 +331,8 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
     await Promise.all(calls.map(run));
     await timer.advanceMs(0);
     const output = calls.reduce(
-      (sum, { most = 20, words, hasUsage }) => sum + Math.max(7 * words, hasUsage ? 0 : most),
+      (sum, { most = 20, words, report }) =>
+        sum + Math.max(7 * words, report === "whole" ? 0 : most),
       0,
     );
     const used = await inUse();

@@ -12,7 +12,7 @@ import { createWorlds } from "./worlds.ts";
 const HISTORIES: Record<string, number> = {
   local: sized(400, 30),
   "central-slots": sized(100, 8),
-  "central-redis": sized(100, 4),
+  "central-redis": sized(100, 8),
 };
 
 let server: RedisServer | undefined;

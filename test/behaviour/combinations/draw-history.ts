@@ -9,10 +9,11 @@ import type {
   OverrideOptions,
   PolicyOptions,
 } from "tidegate";
-import { createSeededRandom } from "../../support/seeded-random.ts";
+import { createSeededRandom, type SeededRandom } from "../../support/seeded-random.ts";
 import {
   drawLimits,
   drawOverride,
+  drawPlainPolicy,
   drawPolicy,
   drawThrottle,
   type Features,
@@ -95,6 +96,31 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   for (const policy of Object.keys(policies))
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, door: 0 });
   return { policies, steps, isExact: !changesRules && !hasShare };
+}
+
+/** Checks and lists of plain policies, which histories with features hardly ever have. */
+export function drawPlainHistory(seed: number): History {
+  const random = createSeededRandom(seed);
+  const policies = { api: drawPlainPolicy({ random }), web: drawPlainPolicy({ random }) };
+  const steps = Array.from({ length: STEPS }, () => drawPlainAction(random));
+  return {
+    policies,
+    steps: steps.map((one) => ({ ...one, door: random.below(60) })),
+    isExact: true,
+  };
+}
+
+function drawPlainAction(random: SeededRandom): Action {
+  const request = (): Request => ({
+    policy: random.pick(["api", "web"]),
+    key: random.pick(KEYS),
+    cost: random.pick([1, 1, 2, 3, 5]),
+  });
+  const kind = random.pick(["check", "check", "check", "peek", "peek", "pause"] as const);
+  if (kind === "pause") return { kind, ms: random.pick([1_000, 4_000, 11_000]) };
+  if (kind === "peek") return { kind, request: request() };
+  const requests = Array.from({ length: random.between(1, 3) }, request);
+  return { kind, requests, obeys: oneIn({ random }, 4) };
 }
 
 class Drawer {

@@ -154,3 +154,9 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
     ...(features.hasBlockFor && !oneIn(features, 4) && { blockFor: random.pick(["3s", "12s"]) }),
   };
 }
+
+/** One bucket or one window, and no feature. Redis has paths of their own for such policies. */
+export function drawPlainPolicy({ random }: Pick<Features, "random">): PolicyOptions {
+  const name = random.pick(["burst", "daily"] as const);
+  return { limits: [{ ...LIMITS[name](random.between(2, 6)), name }] };
+}

@@ -16,7 +16,7 @@ import { START_MS } from "./draw-history.ts";
 import type { World, WorldKind } from "./world.ts";
 
 /** A store, and a function that waits until it has answered every call. */
-interface Backend extends Pick<World, "loseSettlement"> {
+interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
   readonly store: Store | undefined;
   readonly idle: () => Promise<void>;
 }
@@ -69,7 +69,11 @@ export function inRedis(server: () => RedisServer) {
         await settled();
       } while (inFlight.size > 0);
     }
-    return { store, idle };
+    async function countWrites() {
+      const info = await send(() => server().client.info("persistence"));
+      return Number(/rdb_changes_since_last_save:(\d+)/.exec(info)![1]);
+    }
+    return { store, idle, countWrites };
   };
 }
 
@@ -95,7 +99,7 @@ export function libraryWorld(
 ): WorldKind {
   async function open(...[policies, seed]: Parameters<WorldKind["open"]>) {
     const clock = manualClock(1_000 * START_MS);
-    const { store, idle, loseSettlement } = await openBackend(clock);
+    const { store, idle, loseSettlement, countWrites } = await openBackend(clock);
     const timer = createManualTimer(clock, idle);
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
     const limiters = connect(names).map((transport, index) => {
@@ -135,6 +139,7 @@ export function libraryWorld(
       pass: timer.advanceMs,
       finish,
       loseSettlement,
+      countWrites,
       async change({ policy, options }) {
         for (const limiter of limiters) limiter.setPolicy(policy, options);
       },

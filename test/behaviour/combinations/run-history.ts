@@ -2,7 +2,14 @@
 
 import assert from "node:assert/strict";
 import type { Cost, Held } from "tidegate";
-import { type Ask, drawHistory, type History, type Request, type Step } from "./draw-history.ts";
+import {
+  type Ask,
+  drawHistory,
+  drawPlainHistory,
+  type History,
+  type Request,
+  type Step,
+} from "./draw-history.ts";
 import { type Answer, type Hold, Model } from "./model.ts";
 import { CALLS } from "./model-limits.ts";
 import type { Door, World, WorldKind } from "./world.ts";
@@ -27,7 +34,16 @@ interface Open {
 
 /** Returns undefined if the history keeps all promises; otherwise its steps, the fault and the command to replay it. */
 export async function findFault(name: string, kind: WorldKind, seed: number) {
-  const history = drawHistory(seed, kind.coordination);
+  const fault = await runHistory(drawHistory(seed, kind.coordination), kind, seed);
+  // A service needs the plans of the other histories for its gates.
+  const hasPlain = kind.canWait && seed % 4 === 1;
+  const lines =
+    fault ?? (hasPlain ? await runHistory(drawPlainHistory(seed), kind, seed) : undefined);
+  return lines && [...lines, `Replay: npm run combinations -- 1 ${name} ${seed}`].join("\n");
+}
+
+/** Returns the steps up to a fault, and the fault; undefined if there is none. */
+async function runHistory(history: History, kind: WorldKind, seed: number) {
   const lines = [JSON.stringify(history.policies)];
   const run = async (steps: readonly Step[]) => {
     const world = await kind.open(history.policies, seed);
@@ -50,8 +66,7 @@ export async function findFault(name: string, kind: WorldKind, seed: number) {
     assert.ok(at < 0, `a look changed an answer from ${unseen.answers[at]} to ${answers[at]}`);
     return undefined;
   } catch (error) {
-    const replay = `Replay: npm run combinations -- 1 ${name} ${seed}`;
-    return [...lines, String(error).replaceAll(/\s+/g, " "), replay].join("\n");
+    return [...lines, String(error).replaceAll(/\s+/g, " ")];
   }
 }
 
@@ -96,7 +111,7 @@ class Runner {
       this.#model.policies[step.policy] = step.options;
       this.#setCandidate();
     } else if ("back" in step) await this.#useHeld(step);
-    else if (isLook(step)) return this.#look(step.kind, step.request);
+    else if (isLook(step)) return this.#lookWithoutWrite(step.kind, step.request);
     else await this.#changeKey(step.kind, step.request);
     const { coordination } = this.#kind;
     if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind))
@@ -278,6 +293,13 @@ class Runner {
     const isSame = hold.taken.length === this.#model.targetsOf(hold.requests).length;
     const isAlive = this.#world.nowMs() + CALM_MS.central < hold.endMs;
     return isSame && isAlive && tried !== undefined && this.#model.isUnchanged(hold);
+  }
+
+  /** The model notices a write only if it changes a later answer. Most do so only after a step of the clock. */
+  async #lookWithoutWrite(kind: string, request: Request): Promise<void> {
+    const before = await this.#world.countWrites?.();
+    await this.#look(kind, request);
+    assert.equal(await this.#world.countWrites?.(), before, "a look wrote to Redis");
   }
 
   async #look(kind: string, request: Request): Promise<void> {

@@ -34,6 +34,8 @@ export interface World {
   finish<Result>(call: Promise<Result>): Promise<Result>;
   /** Makes the store lose the next settlement. Resolves when another one arrives. */
   loseSettlement?: (() => Promise<void>) | undefined;
+  /** Returns the number of writes to Redis so far. */
+  countWrites?: (() => Promise<number>) | undefined;
   change(change: Change): Promise<void>;
   close(): Promise<void>;
 }

@@ -1,0 +1,23 @@
+# Looks for faults with fresh seeds. It gates no commit: the log of a failure says how to replay and keep its seed.
+name: Explore
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  explore:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: node:24-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: npm run explore -- 60

@@ -1,0 +1,18 @@
+// Finds the test files whose cases depend on the seed of test/support/seed.ts.
+
+import { globSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+/** Returns the files that use the seed or assert a property, themselves or in a helper. */
+export function findRandomTests(patterns) {
+  return globSync(patterns).filter((file) => isRandom(file, new Set()));
+}
+
+function isRandom(file, seen) {
+  if (seen.has(file) || /\bsrc\b|fast-check\.ts$/.test(file)) return false;
+  seen.add(file);
+  const text = readFileSync(file, "utf8");
+  if (/\/seed\.ts"|\bfc\.(assert|check|sample)\(/.test(text)) return true;
+  const imports = text.matchAll(/^(?:import (?!type).*|\}) from "(\.[^"]+\.ts)";$/gm);
+  return imports.some(([, path]) => isRandom(join(dirname(file), path), seen));
+}

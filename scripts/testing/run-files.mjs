@@ -1,0 +1,13 @@
+// Runs test files side by side, each in a process of its own, and in the order of the plan. `node --test` would sort
+// them by name, so that a slow file could start last. Runs on the pinned Node; test-runner.mjs passes the plan.
+
+import { globSync } from "node:fs";
+import { runPool } from "./pool.mjs";
+
+const { patterns, ...options } = JSON.parse(process.argv[2]);
+const files = new Set(patterns.flatMap((pattern) => globSync(pattern).sort()));
+const failures = await runPool(
+  files.values().map((file) => ({ file })),
+  options,
+);
+process.exit(failures.length === 0 ? 0 : 1);

@@ -1,0 +1,36 @@
+// Runs each random test again with the seeds that have failed it. `npm run explore` prints the entries of the list.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { ROOT, read } from "../../tidy/repository-files.ts";
+
+interface FailedSeed {
+  readonly file: string;
+  readonly test: string;
+  readonly seed: number;
+  /** Whether it has failed at the full size. */
+  readonly long: boolean;
+}
+
+const FAILED: FailedSeed[] = JSON.parse(read("test/fixtures/failed-seeds.json"));
+
+for (const { file, test: name, seed, long } of FAILED) {
+  test(`seed ${seed}: ${name}`, { skip: (long && onlyLong) || withoutRedis }, async () => {
+    const escaped = name.replace(/[^\w ]/g, "\\$&");
+    const options = [
+      ...(long ? ["--long"] : []),
+      `--seed=${seed}`,
+      `--test-name-pattern=^${escaped}$`,
+    ];
+    const args = ["scripts/test.mjs", ...options, file];
+    const env = { ...process.env, FORCE_COLOR: "0" };
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env }).catch(
+      (error) => assert.fail(error.stdout + error.stderr),
+    );
+    assert.ok(stdout.includes(`✔ ${name} (`), `${file} has no test of this name:\n${stdout}`);
+  });
+}
