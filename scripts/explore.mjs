@@ -1,5 +1,5 @@
-// `npm run explore -- [MINUTES] [FILE…]`: runs the random tests with fresh seeds, for ten minutes by default. Prints how
-// to replay and to keep each failure. All other commands use fixed seeds.
+// `npm run explore -- [MINUTES] [FILE…]`: runs the random tests with fresh seeds, for ten minutes by default. Prints
+// how to replay and to keep each failure. All other commands use fixed seeds.
 
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages } from "./setup/packages.mjs";

@@ -5,25 +5,9 @@ import type { Decision, Store } from "tidegate";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import type { Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
+import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
 import type { History, Step } from "./histories.ts";
-
-/** Selects one of the edges of a kind, and a place before, at or after it. */
-interface Aim<Kind> {
-  readonly kind: Kind;
-  readonly pick: number;
-  readonly offset: number;
-}
-
-/** The edges depend on the state of the key, so they are found while the history runs. */
-export interface Aims {
-  readonly time: Aim<"reported" | "window" | "since" | "beyond"> | undefined;
-  readonly cost: Aim<"left" | "size"> | undefined;
-  /** For the further parts of a list. */
-  readonly others: Aim<"left"> | undefined;
-  /** Whether looks at the step's keys follow it. */
-  readonly looks: boolean;
-}
 
 /** The times for which the steps keep leases, ids and reservations, and the times of their blocks. */
 const RECORD_SPANS_US = [4e6, 5e6, 10e6, 10e6, 60e6, 1e3, 1e4, 1e5, 1e6];

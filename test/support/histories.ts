@@ -18,7 +18,7 @@ import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/po
 import type { PolicyOptions } from "../../packages/tidegate/src/policy/policy-options.ts";
 import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
-import type { Aims } from "./edges.ts";
+import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
 
 /** One step of a history. */
