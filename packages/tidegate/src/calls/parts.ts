@@ -59,7 +59,7 @@ export class PartList {
   get isCurrent(): boolean {
     const { entries } = this.context;
     const isSame = ({ request, entry, target }: Resolved) => {
-      if (!entry.overrides?.size) return true;
+      if (target.override === undefined && !entry.overrides?.size) return true;
       const now = entries.target(entry, request);
       return now.limits === target.limits && (now.fixed ?? target.fixed) === undefined;
     };
