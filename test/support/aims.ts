@@ -10,6 +10,8 @@ interface Aim<Kind> {
 /** The edges depend on the state of the key, so they are found while the history runs. */
 export interface Aims {
   readonly time: Aim<"reported" | "window" | "since" | "beyond"> | undefined;
+  /** Replaces the step by a retry of the latest one with an id, at the end of its record. */
+  readonly retry: Aim<"end"> | undefined;
   readonly cost: Aim<"left" | "size"> | undefined;
   /** For the further parts of a list. */
   readonly others: Aim<"left"> | undefined;

@@ -7,10 +7,12 @@ import type { Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
-import type { History, Step } from "./histories.ts";
+import type { Act, History, Step } from "./histories.ts";
 
 /** The times for which the steps keep leases, ids and reservations, and the times of their blocks. */
 const RECORD_SPANS_US = [4e6, 5e6, 10e6, 10e6, 60e6, 1e3, 1e4, 1e5, 1e6];
+/** The ttl of the record that an act leaves. */
+const RECORD_US: Partial<Record<Act, number>> = { named: 5e6, reserve: 10e6, hold: 10e6 };
 /** A bucket may take a century to fill. Several such pauses would leave the range of exact numbers. */
 const LONGEST_GAP_US = 400 * 86_400e6;
 
@@ -26,6 +28,7 @@ function aimArbitrary<const Kind>(...kinds: Kind[]) {
 
 const aimsArbitrary: fc.Arbitrary<Aims> = fc.record({
   time: aimArbitrary("reported", "reported", "reported", "window", "since", "since", "beyond"),
+  retry: aimArbitrary("end"),
   cost: aimArbitrary("left", "left", "left", "size"),
   others: aimArbitrary("left"),
   looks: fc.constantFrom(false, false, true),
@@ -52,6 +55,7 @@ export class EdgeFinder {
   readonly #clock: ManualClock;
   /** The instants of the steps so far, the latest first. */
   readonly #instants: number[];
+  #recorded: { readonly step: Step; readonly endUs: number } | undefined;
 
   constructor(history: History, store: Store, clock: ManualClock) {
     this.#history = history;
@@ -61,7 +65,20 @@ export class EdgeFinder {
   }
 
   /** Sets the clock to the instant of a step. Returns the step with the costs at which it aims. */
-  goTo(step: Step): Step {
+  goTo(drawn: Step): Step {
+    const [recorded, retry] = [this.#recorded, drawn.aims?.retry];
+    if (recorded !== undefined && retry !== undefined) {
+      this.#recorded = undefined;
+      this.#clock.setUs(recorded.endUs + retry.offset);
+      return recorded.step;
+    }
+    const step = this.#aim(drawn);
+    const ttlUs = RECORD_US[step.act];
+    if (ttlUs !== undefined) this.#recorded = { step, endUs: this.#clock.now() + ttlUs };
+    return step;
+  }
+
+  #aim(step: Step): Step {
     const { time, cost, others } = step.aims ?? {};
     const { policies, other } = this.#history;
     const policy = policies[step.policy]!;
