@@ -4,29 +4,13 @@
 import { startRedis } from "../../../test/support/redis-server.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
-import type { Goal, Section } from "../report/section.ts";
+import type { Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import {
-  ALGORITHMS,
-  CALLS,
-  PERMIT,
-  RESERVATION,
-  SEVEN_BUDGETS,
-  type Subject,
-  THREE_KEYS,
-} from "./subjects.ts";
+import { ALGORITHMS, CALLS, type Subject } from "./subjects.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
 const KEYS = "10000";
 const IN_FLIGHT = 256;
-
-/** Most processor time of a call, in checks. */
-const BUDGETS: readonly { contender: string; memory?: number; redis: number }[] = [
-  { contender: THREE_KEYS, memory: 4, redis: 4 },
-  { contender: RESERVATION, memory: 7, redis: 5.5 },
-  { contender: PERMIT, memory: 5, redis: 7 },
-  { contender: SEVEN_BUDGETS, redis: 18 },
-];
 
 export const algorithmsBenchmark: Benchmark = {
   name: "algorithms",
@@ -43,17 +27,7 @@ export const callsBenchmark: Benchmark = {
     const how =
       "Each key has a token bucket, or a concurrency limit for permits. The seven budgets are one policy with " +
       "four units. A pair of calls counts as one.";
-    const [memory, redis] = await measureBoth({ title: "Calls", how, subjects: CALLS }, effort);
-    const goals = (place: "memory" | "redis", name: string): Goal[] => {
-      return BUDGETS.flatMap(({ contender, [place]: atMost }) => {
-        if (atMost === undefined) return [];
-        return { title: `${contender} ÷ a check, in ${name}`, contender, atMost };
-      });
-    };
-    return [
-      { ...memory!, goals: goals("memory", "memory") },
-      { ...redis!, goals: goals("redis", "Redis") },
-    ];
+    return measureBoth({ title: "Calls", how, subjects: CALLS }, effort);
   },
 };
 

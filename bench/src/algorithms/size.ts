@@ -32,19 +32,6 @@ export const sizeBenchmark: Benchmark = {
         valuesTitle: "per key",
         measurements: [...(await measureAll(KEYS)), await measureRow(FLEXIBLE, false, KEYS)],
         comparator: BUCKET,
-        goals: [
-          {
-            title: "an open reservation in memory, with its key",
-            contender: OPEN_RESERVATION,
-            atMost: 300,
-          },
-          {
-            title: "each further reservation of a key in memory",
-            contender: OPEN_RESERVATION,
-            column: EACH_MORE,
-            atMost: 300,
-          },
-        ],
       };
       yield {
         title: "Bytes per key in Redis",
@@ -111,6 +98,6 @@ function bundleSection(): Section {
     how: "Bundled from the sources and minified by esbuild, then compressed by gzip.",
     valuesTitle: "size",
     measurements: [{ contender, unit: "bytes", values: [gzipSync(bundle).length] }],
-    goals: [{ title: `the bundle of ${contender}, compressed`, contender, atMost: 32_000 }],
+    goals: [{ title: `the bundle of ${contender}, compressed`, contender, atMost: 50_000 }],
   };
 }

@@ -37,10 +37,6 @@ const SLIDING = slidingWindow({ limit: MOST, window: "1d" });
 const CALENDAR = calendarWindow({ limit: MOST, per: "month" });
 
 export const FLEXIBLE = "rate-limiter-flexible";
-export const THREE_KEYS = "three keys as one";
-export const RESERVATION = "reserve and settle";
-export const PERMIT = "permit and release";
-export const SEVEN_BUDGETS = "reserve and settle over seven budgets";
 export const OPEN_RESERVATION = "open reservation";
 
 const check = (limiter: Limiter, key: string) => limiter.check({ policy: "api", key });
@@ -107,7 +103,7 @@ const BUDGETS = [
 export const CALLS: readonly Subject[] = [
   { name: "a check", policies: { api: QUICK_BUCKET }, ask: check },
   {
-    name: THREE_KEYS,
+    name: "three keys as one",
     policies: { a: QUICK_BUCKET, b: QUICK_BUCKET, c: QUICK_BUCKET },
     ask: (limiter, key) => {
       return limiter.check([
@@ -118,7 +114,7 @@ export const CALLS: readonly Subject[] = [
     },
   },
   {
-    name: RESERVATION,
+    name: "reserve and settle",
     policies: { api: QUICK_BUCKET },
     async ask(limiter, key) {
       const reservation = await limiter.reserve({ policy: "api", key, cost: 10 }, { ttl: "5s" });
@@ -126,7 +122,7 @@ export const CALLS: readonly Subject[] = [
     },
   },
   {
-    name: PERMIT,
+    name: "permit and release",
     policies: { api: { limits: [concurrency({ limit: 100, ttl: "30s" })] } },
     async ask(limiter, key) {
       return {
@@ -135,7 +131,7 @@ export const CALLS: readonly Subject[] = [
     },
   },
   {
-    name: SEVEN_BUDGETS,
+    name: "reserve and settle over seven budgets",
     policies: { api: { limits: BUDGETS } },
     async ask(limiter, key) {
       const cost = { input: 1_200, output: 1_000, microdollars: 830 };

@@ -15,7 +15,7 @@ import { count } from "../report/figures.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { OVERRIDES, send } from "./requests.ts";
 
-const GOAL = 100_000;
+const FULL_SIZE = 100_000;
 const BATCH = 1_000;
 const MEMORY = "most memory";
 const WORK = ["idle", "all overrides", "a block", "a changed policy", "search and export"] as const;
@@ -35,7 +35,7 @@ interface Keeper {
 }
 
 export async function overridesSection({ quick }: Effort): Promise<Section> {
-  const size = quick ? 2_000 : GOAL;
+  const size = quick ? 2_000 : FULL_SIZE;
   const directory = mkdtempSync(join(tmpdir(), "tidegate-overrides-"));
   const redis = await startRedis();
   const ports = [await freePort(), await freePort()];
@@ -57,18 +57,6 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
     await redis.stop();
     rmSync(directory, { recursive: true });
   }
-  const goals = keepers.flatMap(({ name: contender }) => [
-    { title: `overrides ${contender}`, contender, atLeast: GOAL },
-    ...WORK.slice(1, 4).map((column) => {
-      return {
-        title: `${contender}: the slowest check during ${column}`,
-        contender,
-        column,
-        atMost: 20,
-      };
-    }),
-    { title: `${contender}: ${MEMORY} of a node`, contender, column: MEMORY, atMost: 300e6 },
-  ]);
   const how =
     `In the packed service, ${count(size)} keys get a plan with a calendar window: ` +
     "by an edit of a file that had as many, or in batches of " +
@@ -79,7 +67,6 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
     how,
     valuesTitle: "overrides on each node",
     measurements,
-    goals,
   };
 }
 

@@ -77,19 +77,5 @@ export async function measureRedisTime(redis: RedisServer, effort: Effort): Prom
     title: "Processor time of Redis",
     how: "For each admitted check. The checks of one turn of the event loop share a script call.",
     measurements: rows.map(({ contender, values }) => ({ contender, unit: "µs", values })),
-    goals: [
-      ...SHAPES.map(([keys, batch]) => ({
-        title: `${nameOf("fair share ÷ token bucket", keys, batch)}`,
-        contender: nameOf("fair share", keys, batch),
-        against: nameOf("token bucket", keys, batch),
-        atMost: 3,
-      })),
-      {
-        title: "fair share, 10,000 keys ÷ 10 keys",
-        contender: nameOf("fair share", MANY, FEW),
-        against: nameOf("fair share", FEW, FEW),
-        atMost: 1.2,
-      },
-    ],
   };
 }

@@ -6,10 +6,33 @@ import { judge, type Section } from "../report/section.ts";
 /** Goals that a run cannot measure, and the reasons. */
 const UNMEASURED = [
   [
-    "speed of a plain check and of unary gRPC ÷ an earlier commit",
-    "≥ 0.95 ×",
-    "for each change, by `npm run bench -- against`",
+    "checks a second in Redis ÷ rate-limiter-flexible: 1, 4 and 64 in flight; a Cluster",
+    "≥ 0.85, 0.9, 2; 1 ×",
+    "in part, in the tables",
   ],
+  ["the same with two limits", "≥ 1.1, 1.4, 3.5; 1.6 ×", "no benchmark yet"],
+  [
+    "Redis' instructions for a check ÷ rate-limiter-flexible: bucket, sliding window, two limits",
+    "≤ 1.8, 1.8, 2 ×",
+    "no benchmark yet",
+  ],
+  [
+    "Redis' instructions: a check of a sliding log; reserve and settle",
+    "≤ 230,000; 500,000",
+    "no benchmark yet",
+  ],
+  ["a key under gossip, on each of three nodes", "≤ 500 bytes", "no benchmark yet"],
+  [
+    "speed of a check in memory, of unary gRPC and of the start ÷ an earlier commit",
+    "≥ 0.95 ×",
+    "by `npm run bench -- against`",
+  ],
+  [
+    "speed of HTTP, Envoy's door and a gate ÷ an earlier commit",
+    "≥ 0.95 ×",
+    "by `npm run bench -- doors`",
+  ],
+  ["the bundle of the client, compressed", "≤ 30,000 bytes", "by a test"],
 ];
 
 /** Returns the page. */
@@ -20,7 +43,6 @@ export function goalsPage(sections: readonly Section[], origin: string): string 
     `Which goals of speed and size does Tidegate meet? All figures are ${origin}. ` +
       "The [tables](tables.md) describe each method.",
     "## Goals",
-    "Ratios of calls and doors compare processor time.",
     table(
       ["work", "goal", "measured", "result"],
       [...goals.map(verdictRow), ...UNMEASURED.map((row) => [...row, "not measured"])],

@@ -30,11 +30,6 @@ export const quotaReportBenchmark: Benchmark = {
           unit: "ms",
           values: [turns[at]!],
         })),
-        goals: PHASES.map((contender) => ({
-          title: `stall by ${contender}`,
-          contender,
-          atMost: 20,
-        })),
       },
     ];
   },

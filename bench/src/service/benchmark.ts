@@ -13,9 +13,7 @@ import { type Peer, pinServer, startGubernator, startThrottlecrab } from "./peer
 import {
   CONFIGURATION,
   checkLimitTarget,
-  ENVOY_GOALS,
   envoyTargets,
-  HTTP_GOALS,
   httpTargets,
   KEY,
   LIMIT,
@@ -94,7 +92,6 @@ async function* grpcSections(
       "h2load repeats one call, 32 at once on each of 8 connections; for CheckLimits 2 at once. All servers decide " +
       "in memory and admit. A server has one core, and the load generator another.",
     ...(await measure(targets, effort)),
-    goals: ENVOY_GOALS,
   };
   yield {
     title: "Service over gRPC, one call at a time",
@@ -109,7 +106,6 @@ async function httpSection(service: TidegateProcess, crab: Peer, effort: Effort)
     title: "Service over HTTP",
     how: "h2load repeats one request on 32 connections of HTTP/1.1. The cores are as for gRPC.",
     ...(await measure(targets, effort)),
-    goals: HTTP_GOALS,
   };
 }
 

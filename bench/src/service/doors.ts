@@ -1,15 +1,13 @@
-// `npm run bench -- doors [PATH]`: the processor time of one request through each door, with all goals in one table.
+// `npm run bench -- doors [PATH]`: the processor time of one request through each door, beside that of another checkout.
 
 import type { Benchmark } from "../benchmark.ts";
-import { CHECK_LIMIT } from "./names.ts";
+import type { Goal } from "../report/section.ts";
 import { startThrottlecrab } from "./peers.ts";
 import {
+  CPU,
   checkLimitTarget,
   checkoutsOf,
-  cpuGoal,
-  ENVOY_GOALS,
   envoyTargets,
-  HTTP_GOALS,
   httpTargets,
   measure,
   startCheckout,
@@ -17,21 +15,21 @@ import {
   throttlecrabHttpTarget,
 } from "./targets.ts";
 
+function noSlower(contender: string, against: string): Goal {
+  const title = `${contender} ÷ the other checkout's`;
+  return { title, contender, against, column: CPU, atMost: 1 / 0.95 };
+}
+
 /** @param other path of a checkout whose doors are measured in the same run. */
 export function createDoorsBenchmark(other?: string): Benchmark {
   const checkouts = checkoutsOf(other);
-  const goals = [...ENVOY_GOALS, ...HTTP_GOALS];
-  for (const [, suffix] of checkouts.slice(1)) {
-    goals.unshift(
-      cpuGoal("`CheckLimit` ÷ the other checkout's", [CHECK_LIMIT, CHECK_LIMIT + suffix], 1.05),
-    );
-  }
   return {
     name: "doors",
     async *run(effort) {
       const crab = await startThrottlecrab("http");
       const servers: { stop(): Promise<void> }[] = [crab];
       const targets: Target[] = [];
+      const goals: Goal[] = [];
       try {
         for (const [checkout, suffix] of checkouts) {
           const service = await startCheckout(checkout);
@@ -42,6 +40,7 @@ export function createDoorsBenchmark(other?: string): Benchmark {
             ...httpTargets(service),
           ];
           for (const [name, , load] of own) targets.push([name + suffix, service, load]);
+          if (suffix !== "") goals.push(...own.map(([name]) => noSlower(name, name + suffix)));
         }
         yield {
           title: "The doors of the service",

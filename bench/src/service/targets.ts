@@ -1,4 +1,4 @@
-// The requests for each door of the service, their goals, and how the benchmarks measure them.
+// The requests for each door of the service, and how the benchmarks measure them.
 
 import { fileURLToPath } from "node:url";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
@@ -6,7 +6,7 @@ import { describeCheckout, HERE } from "../against/checkout.ts";
 import type { Effort } from "../benchmark.ts";
 import { encodeFields } from "../grpc/messages.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
-import type { Goal, Measurement } from "../report/section.ts";
+import type { Measurement } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { grpcLoad, httpLoad, type Load } from "./loads.ts";
 import { CHECK_LIMIT, ENVOY_ONE, ENVOY_THREE, GATE, HTTP_CHECK, THROTTLECRAB } from "./names.ts";
@@ -22,19 +22,10 @@ gates: { web: { policy: a, key: address } }
 envoy: { domains: { edge: { descriptors: [{ key: a, policy: a }, { key: b, policy: b }, { key: c, policy: c }] } } }
 `;
 export const MANY = { connections: 8, streams: 32 };
-const CPU = "server CPU per request";
+export const CPU = "server CPU per request";
 
 /** A contender: its name, its server and its load. */
 export type Target = readonly [string, { readonly pid: number }, Load];
-
-export const ENVOY_GOALS = [
-  cpuGoal("Envoy, one descriptor ÷ `CheckLimit`", [ENVOY_ONE, CHECK_LIMIT], 1.4),
-  cpuGoal("Envoy, three descriptors ÷ `CheckLimit`", [ENVOY_THREE, CHECK_LIMIT], 2.5),
-];
-export const HTTP_GOALS = [
-  cpuGoal("HTTP `/v1/check` ÷ throttlecrab", [HTTP_CHECK, THROTTLECRAB], 1.3),
-  cpuGoal("HTTP gate ÷ throttlecrab", [GATE, THROTTLECRAB], 1.2),
-];
 
 /** Returns this checkout and perhaps another one, each with the end of its contenders' names. */
 export function checkoutsOf(other: string | undefined): [checkout: string, suffix: string][] {
@@ -85,14 +76,6 @@ export function httpTargets(service: TidegateProcess): Target[] {
 export function throttlecrabHttpTarget(crab: Peer): Target {
   const throttle = { key: KEY, max_burst: LIMIT, count_per_period: LIMIT, period: 1, quantity: 1 };
   return [THROTTLECRAB, crab, httpLoad(crab.port, "/throttle", throttle)];
-}
-
-export function cpuGoal(
-  title: string,
-  [contender, against]: [string, string],
-  atMost: number,
-): Goal {
-  return { title, contender, against, column: CPU, atMost };
 }
 
 /** Measures the targets in turn, in the other direction every other round. The first one is the comparator. */

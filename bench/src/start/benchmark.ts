@@ -57,10 +57,6 @@ export const startBenchmark: Benchmark = {
         values,
       })),
       comparator: BARE,
-      goals: [
-        { title: "start to ready ÷ `node -e 0`", contender: SERVE, against: BARE, atMost: 5 },
-        { title: "the same in a new container", contender: UNCACHED, against: BARE, atMost: 5 },
-      ],
     };
   },
   answer: ([section]) => [

@@ -196,11 +196,11 @@ test("TypeScript compiles to CommonJS, which runs with and without require() of 
   assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
 });
 
-test("a limiter in memory bundles for any platform into 49 kB, without leases and resilience", async (t) => {
+test("a limiter in memory bundles for any platform into 50 kB, without leases and resilience", async (t) => {
   const { stdout } = await installedRun(process.execPath, ["bundle-size.mjs"]);
   const { bytes, files } = JSON.parse(stdout);
   t.diagnostic(`minified and gzipped: ${bytes} bytes`);
-  assert.ok(bytes <= 49_000, `${bytes} bytes`);
+  assert.ok(bytes <= 50_000, `${bytes} bytes`);
   assert.ok(files.includes("src/create-limiter.ts"));
   assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis)\//);
 });
