@@ -1,4 +1,4 @@
-// `npm run bench -- doors [PATH]`: the processor time of one request through each door, beside that of another checkout.
+// `npm run bench -- doors [PATH]`: the processor time of one request through each door, here and in that checkout.
 
 import type { Benchmark } from "../benchmark.ts";
 import type { Goal } from "../report/section.ts";
