@@ -24,6 +24,9 @@ export function listOf<Item>(item: v.GenericSchema<unknown, Item>, description?:
 
 export const text = (description?: string) => about(v.string(), description);
 
+/** An optional text in a query string. */
+export const parameter = (description: string) => v.optional(text(description));
+
 export const flag = (description?: string) => about(v.boolean(), description);
 
 export const count = (description?: string) =>

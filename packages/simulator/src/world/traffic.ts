@@ -64,7 +64,7 @@ function createDraw(
   nodes: number,
   random: Random,
 ): (atUs: number) => SimulatedRequest {
-  const { keys, weights, spread, units, replay } = traffic;
+  const { keys, weights, spread, replay } = traffic;
   const keyOf = createWeighted(keys.weights, random);
   const randomNode = createWeighted(weights, random);
   let turn = -1;
@@ -74,24 +74,13 @@ function createDraw(
     turn += 1;
     return turn % nodes;
   };
-  if (replay !== undefined) {
-    let next = -1;
-    return (atUs) => {
-      next += 1;
-      const key = replay.keys[next]!;
-      return {
-        atUs,
-        stream,
-        traffic,
-        key: replay.names[key]!,
-        units: replay.costs[next]!,
-        node: nodeOf(key),
-      };
-    };
-  }
+  const { names } = replay ?? keys;
+  let next = -1;
   return (atUs) => {
-    const key = keyOf();
-    return { atUs, stream, traffic, key: keys.names[key]!, units, node: nodeOf(key) };
+    next += 1;
+    const key = replay ? replay.keys[next]! : keyOf();
+    const units = replay ? replay.costs[next]! : traffic.units;
+    return { atUs, stream, traffic, key: names[key]!, units, node: nodeOf(key) };
   };
 }
 

@@ -1,6 +1,7 @@
 // Adds to Envoy's door the behaviour of envoyproxy/ratelimit: its errors, metadata and metrics, /json and /healthcheck.
 
 import { ProblemError } from "../../base/problem.ts";
+import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { DoorContext, OpenDoor } from "../../doors/door.ts";
 import { RateLimitService } from "../../doors/envoy/rate-limit-service.ts";
@@ -59,12 +60,9 @@ async function servePrometheus(
 ): Promise<OpenDoor> {
   const { metrics, timers, readiness } = context;
   /** Scrapes at the same time share one text. */
-  let pending: Promise<string> | undefined;
+  const write = withoutOverlap(() => metrics.write("prometheus", timers, rules.read()));
   const page = get(async (_, response) => {
-    pending ??= metrics
-      .write("prometheus", timers, rules.read())
-      .finally(() => (pending = undefined));
-    sendBody(response, readiness, 200, await pending, { "Content-Type": MEDIA_TYPES.prometheus });
+    sendBody(response, readiness, 200, await write(), { "Content-Type": MEDIA_TYPES.prometheus });
   });
   const { listener } = createRouter({ [path]: page }, `this port has ${path}`, context);
   const { server, drain } = createServer({ ...context, secure: undefined }, { listener });

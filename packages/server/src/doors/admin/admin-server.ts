@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { readVersion } from "../../base/version.ts";
+import { withoutOverlap } from "../../base/without-overlap.ts";
 import { NO_STORE, sendBody } from "../../net/http/answer.ts";
 import {
   createRouter,
@@ -15,7 +16,7 @@ import {
 import { createWebServer } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
-import { MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
+import { type Format, MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
 import { createProbes } from "../probes.ts";
 
@@ -105,17 +106,12 @@ function createMetricsPage({ metrics, timers }: DoorContext) {
     readProcess ??= watchProcess(readVersion());
     yield* await readProcess();
   });
-  /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */
-  const pending = new Map<string, Promise<Content>>();
-  return ({ headers: { accept } }: IncomingMessage) => {
-    const format = accept?.includes("application/openmetrics-text") ? "openmetrics" : "prometheus";
-    const content =
-      pending.get(format) ??
-      metrics
-        .write(format, timers)
-        .then((body) => ({ status: 200, type: MEDIA_TYPES[format], body }))
-        .finally(() => pending.delete(format));
-    pending.set(format, content);
-    return content;
-  };
+  /** Requests at the same time share one text, so many of them cost no more. */
+  const writerOf = (format: Format) =>
+    withoutOverlap(async () => {
+      return { status: 200, type: MEDIA_TYPES[format], body: await metrics.write(format, timers) };
+    });
+  const [openMetrics, prometheus] = [writerOf("openmetrics"), writerOf("prometheus")];
+  return ({ headers: { accept } }: IncomingMessage) =>
+    accept?.includes("application/openmetrics-text") ? openMetrics() : prometheus();
 }

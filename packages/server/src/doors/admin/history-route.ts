@@ -3,15 +3,13 @@
 import { requestError } from "tidegate/validation";
 import * as v from "valibot";
 import { toMs } from "../../base/dates.ts";
-import { about } from "../../base/json-schemas.ts";
+import { parameter } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";
 import { type AdminCall, nowOf, requireRight } from "./admin-call.ts";
 
 const HOUR_MS = 3_600_000;
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
-
-const parameter = (description: string) => v.optional(about(v.string(), description));
 
 export const historyQuery = v.strictObject({
   policy: parameter("Default: all policies that the caller may see"),

@@ -24,7 +24,7 @@ import {
 } from "tidegate-schema";
 import * as v from "valibot";
 import { toIso, toMs } from "../../base/dates.ts";
-import { about } from "../../base/json-schemas.ts";
+import { about, parameter } from "../../base/json-schemas.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { requestQuery } from "../../calls/requests.ts";
 import { policyDefinition } from "../../node/resources.ts";
@@ -99,7 +99,7 @@ export const batchRequest = changeBody("BatchRequest", {
 });
 
 const pageEntries = {
-  after: v.optional(about(v.string(), "The `next` of the page before")),
+  after: parameter("The `next` of the page before"),
   limit: v.optional(
     about(
       v.custom<number>(
@@ -117,22 +117,15 @@ const pageEntries = {
 };
 
 export const changesQuery = v.strictObject({
-  search: v.optional(
-    about(v.string(), "A part of the policy, key, author, reason or summary, in any case"),
-  ),
-  from: v.optional(about(v.string(), "Only changes since a time such as 2027-01-31T03:00:00Z")),
-  to: v.optional(about(v.string(), "Only changes before this time")),
+  search: parameter("A part of the policy, key, author, reason or summary, in any case"),
+  from: parameter("Only changes since a time such as 2027-01-31T03:00:00Z"),
+  to: parameter("Only changes before this time"),
   ...pageEntries,
 });
 
 export const overridesQuery = v.strictObject({
-  search: v.optional(
-    about(
-      v.string(),
-      'A part of the key or of the plan, in any case; or "blocked", or "unlimited"',
-    ),
-  ),
-  key: v.optional(about(v.string(), "Only the override with this key or pattern")),
+  search: parameter('A part of the key or of the plan, in any case; or "blocked", or "unlimited"'),
+  key: parameter("Only the override with this key or pattern"),
   ...pageEntries,
   format: v.optional(
     about(
@@ -144,13 +137,13 @@ export const overridesQuery = v.strictObject({
 
 export const keyQuery = v.strictObject({
   ...requestQuery.entries,
-  from: v.optional(about(v.string(), "Adds `recent`, from a time such as 2027-01-31T03:00:00Z")),
-  to: v.optional(about(v.string(), "The end of that range; without `from`, it has 15 minutes")),
+  from: parameter("Adds `recent`, from a time such as 2027-01-31T03:00:00Z"),
+  to: parameter("The end of that range; without `from`, it has 15 minutes"),
 });
 
 export const explainQuery = v.strictObject({
   ...v.partial(keyQuery).entries,
-  id: v.optional(about(v.string(), "The `instance` of a denial, instead of the other parameters")),
+  id: parameter("The `instance` of a denial, instead of the other parameters"),
 });
 
 export const policiesQuery = v.strictObject({

@@ -139,14 +139,7 @@ export class ThroughRedis implements Cluster, LogReplica {
   async read(known: number, after: number): Promise<LogPage> {
     const [[watched], [digest, secret, compactedAt, position, last, texts]] = await Promise.all([
       this.#get("watched"),
-      this.#send<[string, string, string, number, number, string[]]>(
-        "EVAL",
-        READ,
-        2,
-        ...this.#logKeys(),
-        known,
-        after,
-      ),
+      this.#onLog<[string, string, string, number, number, string[]]>(READ, [known, after]),
     ]);
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
@@ -163,23 +156,13 @@ export class ThroughRedis implements Cluster, LogReplica {
   async write({ head, added, removed }: LogWrite): Promise<boolean> {
     const { digest = "", secret = "", compactedAt = "" } = head ?? {};
     const entries = [...added, ...removed].flat();
-    return (
-      (await this.#send(
-        "EVAL",
-        WRITE,
-        2,
-        ...this.#logKeys(),
-        digest,
-        secret,
-        compactedAt,
-        added.length,
-        ...entries,
-      )) === 1
-    );
+    const args = [digest, secret, compactedAt, added.length, ...entries];
+    return (await this.#onLog(WRITE, args)) === 1;
   }
 
-  #logKeys(): string[] {
-    return [this.#key("head"), this.#key("log")];
+  /** Runs a script on the two keys of the log. */
+  #onLog<Reply>(script: string, args: readonly (string | number)[]): Promise<Reply> {
+    return this.#send("EVAL", script, 2, this.#key("head"), this.#key("log"), ...args);
   }
 
   async reports(): ReturnType<Cluster["reports"]> {

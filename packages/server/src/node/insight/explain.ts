@@ -55,13 +55,7 @@ export async function explain(
       applied?.plan === undefined ? { plan, limits: ownLimits } : {},
     )
     .limits.slice(0, limits.length)
-    .map(({ name, algorithm, unit, windowMs }, index) => ({
-      name,
-      algorithm,
-      unit,
-      windowMs: hasWindow(algorithm) ? windowMs : undefined,
-      definition: limits[index]!,
-    }));
+    .map((one, index) => ({ ...one, definition: limits[index]! }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
   const recent = history && recentDenials(history, present);
   const freshness = isFixed
@@ -97,10 +91,9 @@ export async function explain(
   };
 }
 
-function outlookOf(
-  decision: KeyStatus,
-  limits: readonly { definition: Limit; windowMs?: number | undefined }[],
-): Outlook {
+type ShownLimit = { readonly definition: Limit; readonly windowMs?: number };
+
+function outlookOf(decision: KeyStatus, limits: readonly ShownLimit[]): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
@@ -112,7 +105,7 @@ function outlookOf(
     limits: states.map((one, index) => ({
       ...one,
       summary: describeLimit(limits[index]!.definition),
-      windowMs: one.unit === usedUnit ? limits[index]!.windowMs : undefined,
+      windowMs: one.unit === usedUnit ? windowOf(limits[index]!) : undefined,
       ...(limits[index]!.definition.algorithm === "fair-share" && { fairShare: true }),
     })),
   };
@@ -168,6 +161,8 @@ function freshnessOf(
   return `From the counts of ${reachable} of ${nodes} nodes, at most ${sayDuration(lagMs)} old.`;
 }
 
-function hasWindow(algorithm: string): boolean {
-  return algorithm !== "fair-share" && !hasTrait([{ algorithm }], "holdsPermits");
+/** Fair shares and limits with permits allow no fixed number of units in a window. */
+function windowOf({ definition, windowMs }: ShownLimit): number | undefined {
+  const hasNone = definition.algorithm === "fair-share" || hasTrait([definition], "holdsPermits");
+  return hasNone ? undefined : windowMs;
 }

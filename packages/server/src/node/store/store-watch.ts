@@ -34,19 +34,23 @@ export interface StoreWatchOptions {
 
 /** Starts the pings; the first one is sent immediately. */
 export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreWatch {
-  let state: StoreState = "unknown";
-  let reason: string | undefined;
-  let since = timers.timestamp();
+  const watch = {
+    state: "unknown" as StoreState,
+    since: timers.timestamp(),
+    reason: undefined as string | undefined,
+    check,
+    stop,
+  };
   let stopped = false;
   let lastPing = 0;
   let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
 
   function become(next: StoreState, cause: unknown): void {
     if (stopped) return;
-    reason = next === "reachable" ? undefined : messageOf(cause);
-    if (next === state) return;
-    state = next;
-    since = timers.timestamp();
+    watch.reason = next === "reachable" ? undefined : messageOf(cause);
+    if (next === watch.state) return;
+    watch.state = next;
+    watch.since = timers.timestamp();
     changed(next, cause);
   }
 
@@ -78,26 +82,14 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreW
     return pending.answer;
   }
 
-  const cancel = timers.every(PING_EVERY_MS, () => {
-    check();
-  });
+  function stop(): void {
+    stopped = true;
+    cancel();
+  }
+
+  const cancel = timers.every(PING_EVERY_MS, check);
   check();
-  return {
-    get state() {
-      return state;
-    },
-    get since() {
-      return since;
-    },
-    get reason() {
-      return reason;
-    },
-    check,
-    stop() {
-      stopped = true;
-      cancel();
-    },
-  };
+  return watch;
 }
 
 /** Resolves to the answer of a ping; after the deadline, calls `missed` and resolves to false. */

@@ -17,12 +17,8 @@ export class DistinctKeys {
   #current = 0;
   #registers = this.#generations[0]!;
 
-  /** Counts a key. */
-  add(key: string): void {
-    this.addHash(hashOf(key));
-  }
-
-  addHash(hash: number): void {
+  /** Counts a key by its `hashOf`. */
+  add(hash: number): void {
     addToSketch(this.#registers, hash);
   }
 

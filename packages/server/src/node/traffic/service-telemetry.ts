@@ -246,7 +246,7 @@ export class ServiceTelemetry implements Telemetry {
     const { key } = decision;
     const hash = hashOf(key);
     const traffic = trafficOf(policy);
-    this.keys.addHash(hash);
+    this.keys.add(hash);
     if (IS_DEGRADED[index]) traffic.outcomes.degraded += 1;
     if (decision.allowed) traffic.allow(key, hash, cost);
     else {

@@ -149,18 +149,8 @@ export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 2
 /** Returns the figures that the status and the history both show. */
 export function totalsOf(tally: PolicyTally) {
   const { allowed, denied, degraded, candidateDenied, shadowDenied = 0 } = tally;
-  return {
-    allowed,
-    denied,
-    degraded,
-    candidateDenied,
-    shadowDenied,
-    distinctKeys: distinctKeysOf(tally),
-  };
-}
-
-export function distinctKeysOf({ sketch }: PolicyTally): number {
-  return sketch === "" ? 0 : estimateOf(sketchFromText(sketch));
+  const distinctKeys = tally.sketch === "" ? 0 : estimateOf(sketchFromText(tally.sketch));
+  return { allowed, denied, degraded, candidateDenied, shadowDenied, distinctKeys };
 }
 
 /** Each register becomes a character, from "0" upwards. */

@@ -22,7 +22,7 @@ import {
 } from "../../../src/node/history/step.ts";
 import type { History } from "../../../src/node/history-resources.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
-import { distinctKeysOf } from "../../../src/node/traffic/tally.ts";
+import { totalsOf } from "../../../src/node/traffic/tally.ts";
 import { adminOf, bucket, temporaryDirectory } from "../../doors/admin/support.ts";
 import { decisionWith, POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { at, createClock, startRecording } from "./support.ts";
@@ -280,7 +280,7 @@ test("distinct keys are estimated, and names of limits are bounded", async () =>
     await rotate();
   }
   const [tally] = (await read()).tallies;
-  assert.ok(Math.abs(distinctKeysOf(tally!) / 20_000 - 1) < 0.2);
+  assert.ok(Math.abs(totalsOf(tally!).distinctKeys / 20_000 - 1) < 0.2);
   assert.equal(tally!.deniedBy.length, 17);
   assert.equal(
     tally!.deniedBy.reduce((sum, [, count]) => sum + count, 0),
