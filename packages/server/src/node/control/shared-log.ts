@@ -28,10 +28,14 @@ import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
 export interface SharedLogOptions extends OwnCopyOptions {
   /** Most bytes of changes that are no longer in force. Beyond it, the older half is dropped. */
   readonly historyBytes?: number;
+  /** Successful polls of the primary between the choice of that half and its drop. */
+  readonly gracePolls?: number;
 }
 
 /** About 50,000 changes. */
 const HISTORY_BYTES = 2 ** 24;
+/** Half a minute. */
+const GRACE_POLLS = 30_000 / POLL_MS;
 const ANTI_ENTROPY_MS = 1_000;
 /** Shorter failures are no problem: a peer restarts, or Redis fails over. */
 const PATIENCE_MS = 5_000;
@@ -50,6 +54,8 @@ export class SharedLog implements LogReplica {
   #stops: (() => void)[] = [];
   /** The size of the log at which its history may have outgrown its bound. */
   #compactAtBytes = 0;
+  /** The time up to which the history will be dropped, and the polls until then. */
+  #cut: { readonly at: string; pollsLeft: number } | undefined;
   /** By the name of a copy: how far it has been read, and both digests after the last read. */
   readonly #cursors = new Map<string, { position: number; digests: string }>();
   readonly #options: SharedLogOptions;
@@ -222,19 +228,30 @@ export class SharedLog implements LogReplica {
     return page;
   }
 
-  /** Drops the older half of the history if it is too large. The others follow the head of the primary. */
+  /**
+   * Drops the older half of the history if it is too large. The others follow the head of the primary.
+   *
+   * It waits first. If the primary has lost its log, another node may have the only copy of a change. That node must
+   * write it back before the cut: afterwards, the change would count as deleted.
+   */
   async #compact(primary: LogReplica): Promise<void> {
+    const cut = this.#cut;
+    if (cut === undefined || cut.at <= this.log.compactedAt) return this.#chooseCut();
+    cut.pollsLeft -= 1;
+    if (cut.pollsLeft > 0) return;
+    const next = { ...this.#head(), compactedAt: cut.at };
+    if (await primary.write({ head: next, added: [], removed: [] })) await this.#own.adopt(next);
+  }
+
+  async #chooseCut(): Promise<void> {
     const { log } = this;
-    const { historyBytes = HISTORY_BYTES, timers } = this.#options;
+    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, timers } = this.#options;
     if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
-    const head = this.#head();
     const history = await this.#run(historyOf(log, toMs(timers.timestamp())));
     const untilMs = findCut(history, historyBytes);
     // Changes in force count for the size of the log too. Measure again only after it has grown.
     this.#compactAtBytes = untilMs === undefined ? log.bytes + historyBytes / 16 : 0;
-    if (untilMs === undefined) return;
-    const next = { ...head, compactedAt: toIso(untilMs) };
-    if (await primary.write({ head: next, added: [], removed: [] })) await this.#own.adopt(next);
+    if (untilMs !== undefined) this.#cut = { at: toIso(untilMs), pollsLeft: gracePolls };
   }
 
   #head(): LogHead {

@@ -56,7 +56,7 @@ function createLog(file?: ChangeFile, saved?: ChangeLog) {
     }
   };
   const replica: SharedLog = new SharedLog(
-    { file, timers, problems, changed, historyBytes: 4_000 },
+    { file, timers, problems, changed, historyBytes: 4_000, gracePolls: 1 },
     saved,
   );
   return Object.assign(replica, { blocked });
@@ -147,7 +147,9 @@ test("old history is dropped, changes in force stay, and an old copy brings back
   for (const { blocked } of logs) assert.deepEqual([...blocked].sort(), ["b", "k"]);
 });
 
-const steps = fc.array(
+type Steps = { kind: "set" | "remove" | "read" | "fault"; node: number; keys: string[] }[];
+
+const steps: fc.Arbitrary<Steps> = fc.array(
   fc.record({
     kind: fc.constantFrom("set", "set", "remove", "remove", "read", "fault"),
     node: fc.nat(2),
@@ -223,11 +225,21 @@ test("nodes lose no change if Redis loses its head, its changes or both", async 
     }
     await exchange();
     logs.push(open());
+    // The new node may compact: it takes one poll each to choose the cut, to make it, and to delete in Redis.
+    await exchange();
     await exchange();
     for (const { blocked } of logs) assert.deepEqual(blocked, expected);
     assert.equal(await send("ZCARD", "t:{admin}:log"), logs[3]!.log.changes.length);
   });
-  await fc.assert(keeps, { numRuns: sized(100) });
+  // Only node 1 has "a" when Redis loses it. Node 0 fills the history before node 1 polls again.
+  const compactsAtOnce: Steps = [
+    { kind: "set", node: 0, keys: [..."cjd"] },
+    { kind: "set", node: 1, keys: ["a"] },
+    { kind: "fault", node: 0, keys: [] },
+    { kind: "set", node: 0, keys: [..."kcedlbf"] },
+    { kind: "remove", node: 0, keys: [..."lkfdecbj"] },
+  ];
+  await fc.assert(keeps, { numRuns: sized(100) + 1, examples: [[compactsAtOnce]] });
 });
 
 test("among thousands of changes, a node reads only the new one", async (context) => {
@@ -264,7 +276,8 @@ test("the file gets a line for a change, and survives a cut line and its deletio
   await rm(path);
   await second.update(edit("e"));
   for (let count = 0; count < 40; count += 1) await second.update(edit("e"));
-  await second.catchUp();
+  // The first poll chooses the cut, and the second makes it.
+  for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
   assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
 });
 
