@@ -15,9 +15,10 @@ import {
   tokenBucket,
 } from "tidegate";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { recordKey, redisKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { recordKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { fc } from "../../support/fast-check.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";

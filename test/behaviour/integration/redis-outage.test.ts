@@ -11,9 +11,9 @@ import { Redis } from "ioredis";
 import { createClientPool, createSentinel } from "redis";
 import { createLimiter, fixedWindow, type Limiter, type Telemetry } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { redisKey, slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
+import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import {
@@ -185,8 +185,8 @@ describe("a Redis that hangs", options, () => {
     const limiter = open({ url: cluster.url });
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
     await Promise.all(keys.map((key) => check(limiter, key)));
-    const third = keys.find((key) => slotOf(redisKey("tidegate", "api", key)) < 5_461)!;
-    const other = keys.find((key) => slotOf(redisKey("tidegate", "api", key)) > 10_923)!;
+    const third = keys.find((key) => slotOfKey("api", key) < 5_461)!;
+    const other = keys.find((key) => slotOfKey("api", key) > 10_923)!;
     process.kill(hung!.pid, "SIGSTOP");
     await rejectsWithin(check(limiter, third), /no (answer|connection)/);
     assert.equal((await check(limiter, other)).allowed, true);

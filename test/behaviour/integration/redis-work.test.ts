@@ -14,9 +14,9 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { redisKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";

@@ -7,7 +7,8 @@ import { Redis } from "ioredis";
 import { createClient, createClientPool, createCluster } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { redisKey, slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patient } from "../../support/patient.ts";
 import {

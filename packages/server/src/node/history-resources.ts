@@ -92,6 +92,5 @@ export const history = resource("History", {
 
 export type HistoryKey = v.InferOutput<typeof keyHistory>;
 export type PolicyHistory = v.InferOutput<typeof policyHistory>;
-export type HistoryPoint = PolicyHistory["points"][number];
 export type HistoryEvent = v.InferOutput<typeof historyEvent>;
 export type History = v.InferOutput<typeof history>;

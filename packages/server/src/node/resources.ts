@@ -292,7 +292,6 @@ export type PolicyEntry = v.InferOutput<typeof policyEntry>;
 export type PolicyList = v.InferOutput<typeof policyList>;
 export type RecentDenials = v.InferOutput<typeof recentDenials>;
 
-export type KeyCount = v.InferOutput<typeof keyCount>;
 export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
 export type NodeStatus = v.InferOutput<typeof nodeStatus>;
 export type ServiceStatus = v.InferOutput<typeof serviceStatus>;

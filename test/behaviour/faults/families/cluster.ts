@@ -3,7 +3,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { redisKey, slotOf } from "../../../../packages/tidegate/src/stores/redis/key.ts";
+import { slotOf } from "../../../../packages/tidegate/src/stores/redis/key.ts";
+import { redisKey } from "../../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../../support/eventually.ts";
 import {
   clusterArgs,

@@ -73,13 +73,6 @@ export class ByteWriter {
     this.length += encoded.written;
   }
 
-  /** Writes bytes without a length. */
-  raw(bytes: Uint8Array): void {
-    if (this.length + bytes.length > this.#bytes.length) this.#grow(bytes.length);
-    this.#bytes.set(bytes, this.length);
-    this.length += bytes.length;
-  }
-
   #grow(least: number): void {
     const bytes = new Uint8Array(Math.max(2 * this.#bytes.length, this.length + least));
     bytes.set(this.written);

@@ -19,11 +19,6 @@ const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
  * would all encode alike. A key of more than 200 characters is stored as its hash, `{api:sha256:…}`. The first colon in
  * the braces ends the policy's name, which has none. A unit follows the braces: `{api:user}/tokens`.
  */
-export function redisKey(prefix: string, policy: string, key: string): string {
-  return createKeyNames(prefix, undefined)(policy, key);
-}
-
-/** Returns the Redis key of a policy key. */
 export type KeyNames = (policy: string, key: string) => string;
 
 /** Returns the Cluster hash tag of a key. Keys with the same tag share a slot. */

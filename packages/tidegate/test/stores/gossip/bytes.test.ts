@@ -79,12 +79,12 @@ test("a number that is not a safe integer or has no end is rejected", () => {
 test("a count that exceeds the remaining bytes is rejected before memory is allocated", () => {
   const writer = new ByteWriter();
   writer.number(1_000_000);
-  writer.raw(new Uint8Array(100));
+  for (const byte of new Uint8Array(100)) writer.byte(byte);
   malformed(() => new ByteReader(writer.written).count(2_000_000, 1));
   malformed(() => new ByteReader(writer.written).count(999_999, 0));
   const few = new ByteWriter();
   few.number(10);
-  few.raw(new Uint8Array(100));
+  for (const byte of new Uint8Array(100)) few.byte(byte);
   assert.equal(new ByteReader(few.written).count(10, 10), 10);
 });
 

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { sized } from "../../../../../test/support/size.ts";
-import { createKeyNames, redisKey, slotOf } from "../../../src/stores/redis/key.ts";
+import { createKeyNames, slotOf } from "../../../src/stores/redis/key.ts";
+import { redisKey } from "../../support/redis-key.ts";
 
 const policyArbitrary = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,5}$/);
 const keyArbitrary = fc.oneof(
