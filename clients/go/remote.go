@@ -103,12 +103,14 @@ type remote struct {
 	transport *http.Transport
 	turns     chan struct{}
 	catalog   atomic.Pointer[catalog]
-	rejection atomic.Pointer[Problem] // the last status 401
+	rejection atomic.Pointer[Problem]   // the last status 401
+	failedAt  atomic.Pointer[time.Time] // of the last failure, other than that of a probe
 	lag       lagMeter
 }
 
 func newRemote(options Options) *remote {
 	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight)}
+	r.failedAt.Store(&time.Time{})
 	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
 	// written none of it, unless there is an Idempotency-Key header: never add one.
 	r.transport = &http.Transport{
@@ -203,7 +205,9 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
 	}
 	longest := max(r.Deadline, time.Second)
-	started, lag, isQueued := time.Now(), r.lag.read(longest), len(r.turns) == maxInFlight
+	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
+	lag := r.lag.read(longest)
+	started, isQueued, hasFailed := time.Now(), false, false
 	// A late call shows no outage if others were answered while it waited, or if this process was too busy.
 	isOverloaded := func(a *address) bool {
 		return isQueued && a.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
@@ -214,23 +218,24 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		at := slices.Index(addresses, granter)
 		addresses = slices.Concat(addresses[at:at+1], addresses[:at], addresses[at+1:])
 	} else {
-		// The calls ahead end by their own deadlines.
-		r.turns <- struct{}{}
+		isQueued = r.takeTurn()
 		defer func() { <-r.turns }()
 	}
-	isLate := granter == nil && time.Since(started) > r.Deadline/2
 	for _, a := range addresses {
-		if a.breaker.State() == gobreaker.StateOpen {
+		state, now := a.breaker.State(), time.Now()
+		if state == gobreaker.StateOpen {
 			continue
 		}
-		if isLate && isOverloaded(a) {
+		// The call has lost its time in this process. Only the failure of a call ahead of it can show an outage.
+		isLate := granter == nil && !hasFailed && now.Sub(started) > r.Deadline/2
+		if isLate && (r.failedAt.Load().Before(started) || isOverloaded(a)) {
 			return reply{}, errOverload
 		}
 		deadline := started.Add(r.Deadline)
 		if a.last.Load() == nil {
 			deadline = started.Add(longest)
 		}
-		if time.Now().After(deadline) {
+		if now.After(deadline) {
 			break
 		}
 		wasSent := false
@@ -240,6 +245,9 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 				return result, errOverload
 			}
 			a.last.Store(&err)
+			if hasFailed = err != nil; hasFailed && state == gobreaker.StateClosed {
+				r.failedAt.Store(new(time.Now()))
+			}
 			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRefused)
 			return result, err
 		})
@@ -251,6 +259,17 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		}
 	}
 	return reply{}, r.outage()
+}
+
+// takeTurn returns whether it had to wait. The calls ahead end by their own deadlines.
+func (r *remote) takeTurn() bool {
+	select {
+	case r.turns <- struct{}{}:
+		return false
+	default:
+		r.turns <- struct{}{}
+		return true
+	}
 }
 
 func (r *remote) outage() error {
