@@ -1,19 +1,44 @@
+// Ports for servers that cannot listen on port 0. Seconds may pass until a server opens its port, so no other test may
+// get it meanwhile. The system would hand it out again at once.
+
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer } from "node:net";
 
-/** The system may offer a port again before its first user has opened it. */
-const returned = new Set<number>();
+/** Below the ports that systems give to connections and to listeners on port 0. */
+const FIRST = 12_000;
+const COUNT = 10_000;
 
-/** Returns a TCP port of the loopback that was free a moment ago, and that this process has not returned before. */
+let next = (process.pid * 97) % COUNT;
+
+/** Returns a free TCP port of the loopback. No other call returns it while this process runs, in any process. */
 export async function freePort(): Promise<number> {
+  for (let tries = 0; tries < COUNT; tries += 1) {
+    const port = FIRST + (next++ % COUNT);
+    if ((await claim(port)) && (await isFree(port))) return port;
+  }
+  throw new Error(`no port from ${FIRST} to ${FIRST + COUNT - 1} is free`);
+}
+
+/** A UDP socket is the lock, because the system releases it with its process. */
+async function claim(port: number): Promise<boolean> {
+  const lock = createSocket("udp4").unref();
+  try {
+    await once(lock.bind(port + COUNT, "127.0.0.1"), "listening");
+    return true;
+  } catch {
+    lock.close();
+    return false;
+  }
+}
+
+async function isFree(port: number): Promise<boolean> {
   const server = createServer();
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const address = server.address();
-  server.close();
-  await once(server, "close");
-  if (address === null || typeof address === "string") throw new Error("no port");
-  if (returned.has(address.port)) return freePort();
-  returned.add(address.port);
-  return address.port;
+  try {
+    await once(server.listen(port, "127.0.0.1"), "listening");
+  } catch {
+    return false;
+  }
+  await once(server.close(), "close");
+  return true;
 }

@@ -205,8 +205,9 @@ export class Circuit implements ResultCounter {
     const delayMs = Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
     this.#probes += 1;
     this.#probeAtUs = clock.now() + delayMs * 1_000;
-    this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe());
     this.#change("open", reason);
+    // The delay counts from the report, also if the process stalls. A hook may have closed the limiter.
+    if (!this.#stopped) this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe());
   }
 
   async #sendProbe(): Promise<void> {
