@@ -122,7 +122,8 @@ export const reservation = resource(
     requests,
     ttlMs,
     permitTtlMs: count(
-      "Milliseconds until its first permit expires unless it is extended; 0 if it holds none",
+      "Milliseconds until its first permit expires unless it is extended; 0 if it holds none. " +
+        "If only a candidate holds permits, it is the ttl. Above 0, always settle the reservation",
     ),
   },
   "A decision that can be sent back to /v1/settle and /v1/extend",
