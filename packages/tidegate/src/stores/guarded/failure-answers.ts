@@ -123,17 +123,12 @@ export class FailureAnswers {
   }
 }
 
-/** Denies a check that was shed under overload, whatever the policy's `onStoreFailure` is. */
-export function shedCheck({ policy, key, cost }: Part, now: number): Decision {
-  return { ...createFailClosed(policy, key, cost, now, RETRY_MS), source: "overload" };
-}
-
-/** Like shedCheck(), for a take. */
-export function shedTake(take: TakeCommand, now: number): Outcome {
-  return uncountedOutcome(
-    take.parts.map((part) => shedCheck(part, now)),
-    now,
-  );
+/** Denies parts that were shed under overload, whatever their policies' `onStoreFailure` is. */
+export function shed(parts: readonly Part[], now: number): Outcome {
+  const decisions = parts.map(({ policy, key, cost }): Decision => {
+    return { ...createFailClosed(policy, key, cost, now, RETRY_MS), source: "overload" };
+  });
+  return uncountedOutcome(decisions, now);
 }
 
 /** Returns the outcome of a take that no store has counted. */

@@ -21,7 +21,7 @@ import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
-import { FailureAnswers, shedCheck, shedTake, uncountedOutcome } from "./failure-answers.ts";
+import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
@@ -139,7 +139,7 @@ export class GuardedStore implements Store {
       if (error !== OVERLOADED) return this.#decideKnown(check, true)!;
       const { policy, key, cost } = check;
       const now = this.#clock.now();
-      return this.#denials.find(policy, key, cost, now, true) ?? shedCheck(check, now);
+      return this.#denials.find(policy, key, cost, now, true) ?? shed([check], now).decision;
     },
     arrived: ({ policy, key, cost, consume }, decision, startedAt) => {
       if (consume && !decision.allowed) this.#denials.add(policy, key, cost, decision, startedAt);
@@ -179,11 +179,10 @@ export class GuardedStore implements Store {
 
   /** Decides a plain take without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
   takeAlone(parts: readonly Part[], error?: Error): Outcome {
-    const take = { kind: "take", parts } as const;
-    if (error === OVERLOADED) return shedTake(take, this.#clock.now());
+    if (error === OVERLOADED) return shed(parts, this.#clock.now());
     const circuit = this.#circuits.ofParts(parts);
     if (error !== undefined) circuit.report(error);
-    return this.#answers.take(take, circuit.untilProbeMs);
+    return this.#answers.take({ kind: "take", parts }, circuit.untilProbeMs);
   }
 
   /** Reports units that the store took after the deadline. */
@@ -268,7 +267,7 @@ export class GuardedStore implements Store {
     fallback: (routed, error) => {
       const outcome =
         error === OVERLOADED
-          ? (this.#denialOf(routed.command, true) ?? shedTake(routed.command, this.#clock.now()))
+          ? (this.#denialOf(routed.command, true) ?? shed(routed.command.parts, this.#clock.now()))
           : this.#takeKnown(routed, true)!;
       if (routed.wasSent && this.#users > 0) this.#late.add(routed.command);
       routed.wasDenied = !outcome.decision.allowed;

@@ -1,5 +1,10 @@
 // Keeps the leases of one node: requests units from the store, returns unused ones, and drops the leases of idle keys.
-// One timer serves all leases.
+//
+// A lease has at most one open request. The request is queued, and sent with the next batch. Its content is computed
+// only then: the units to return, the debt to charge, and the units wanted.
+//
+// A lease is dropped if its key is idle or reset, or if its limits change. It then only serves the checks that already
+// wait for it, and returns the rest.
 
 import type { Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
@@ -17,10 +22,10 @@ const SWEEP_MS = 250;
 /** Leases summed per step, so that a count does not block the event loop. */
 const LEASES_PER_STEP = 1_000;
 
-/** Open lease requests from which lists make no new ones. It is a fifth of the calls in flight. */
+/** With this many open lease requests, the store decides lists with new keys. A fifth of the most calls in flight. */
 const CROWDED = 100;
 
-/** Keys in debt at which this node stops lending, see `maxOvershoot`. */
+/** With this many keys in debt, this node stops lending. See `maxOvershoot`. */
 const MAX_DEBTS = 100_000;
 
 export interface LeaseKeeperOptions extends Timing {
@@ -39,8 +44,8 @@ export class LeaseKeeper {
   #inFlight = 0;
   readonly #whenIdle: (() => void)[] = [];
   /**
-   * Leases whose keys are being reset. Over several connections a request could overtake the reset, which would then
-   * clear the debit of the new units.
+   * Leases whose requests wait for a reset of their key. Over several connections, a request could overtake the reset,
+   * which would then clear the debit of the new units.
    */
   readonly #delayedByReset: Lease[] = [];
   /** Leases whose keys are in debt, or may be. */
@@ -49,7 +54,11 @@ export class LeaseKeeper {
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
-    this.#requests = new LeaseRequests({ ...options, send: (leases) => this.#send(leases) });
+    const send = (leases: readonly Lease[]) => {
+      const now = options.clock.now();
+      for (const lease of leases) this.#send(lease, now);
+    };
+    this.#requests = new LeaseRequests({ ...options, send });
     options.telemetry?.leasesHeld?.(() => this.#unitsHeld());
   }
 
@@ -65,25 +74,24 @@ export class LeaseKeeper {
     this.#sweepLater();
     if (known === undefined) return this.#leases.create(policy, key, now);
     // The limits have changed. Held units were debited from the old limits and are returned; debt carries over.
-    const lease = this.#replace(known, policy, now, known.owed > 0);
+    const lease = this.#replace(known, policy, known.owed > 0);
     this.giveBack(known, now);
-    if (lease.hasReport(now)) this.request(lease, now);
+    if (lease.hasReport(now)) this.renew(lease, now);
     return lease;
   }
 
   /** Replaces a lease. If `mayBeInDebt`, this node lends no units of the key until the store has reported its debt. */
-  #replace(known: Lease, policy: Policy, now: number, mayBeInDebt: boolean): Lease {
-    const lease = this.#leases.create(policy, known.key, now, known);
-    lease.debtEndsAt = mayBeInDebt ? Number.POSITIVE_INFINITY : known.debtEndsAt;
-    this.#drop(known);
-    if (lease.debtEndsAt > 0) this.#debts.add(lease);
+  #replace(old: Lease, policy: Policy, mayBeInDebt: boolean): Lease {
+    const lease = this.#leases.create(policy, old.key, this.#options.clock.now(), old);
+    lease.debtEndsAt = mayBeInDebt ? Number.POSITIVE_INFINITY : old.debtEndsAt;
+    this.#drop(old);
+    this.#trackDebt(lease);
     return lease;
   }
 
-  /** Requests units soon, unless a request is in flight, the lease is backing off, or the store is unavailable. */
-  request(lease: Lease, now: number): void {
-    if (lease.isRequested || lease.isBackingOff(now) || this.#isAway(lease)) return;
-    this.#request(lease);
+  /** Queues a request that no check waits for, unless the lease is backing off or the store is away. */
+  renew(lease: Lease, now: number): void {
+    if (!lease.isRequested && !lease.isBackingOff(now) && !this.#isAway(lease)) this.#queue(lease);
   }
 
   /** Whether further lease requests may have to wait for their turn at the store. */
@@ -96,10 +104,10 @@ export class LeaseKeeper {
     return this.#debts.size < MAX_DEBTS;
   }
 
-  /** Queues a waiter for the next grant, and requests that in time. */
+  /** Queues a waiter for the next grant, and requests that grant in time for the deadline. */
   enqueue(lease: Lease, waiter: LeaseWaiter, deadlineMs: number): void {
     lease.wait(waiter);
-    if (!lease.isRequested) this.#request(lease);
+    this.#queue(lease);
     this.#requests.hurry(deadlineMs);
   }
 
@@ -108,7 +116,7 @@ export class LeaseKeeper {
     lease.held.setAside();
     if (!lease.hasReport(now) || this.#isAway(lease)) return;
     lease.isYielding = true;
-    if (!lease.isRequested) this.#request(lease);
+    this.#queue(lease);
     this.#requests.flush();
   }
 
@@ -119,25 +127,26 @@ export class LeaseKeeper {
   beginReset(policyName: string, key: string): (isDone: boolean) => void {
     const lease = this.#leases.find(policyName, key);
     if (lease === undefined) return () => {};
-    const { clock } = this.#options;
     lease.beginReset();
-    this.#replace(
-      lease,
-      lease.policy,
-      clock.now(),
-      lease.policy.maxOvershoot > 0 || lease.owed > 0,
-    );
+    this.#replace(lease, lease.policy, lease.policy.maxOvershoot > 0 || lease.owed > 0);
     this.#sweepLater();
-    return (isDone) => {
-      lease.endReset(isDone);
-      for (const one of this.#delayedByReset.splice(0)) this.#request(one);
-      this.#reportLost(lease);
-      if (isDone) return;
-      const now = clock.now();
-      this.giveBack(lease, now);
-      const next = this.#leases.find(policyName, key);
-      if (next?.hasReport(now)) this.request(next, now);
-    };
+    return (isDone) => this.#endReset(lease, isDone);
+  }
+
+  #endReset(old: Lease, isDone: boolean): void {
+    const now = this.#options.clock.now();
+    old.endReset(isDone);
+    // Those of keys that are still being reset will be delayed again.
+    for (const lease of this.#delayedByReset.splice(0)) {
+      lease.isRequested = false;
+      this.#queue(lease);
+    }
+    this.#reportLost(old, now);
+    if (isDone) return;
+    // The store still counts the old lease's units, and the key still has its debt.
+    this.giveBack(old, now);
+    const current = this.#leases.find(old.policy.name, old.key);
+    if (current?.hasReport(now)) this.renew(current, now);
   }
 
   /** Finishes all pending requests, then returns all units to the store. */
@@ -148,8 +157,9 @@ export class LeaseKeeper {
     for (const lease of this.#leases.all()) {
       this.#drop(lease);
       lease.held.setAside();
-      if (lease.hasReport(now) && !this.#isAway(lease)) this.#request(lease);
-      else this.#forfeit(lease);
+      if (lease.hasReport(now) && !this.#isAway(lease)) this.#queue(lease);
+      else lease.held.forfeit();
+      this.#reportLost(lease, now);
     }
     await this.#drain();
   }
@@ -162,12 +172,6 @@ export class LeaseKeeper {
     } while (this.#inFlight > 0 || this.#requests.size > 0);
   }
 
-  /** Counts units as expired that cannot be returned. */
-  #forfeit(lease: Lease): void {
-    lease.held.forfeit();
-    this.#reportLost(lease);
-  }
-
   #isAway({ policy, key }: Lease): boolean {
     return this.#options.store.isAway(policy, key);
   }
@@ -177,105 +181,103 @@ export class LeaseKeeper {
     this.#debts.delete(lease);
   }
 
-  /** Adds a lease to the next batch, whatever its state is. */
-  #request(lease: Lease): void {
+  #trackDebt(lease: Lease): void {
+    if (lease.debtEndsAt > 0) this.#debts.add(lease);
+    else this.#debts.delete(lease);
+  }
+
+  /** Adds a lease to the next batch, unless it has an open request. */
+  #queue(lease: Lease): void {
+    if (lease.isRequested) return;
     lease.isRequested = true;
     this.#requests.add(lease, lease.isAwaited ? lease.policy.deadlineMs : undefined);
   }
 
-  /** Sends a batch of lease requests. */
-  #send(leases: readonly Lease[]): void {
+  #send(lease: Lease, now: number): void {
+    if (lease.isBeingReset) {
+      this.#delayedByReset.push(lease);
+      return;
+    }
+    lease.dropAnswered();
+    const request = lease.createRequest(this.#options.id, now);
+    this.#reportLost(lease, now);
+    const { ask, least } = request;
+    const isEmpty = ask.want === 0 && ask.owed === 0 && ask.backs.length === 0;
+    if (isEmpty && !lease.isDebtUnknown) {
+      lease.isRequested = false;
+      return;
+    }
+    const part = { policy: lease.policy, key: lease.key, cost: least };
+    this.#inFlight += 1;
+    Promise.resolve(this.#options.store.run({ kind: "lease", part, ask })).then(
+      (outcome) => this.#onGrant(lease, request, outcome),
+      (error) => this.#onFailure(lease, request, error),
+    );
+  }
+
+  #onGrant(lease: Lease, request: SentLeaseRequest, outcome: Outcome): void {
     const now = this.#options.clock.now();
-    for (const lease of leases) {
-      if (lease.isBeingReset) {
-        this.#delayedByReset.push(lease);
-        continue;
-      }
-      lease.dropAnswered();
-      const request = lease.createRequest(this.#options.id, now);
-      this.#reportLost(lease, now);
-      const { want, owed, backs } = request.ask;
-      if (want === 0 && owed === 0 && backs.length === 0 && !lease.isDebtUnknown) {
-        lease.isRequested = false;
-        continue;
-      }
-      const part = { policy: lease.policy, key: lease.key, cost: request.least };
-      this.#inFlight += 1;
-      const answer = this.#options.store.run({ kind: "lease", part, ask: request.ask });
-      Promise.resolve(answer).then(
-        (outcome) => this.#answered(lease, request, outcome),
-        (error) => this.#failed(lease, request, error),
-      );
+    lease.isRequested = false;
+    this.#report(lease, "granted", outcome.lease!.units);
+    for (const { units } of request.ask.backs) this.#report(lease, "returned", units);
+    lease.receive(request, outcome, now, this.#options.random.next());
+    this.#passOnUnserved(lease);
+    // The waiting checks have taken their units. A dropped lease returns the rest.
+    if (lease.isDropped) lease.held.setAside();
+    else this.#trackDebt(lease);
+    if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#queue(lease);
+    this.#endFlight();
+  }
+
+  /** Lets the store decide the checks whose grants keep expiring before they arrive. A list does that itself. */
+  #passOnUnserved(lease: Lease): void {
+    const { store } = this.#options;
+    for (const waiter of lease.takeUnserved()) {
+      if (!("retry" in waiter))
+        waiter.wait(store.decide(lease.policy, lease.key, waiter.request.cost, true));
+      else if (!waiter.isOver) waiter.retry();
     }
   }
 
-  #answered(lease: Lease, request: SentLeaseRequest, outcome: Outcome): void {
-    lease.isRequested = false;
-    const { name } = lease.policy;
-    this.#report(name, "granted", outcome.lease!.units);
-    for (const { units } of request.ask.backs) this.#report(name, "returned", units);
-    this.#receive(lease, request, outcome);
-    this.#ended();
-  }
-
-  #failed(lease: Lease, request: SentLeaseRequest, error: unknown): void {
+  #onFailure(lease: Lease, request: SentLeaseRequest, error: unknown): void {
     lease.isRequested = false;
     // The store may have received these units. They are never returned twice, so count them as expired.
-    for (const { units } of request.ask.backs) this.#report(lease.policy.name, "expired", units);
+    for (const { units } of request.ask.backs) this.#report(lease, "expired", units);
     for (const check of lease.fail(request)) check.reject(error);
-    this.#ended();
+    this.#endFlight();
   }
 
-  #ended(): void {
+  #endFlight(): void {
     this.#inFlight -= 1;
     if (this.#inFlight === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
   }
 
-  #receive(lease: Lease, request: SentLeaseRequest, outcome: Outcome): void {
-    const now = this.#options.clock.now();
-    lease.receive(request, outcome, now, this.#options.random.next());
-    // The grants of these checks expire before they arrive, so the store decides them itself.
-    for (const check of lease.takeUnserved()) {
-      if ("retry" in check) {
-        if (!check.isOver) check.retry();
-      } else
-        check.wait(this.#options.store.decide(lease.policy, lease.key, check.request.cost, true));
-    }
-    // If the key was reset or its limits changed meanwhile, the rest of the grant goes back.
-    if (lease.isDropped) lease.held.setAside();
-    else if (lease.debtEndsAt > 0) this.#debts.add(lease);
-    else this.#debts.delete(lease);
-    const isDue = lease.isAwaited || (lease.isDropped && lease.hasReport(now));
-    // A list may have requested it again.
-    if (isDue && !lease.isRequested) this.#request(lease);
-  }
-
+  /** One timer serves all leases. */
   #sweepLater(): void {
     this.#cancelSweep ??= this.#options.timer.after(SWEEP_MS, () => {
       this.#cancelSweep = undefined;
-      this.#sweep();
+      const now = this.#options.clock.now();
+      for (const lease of this.#leases.takeDue(now)) this.#inspect(lease, now);
       if (this.#leases.size > 0) this.#sweepLater();
     });
   }
 
-  /** Returns the units of expired and idle leases, and drops the idle ones that have nothing left to report. */
-  #sweep(): void {
-    const now = this.#options.clock.now();
-    for (const lease of this.#leases.takeDue(now)) {
-      lease.held.expire(now);
-      const isIdle = lease.isIdle(now) || lease.isDropped;
-      if (isIdle) lease.held.setAside();
-      const hasReport = lease.hasReport(now) || lease.isDebtUnknown;
-      this.#reportLost(lease, now);
-      if (hasReport && !lease.isRequested && !this.#isAway(lease)) this.#request(lease);
-      const isNeeded = !isIdle || hasReport || lease.isRequested || lease.mustStay(now);
-      if (isNeeded) this.#leases.watch(lease, now);
-      else this.#drop(lease);
-    }
+  /** Returns a lease's expired units, or all if it is idle. Drops an idle lease once it has nothing left to report. */
+  #inspect(lease: Lease, now: number): void {
+    lease.held.expire(now);
+    const isIdle = lease.isIdle(now) || lease.isDropped;
+    if (isIdle) lease.held.setAside();
+    const needsStore = lease.hasReport(now) || lease.isDebtUnknown;
+    this.#reportLost(lease, now);
+    if (needsStore && !this.#isAway(lease)) this.#queue(lease);
+    const isNeeded = !isIdle || needsStore || lease.isRequested || lease.mustStay(now);
+    if (isNeeded) this.#leases.watch(lease, now);
+    else this.#drop(lease);
   }
 
-  #reportLost({ policy, held }: Lease, now = this.#options.clock.now()): void {
-    for (const { units } of held.takeLost(now)) this.#report(policy.name, "expired", units);
+  /** Reports units as expired that will not be returned. */
+  #reportLost(lease: Lease, now: number): void {
+    for (const { units } of lease.held.takeLost(now)) this.#report(lease, "expired", units);
   }
 
   /** Sums the held units by policy. Yields the running sums every 1,000 leases, and the totals at the end. */
@@ -292,7 +294,8 @@ export class LeaseKeeper {
     yield sums;
   }
 
-  #report(policy: string, kind: LeaseEvent["kind"], units: number): void {
-    if (units > 0) this.#options.telemetry?.leased?.({ policy: withoutUnit(policy), kind, units });
+  #report({ policy }: Lease, kind: LeaseEvent["kind"], units: number): void {
+    if (units === 0) return;
+    this.#options.telemetry?.leased?.({ policy: withoutUnit(policy.name), kind, units });
   }
 }

@@ -26,6 +26,16 @@ export interface LeaseListsOptions {
   askStore(parts: readonly Part[]): Outcome | Promise<Outcome>;
 }
 
+/**
+ * A list keeps its leases while it waits, even if they are dropped. After a change of limits, a new lease under the
+ * list's old limits would replace that of later checks.
+ */
+interface LeasedList {
+  readonly parts: readonly Part[];
+  /** By part. */
+  readonly leases: readonly Lease[];
+}
+
 /** Whether leases can decide a take of these parts. */
 export function areLeasable(parts: readonly Part[]): boolean {
   return parts.every((part) => {
@@ -43,25 +53,37 @@ export class LeaseLists {
     this.#options = options;
   }
 
+  /** Decides a list if memory can. */
+  takeNow(parts: readonly Part[]): Outcome | undefined {
+    const result = this.#decide(this.#withLeases(parts), true);
+    return Array.isArray(result) ? undefined : result;
+  }
+
+  #withLeases(parts: readonly Part[]): LeasedList {
+    const { keeper, clock } = this.#options;
+    const now = clock.now();
+    return { parts, leases: parts.map(({ policy, key }) => keeper.leaseOf(policy, key, now)) };
+  }
+
   /**
-   * Decides a list if memory can. Otherwise it takes nothing, and returns the parts that lack units.
+   * Decides a list from its leases. If parts lack units, it takes nothing and returns those parts.
    * @param isNew whether its demand has not been counted yet.
    * @param alone decides the parts that lack units, if the store cannot.
    */
-  decide(
-    parts: readonly Part[],
+  #decide(
+    { parts, leases }: LeasedList,
     isNew: boolean,
     alone?: (lacking: readonly Part[]) => Outcome,
   ): Outcome | Part[] {
-    const { keeper, clock, lends, decide } = this.#options;
+    const { clock, lends, decide } = this.#options;
     const now = clock.now();
-    const leases = parts.map(({ policy, key }) => keeper.leaseOf(policy, key, now));
     const lacking: Part[] = [];
     const shadowed = new Map<string, Decision>();
     const denials = parts.map((part, index) => {
       const lease = leases[index]!;
       if (lease.held.unitsAt(now) >= part.cost || lends(lease, part.cost, now)) return undefined;
-      const denial = lease.deny(part.cost, now);
+      // A dropped lease may have returned this part's units while the list waited for another part.
+      const denial = lease.isDropped ? undefined : lease.deny(part.cost, now);
       if (denial === undefined) lacking.push(part);
       else if (denial.shadow) shadowed.set(nameOfKey(part), denial);
       return denial?.allowed === false ? denial : undefined;
@@ -96,52 +118,55 @@ export class LeaseLists {
 
   /** Decides a list, and waits for leases if necessary. */
   take(parts: readonly Part[]): Outcome | Promise<Outcome> {
-    const { store, keeper, clock } = this.#options;
-    const lacking = this.decide(parts, true);
+    const { store } = this.#options;
+    const list = this.#withLeases(parts);
+    const lacking = this.#decide(list, true);
     if (!Array.isArray(lacking)) return lacking;
-    const now = clock.now();
-    for (const { policy, key, cost } of parts)
-      keeper.leaseOf(policy, key, now).demand.requested += cost;
+    for (const [index, lease] of list.leases.entries())
+      lease.demand.requested += parts[index]!.cost;
     const first = lacking.find(({ policy, key }) => !store.isAway(policy, key));
-    if (first === undefined) return this.#decideAlone(parts);
+    if (first === undefined) return this.#decideAlone(list);
     const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
-    const call = this.#options.waits.begin(this.#lists, parts, first, deadlineMs);
+    const call = this.#options.waits.begin(this.#lists, list, first, deadlineMs);
     if (!call.isOver) this.#wait(call, lacking, deadlineMs);
     return call.answer;
   }
 
-  #decideAlone(parts: readonly Part[], error?: Error): Outcome {
+  #decideAlone(list: LeasedList, error?: Error): Outcome {
     const alone = (lacking: readonly Part[]) => this.#options.store.takeAlone(lacking, error);
-    return this.decide(parts, false, alone) as Outcome;
+    return this.#decide(list, false, alone) as Outcome;
   }
 
-  readonly #lists: CallKind<readonly Part[], Outcome> = {
-    fallback: (parts, error) => this.#decideAlone(parts, error),
-    late: (_parts, { decision }) => {
+  readonly #lists: CallKind<LeasedList, Outcome> = {
+    fallback: (list, error) => this.#decideAlone(list, error),
+    late: (_list, { decision }) => {
       if (decision.allowed && decision.source === "store") this.#options.store.reportLate(decision);
     },
   };
 
   /** Makes a list wait for the leases that it lacks, and decides it again after each of their grants. */
-  #wait(call: PendingCall<readonly Part[], Outcome>, first: Part[], deadlineMs: number): void {
-    const { store, keeper, clock, askStore } = this.#options;
-    const parts = call.request;
+  #wait(call: PendingCall<LeasedList, Outcome>, first: Part[], deadlineMs: number): void {
+    const { store, keeper } = this.#options;
+    const list = call.request;
+    const { parts, leases } = list;
+    const leaseOf = (part: Part) => leases[parts.indexOf(part)]!;
     const queued = new Set<Part>();
     const requests = new Map(parts.map((part) => [part, { cost: part.cost, requests: 0 }]));
     let isSent = false;
     const proceed = (result: Outcome | Part[]) => {
       if (!Array.isArray(result)) return call.resolve(result);
       const open = result.filter(({ policy, key }) => !store.isAway(policy, key));
-      if (open.length === 0) return call.resolve(this.#decideAlone(parts));
+      if (open.length === 0) return call.resolve(this.#decideAlone(list));
       const added = open.filter((part) => !queued.has(part));
       // Grants expire before they arrive, or other requests spend them first.
       isSent = added.some((part) => requests.get(part)!.requests >= MAX_REQUESTS);
+      // A dropped lease does not keep a grant until those of the other parts arrive.
+      isSent ||= added.some((part) => leaseOf(part).isDropped);
       // The store's queue ranks a list by all its keys. Lease requests for a flood's new keys would seem quiet.
       isSent ||=
         (keeper.isCrowded || store.queueOf(open[0]!.policy, open[0]!.key).isFull) &&
-        added.some(({ policy, key }) => !keeper.find(policy.name, key)?.isRequested);
-      if (isSent && store.split(parts).length > 1) call.reject(SPLIT_AGAIN);
-      else if (isSent) call.wait(askStore(parts));
+        added.some((part) => !leaseOf(part).isRequested);
+      if (isSent) this.#askStore(call);
       else for (const part of added) enqueue(part);
     };
     const enqueue = (part: Part) => {
@@ -154,11 +179,21 @@ export class LeaseLists {
         reject: (error: unknown) => isSent || call.reject(error),
         retry: () => {
           queued.delete(part);
-          proceed(this.decide(parts, false));
+          proceed(this.#decide(list, false));
         },
       };
-      keeper.enqueue(keeper.leaseOf(part.policy, part.key, clock.now()), waiter, deadlineMs);
+      keeper.enqueue(leaseOf(part), waiter, deadlineMs);
     };
     proceed(first);
+  }
+
+  /** Lets the store decide a waiting list. */
+  #askStore(call: PendingCall<LeasedList, Outcome>): void {
+    const { store, keeper, clock, askStore } = this.#options;
+    const { parts, leases } = call.request;
+    // The store may need their units, and askStore() returns only those of current leases.
+    for (const lease of leases) if (lease.isDropped) keeper.giveBack(lease, clock.now());
+    if (store.split(parts).length > 1) call.reject(SPLIT_AGAIN);
+    else call.wait(askStore(parts));
   }
 }

@@ -71,18 +71,18 @@ export class LeasingStore implements Store {
     return this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
   }
 
-  /** @param demand units to add to the key's demand, if it decides. */
+  /** @param demand units to add to the key's demand, if it decides. 0 after a wait, which has counted them. */
   #spend(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     const { held } = lease;
     if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now, demand);
     lease.demand.requested += demand;
-    if (held.isLow(now) && lease.isBusy) this.#keeper.request(lease, now);
+    // Only new demand renews a lease: a grant that a waiting list uses up may be all that the key needs.
+    if (held.isLow(now) && lease.isBusy && demand > 0) this.#keeper.renew(lease, now);
     return lease.admitted(now);
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {
-    const result = areLeasable(parts) ? this.#lists.decide(parts, true) : undefined;
-    return Array.isArray(result) ? undefined : result;
+    return areLeasable(parts) ? this.#lists.takeNow(parts) : undefined;
   }
 
   #take(command: TakeCommand): Outcome | Promise<Outcome> {
@@ -174,13 +174,14 @@ export class LeasingStore implements Store {
       : lease.deny(cost, now);
     if (decision === undefined) return undefined;
     lease.demand.requested += demand;
-    this.#keeper.request(lease, now);
+    this.#keeper.renew(lease, now);
     return decision;
   }
 
   #lends(lease: Lease, cost: number, now: number): boolean {
     return (
       lease.policy.maxOvershoot > 0 &&
+      !lease.isDropped &&
       this.#keeper.mayLend &&
       this.#lending.allows(lease, cost, now)
     );

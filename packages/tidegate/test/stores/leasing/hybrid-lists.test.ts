@@ -105,3 +105,49 @@ for (const onStoreFailure of ["allow", "deny"] as const) {
     assert.equal(await nodes.left("a"), allowed ? 98 : 99);
   });
 }
+
+test("a list that has waited requests no further lease before the next check", async () => {
+  const nodes = createHybridNodes([HOUR], { leaseFraction: 0 }, { asList: true });
+  await nodes.check("k", 10);
+  await nodes.timer.advanceMs(20);
+  assert.deepEqual([nodes.asked, await nodes.left()], [2, 90]);
+  await nodes.close();
+});
+
+for (const keys of [["a"], ["a", "b"]]) {
+  for (const moment of ["before", "after"]) {
+    test(`${keys.length} keys: new limits ${moment} a lease request do not cost later checks their lease`, async () => {
+      const nodes = createHybridNodes([HOUR]);
+      const { limiter, store, timer } = nodes;
+      const list = keys.map((key) => of(key));
+      await nodes.check("warm");
+      store.set("hung");
+      const old = limiter.check(list);
+      if (moment === "after") await timer.advanceMs(6);
+      limiter.setPolicy("api", { limits: [fixedWindow({ limit: 200, window: "1h" })] });
+      const next = limiter.check(list);
+      store.set("up");
+      store.thaw();
+      await timer.advanceMs(70);
+      const answers = (await Promise.all([old, next])).map(({ limit, source }) => [limit, source]);
+      assert.deepEqual(answers, [
+        [100, keys.length === 1 ? "lease" : "store"],
+        [200, "lease"],
+      ]);
+      await nodes.close();
+      assert.equal(await nodes.left("a"), 98);
+    });
+  }
+}
+
+test("a list is not denied because a key is reset while it waits for another", async () => {
+  const nodes = createHybridNodes([HOUR]);
+  // The grant is smaller than the demand, so the lease of "a" backs off with 10 units left.
+  await Promise.all([nodes.check("a", 90), nodes.check("a", 20)]);
+  const answer = nodes.limiter.check([of("a"), of("b")]);
+  await nodes.limiter.reset(of("a"));
+  await nodes.timer.advanceMs(20);
+  assert.equal((await answer).allowed, true);
+  await nodes.close();
+  assert.deepEqual([await nodes.left("a"), await nodes.left("b")], [99, 99]);
+});

@@ -40,6 +40,8 @@ export interface HybridNodes {
 export interface HybridNodesOptions extends Partial<LimiterOptions> {
   readonly count?: number;
   readonly cluster?: boolean;
+  /** Whether `check` sends a list: its key and a second one, at the same cost. */
+  readonly asList?: boolean;
 }
 
 /** A thousand units. A hundred of them return every second. */
@@ -51,7 +53,7 @@ export function createHybridNodes(
   settings: Partial<PolicyOptions> = {},
   options: HybridNodesOptions = {},
 ): HybridNodes {
-  const { count = 1, cluster = false, ...rest } = options;
+  const { count = 1, cluster = false, asList = false, ...rest } = options;
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -73,7 +75,9 @@ export function createHybridNodes(
   const limiter = limiters[0]!;
   const check = async (key: string, cost = 1, node = 0) => {
     let isDone = false;
-    const answer = limiters[node]!.check({ policy: "api", key, cost }).finally(() => {
+    const request = { policy: "api", key, cost };
+    const list = [request, { ...request, key: `${key}-2` }];
+    const answer = limiters[node]!.check(asList ? list : request).finally(() => {
       isDone = true;
     });
     // The next question goes out within 5 ms; most often nothing is asked, or at once.

@@ -156,11 +156,17 @@ const WAITS = [
 ];
 
 for (const limits of [...WAITS.map((limit) => [limit]), WAITS.slice(0, 4)]) {
-  for (const syncInterval of ["10ms", "100ms", "3s"]) {
+  for (const [syncInterval, asList] of [
+    ["10ms", false],
+    ["100ms", false],
+    ["100ms", true],
+    ["3s", false],
+  ] as const) {
     const name = limits
       .map(numbersOf)
       .map(({ algorithm, windowUs }) => `${algorithm} of ${windowUs / 1e6} s`);
-    test(`retryAfterMs is correct: ${name.join(", ")}, syncInterval ${syncInterval}`, async () => {
+    const setting = `syncInterval ${syncInterval}${asList ? ", a list" : ""}`;
+    test(`retryAfterMs is correct: ${name.join(", ")}, ${setting}`, async () => {
       for (const [spent, first, cost] of [
         [20, 1, 1],
         [20, 5, 17],
@@ -169,7 +175,7 @@ for (const limits of [...WAITS.map((limit) => [limit]), WAITS.slice(0, 4)]) {
         [13, 8, 9],
         [0, 13, 8],
       ] as const) {
-        const nodes = createHybridNodes(limits, { syncInterval }, { count: 2 });
+        const nodes = createHybridNodes(limits, { syncInterval }, { count: 2, asList });
         const { check, timer } = nodes;
         if (spent > 0) await check("k", spent, 1);
         await check("k", first);
@@ -280,8 +286,13 @@ test("nearLimit considers the units in the store and in the lease", async () => 
 });
 
 test("a clock that is stepped by an hour causes neither a flood nor a lockout", async () => {
-  for (const stepMs of [3_600_000, -3_600_000]) {
-    const { check, clock, timer, admitted, close } = createHybridNodes([BUCKET]);
+  for (const [stepMs, asList] of [
+    [3_600_000, false],
+    [-3_600_000, false],
+    [3_600_000, true],
+    [-3_600_000, true],
+  ] as const) {
+    const { check, clock, timer, admitted, close } = createHybridNodes([BUCKET], {}, { asList });
     await check("k", 500);
     clock.advanceMs(stepMs);
     const count = await admitted(1_200);
