@@ -62,8 +62,8 @@ export class QueuedCalls {
   readonly #kind: QueuedKind<QueuedCall, BatchAnswer> = {
     send: ({ call, requests, url, late }) =>
       this.#batches.preferring(url).send(call, requests.length, late),
-    namesOf: ({ requests, isChange }) =>
-      requests.map(({ policy, key }) => `${isChange} ${policy}:${key}`),
+    namesOf: ({ requests }) => requests.map(({ policy, key }) => `${policy}:${key}`),
+    lineOf: ({ isChange }) => (isChange ? "change" : "check"),
     late: ({ late }, answer) => late?.(answer),
     fallback(_call, error) {
       if (isUnavailable(error)) throw error;
