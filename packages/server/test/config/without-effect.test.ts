@@ -110,7 +110,7 @@ test("other changes that do less than they seem to tell so", async (context) => 
     put({ blockFor: 15 }),
     /400 definition.blockFor must be a duration with its unit/,
   );
-  assert.match((await put({ onStoreFailure: "deny" })).summary, /ignores onStoreFailure/);
+  assert.match((await put({ deadline: "20ms" })).summary, /ignores deadline/);
 });
 
 const REDIS = "store: redis://127.0.0.1:6379\n";
@@ -124,8 +124,10 @@ for (const [text, environment, warning] of [
   [until(9999), {}, /^$/],
   [replacing(""), {}, /^replaces has no effect: .*"edge" has no rule with the policy "api"$/],
   [replacing(", descriptors: [{ key: b, policy: api }]"), {}, /^$/],
-  [policy("onStoreFailure: deny"), {}, /^policies.api: .*"local" .* ignores onStoreFailure$/],
-  [REDIS + policy("onStoreFailure: deny"), {}, /^$/],
+  [policy("deadline: 20ms"), {}, /^policies.api: .*"local" .* ignores deadline$/],
+  [REDIS + policy("deadline: 20ms"), {}, /^$/],
+  // Clients follow it while the service is unavailable.
+  [policy("onStoreFailure: deny"), {}, /^$/],
   [POLICIES + grant("[apj]"), {}, /^access: "apj" .* matches no policy.*did you mean api/],
   [POLICIES + grant("[api, a*]"), {}, /^$/],
   [POLICIES + gate("path, trustedHops: 1"), {}, /^gates.web.trustedHops has no effect/],

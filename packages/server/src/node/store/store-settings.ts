@@ -171,12 +171,14 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
   loading.requireWith("redis.tls.key", "redis.tls.cert");
 }
 
-/** Returns a sentence if a policy has options for a store, and its coordination uses none. */
+/**
+ * Returns a sentence if a policy has a deadline for a store, and its coordination uses none. `onStoreFailure` has an
+ * effect even then: clients follow it while the service is unavailable.
+ */
 export function sayUnusedOptions(
   options: PolicyOptions,
   coordination: CoordinationName,
 ): string | undefined {
-  const unused = (["deadline", "onStoreFailure"] as const).filter((name) => options[name]);
-  if (unused.length === 0 || needsStore(coordination)) return undefined;
-  return `coordination "${coordination}" uses no store, and ignores ${unused.join(" and ")}`;
+  if (!options.deadline || needsStore(coordination)) return undefined;
+  return `coordination "${coordination}" uses no store, and ignores deadline`;
 }
