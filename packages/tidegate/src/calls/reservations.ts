@@ -73,7 +73,8 @@ function reserve(
   hints?: ReserveHints,
 ): Eventual<Reservation> {
   list.joinBlocks();
-  const parts = list.isBlocked ? [] : list.parts;
+  // A copy: the settlement adds parts to the list, and a take that has missed its deadline may still be in flight then.
+  const parts = list.isBlocked ? [] : list.parts.slice();
   if (hints?.willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
   const fresh = options?.id === undefined;
   const given = fresh ? hints?.newId : options?.id;

@@ -258,6 +258,21 @@ test("a late permit under the new id of a client is released, and a duplicate is
   assert.equal(await held(), 1);
 });
 
+// Redis's reply is read by the parts of the take. With one more, all calls of its batch would fail.
+test("a settlement adds no part to a take that is still in flight", async (t) => {
+  const plans = { pro: limits.map((limit) => ({ ...limit, unit: "tokens" })) };
+  const policies = { local: { ...POLICIES.local, plans } };
+  const { limiter, store, expire } = createGuardedLimiter(policies);
+  await settled();
+  const run = t.mock.method(store, "run");
+  store.set("hung");
+  const asked = limiter.reserve({ policy: "local", key: "k" });
+  await expire();
+  assert.equal((await limiter.settle(await asked, 1)).settled, true);
+  const [take] = run.mock.calls[0]!.arguments;
+  assert.equal(take.kind === "take" && take.parts.length, 1);
+});
+
 test("if a late permit cannot be released, no caller gets an error", async () => {
   const { limiter, store, expire, late } = createGuardedLimiter(WITH_JOBS);
   await settled();
