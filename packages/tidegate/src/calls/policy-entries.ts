@@ -115,6 +115,10 @@ export class PolicyEntries {
     const compiled = this.#compiled.get(name);
     if (compiled === undefined) throw this.#unknown(name);
     if (typeof key !== "string") throw optionError("key", "a key or a pattern", key);
+    for (const one of given) {
+      if (typeof one !== "object" || one === null)
+        throw optionError("override", 'an object such as { plan: "pro" }, or undefined', one);
+    }
     const { overrides } = compiled;
     // Without a copy if possible: the service holds the same objects for 100,000 keys.
     const list = given.map((one) => (hasKey(one) ? one : { ...one, key }));
@@ -266,7 +270,7 @@ function isCompiled(options: PolicyOptions | CompiledPolicy): options is Compile
 }
 
 function hasKey(override: KeyOverride): override is OverrideOptions {
-  return typeof (override as OverrideOptions)?.key === "string";
+  return typeof (override as OverrideOptions).key === "string";
 }
 
 /**

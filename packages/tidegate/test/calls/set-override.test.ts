@@ -55,6 +55,16 @@ test("no override makes the limiter compile a policy again", () => {
   assert.equal(limiter.describe("api"), before);
 });
 
+test("the error for an override that is no object shows the given value", () => {
+  const { limiter } = start();
+  for (const value of ["pro", 5, null]) {
+    assert.throws(() => limiter.setOverride("api", "a", value as never), {
+      code: "INVALID_OPTION",
+      message: `override must be an object such as { plan: "pro" }, or undefined, got ${JSON.stringify(value)}`,
+    });
+  }
+});
+
 test("a reset clears a unit that only a removed override had", async () => {
   const { limiter, check } = start();
   const tokens = { limits: bucket(3, "tokens"), only: true };
