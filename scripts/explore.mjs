@@ -1,4 +1,4 @@
-// `npm run explore -- [MINUTES] [FILE…]`: runs the random tests with fresh seeds, for ten minutes by default. Prints
+// `npm run explore -- [MINUTES [FILE…]]`: runs the random tests with fresh seeds, for ten minutes by default. Prints
 // how to replay and to keep each failure. All other commands use fixed seeds.
 
 import { ensureRedisServer } from "./programs/redis-server.mjs";
@@ -9,7 +9,7 @@ const [time = "10", ...files] = process.argv.slice(2);
 const minutes = Number(time);
 if (!(minutes > 0)) {
   console.error(`MINUTES must be a number above 0, got ${JSON.stringify(time)}`);
-  console.error("Usage: npm run explore -- [MINUTES] [FILE…]");
+  console.error("Usage: npm run explore -- [MINUTES [FILE…]]");
   process.exit(2);
 }
 ensurePackages();

@@ -1,7 +1,7 @@
 // `npm test`: installs missing packages, checks types and lint, and runs the tests that need only npm packages and
 // Redis, at a small size. `--fast` runs only the quick tests, which need no Redis. Other arguments (files, or options
 // of Node's test runner) run only those tests, without the checks.
-// `--long` as the first argument runs the tests at their full size, and adds the slow ones and the packed packages.
+// `--long` runs the tests at their full size, and adds the slow ones and the packed packages.
 // `--seed 42` gives the random tests another seed.
 
 import { join } from "node:path";
@@ -28,10 +28,10 @@ const FAST_TESTS = [
 
 ensurePackages();
 endWithNpm();
-const isLong = process.argv[2] === "--long";
+const isLong = process.argv.includes("--long");
 const env = { ...process.env, ...redisEnvironment(), TIDEGATE_TEST_LONG: isLong ? "1" : undefined };
 
-const given = process.argv.slice(isLong ? 3 : 2);
+const given = process.argv.slice(2).filter((argument) => argument !== "--long");
 const isFast = given.includes("--fast");
 if (isFast && given.length > 1) {
   console.error(`--fast has its own tests and takes no other argument; got ${given.join(" ")}`);

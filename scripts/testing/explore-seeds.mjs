@@ -8,6 +8,7 @@ const { patterns, minutes, ...options } = JSON.parse(process.argv[2]);
 const files = findRandomTests(patterns);
 if (files.length === 0) {
   console.error(`No random test matches ${patterns.join(" ")}`);
+  console.error("Name test files, or a pattern such as 'FOLDER/**/*.test.ts'.");
   process.exit(2);
 }
 const fullRuns = new Set();

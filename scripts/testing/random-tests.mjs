@@ -5,7 +5,9 @@ import { dirname, join } from "node:path";
 
 /** Returns the files that use the seed or assert a property, themselves or in a helper. */
 export function findRandomTests(patterns) {
-  return globSync(patterns).filter((file) => isRandom(file, new Set()));
+  return globSync(patterns).filter(
+    (file) => file.endsWith(".test.ts") && isRandom(file, new Set()),
+  );
 }
 
 function isRandom(file, seen) {
