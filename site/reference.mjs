@@ -25,6 +25,8 @@ const OPAQUE = {
     "GossipContext",
     "Choice",
     "Done",
+    "CounterRow",
+    "ROWS",
   ],
   "tidegate-client": [],
   "tidegate-simulator": [

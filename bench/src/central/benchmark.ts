@@ -4,7 +4,7 @@ import { startRedis } from "../../../test/support/redis-server.ts";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barsOf, count, show } from "../report/figures.ts";
-import { ratio, type Section } from "../report/section.ts";
+import { type Goal, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { FLEXIBLE, PING, TIDEGATE } from "./names.ts";
 
@@ -13,6 +13,12 @@ const KEYS = 10_000;
 const IN_FLIGHT = 1_024;
 /** A load that all contenders handle with ease. */
 const CALM_PER_SECOND = 5_000;
+const ONE_AT_A_TIME: Goal = {
+  title: "checks a second in Redis, one at a time ÷ rate-limiter-flexible",
+  contender: TIDEGATE,
+  against: FLEXIBLE,
+  atLeast: 0.85,
+};
 
 export const centralBenchmark: Benchmark = {
   name: "central",
@@ -51,6 +57,7 @@ function throughputSection(concurrency: number, results: Record<string, number>[
       return { contender, unit: "per second", values: all("perSecond"), columns };
     }),
     comparator: FLEXIBLE,
+    goals: concurrency === 1 ? [ONE_AT_A_TIME] : [],
   };
 }
 

@@ -6,11 +6,15 @@ import { judge, type Section } from "../report/section.ts";
 /** Goals that a run cannot measure, and the reasons. */
 const UNMEASURED = [
   [
-    "checks a second in Redis ÷ rate-limiter-flexible: 1, 4 and 64 in flight; a Cluster",
-    "≥ 0.85, 0.9, 2; 1 ×",
-    "in part, in the tables",
+    "checks a second in Redis ÷ rate-limiter-flexible: 4 and 64 in flight; a Cluster",
+    "≥ 0.9, 2; 1 ×",
+    "no benchmark yet",
   ],
-  ["the same with two limits", "≥ 1.1, 1.4, 3.5; 1.6 ×", "no benchmark yet"],
+  [
+    "the same with two limits: 1, 4 and 64 in flight; a Cluster",
+    "≥ 1.1, 1.4, 3.5; 1.6 ×",
+    "no benchmark yet",
+  ],
   [
     "Redis' instructions for a check ÷ rate-limiter-flexible: bucket, sliding window, two limits",
     "≤ 1.8, 1.8, 2 ×",

@@ -25,9 +25,9 @@ kube-apiserver --etcd-servers $etcd --bind-address 127.0.0.1 --secure-port=8090 
   --service-account-issuer test --service-account-key-file server.pem --disable-admission-plugins ServiceAccount \
   --service-account-signing-key-file server-key.pem`;
 
-/** Keeps the calls of Helm and kubectl. If a call would wait for a pod, kubectl only parses its options. */
+/** Keeps the calls of Helm and kubectl, without redirects. kubectl only parses a call that would wait for a pod. */
 function withoutPods(code: string): string {
-  const calls = code.replaceAll("\\\n", "").match(/^(helm|kubectl) [^>\n]*/gm) ?? [];
+  const calls = code.replaceAll("\\\n", "").match(/^(helm|kubectl) .*?(?= >|$)/gm) ?? [];
   return calls.join("\n").replace(/(rollout status|port-forward|--watch).*/g, "$& --help");
 }
 
