@@ -39,9 +39,8 @@ export function createChecks(context: CallContext): Checks {
   function plainEntry(request: CheckRequest): LimiterPolicy | undefined {
     if (!isPlainRequest(request)) return undefined;
     const entry = find(request.policy);
-    return entry.direct === undefined || entries.isOverridden(entry, request.key)
-      ? undefined
-      : entry;
+    if (entry.direct === undefined) return undefined;
+    return entry.overrides?.size && entries.isOverridden(entry, request.key) ? undefined : entry;
   }
 
   function decide(requests: Requests, options?: CheckOptions): Eventual<Decision> {

@@ -125,7 +125,7 @@ export class OverrideTable {
 
   /** Whether an override applies to a key now. Every check calls it, so it reads the clock only if it must. */
   appliesTo(key: string, clock: { now(): number }): boolean {
-    const entry = this.#patterns.size === 0 ? undefined : this.#patterns.find(key);
+    const entry = this.#patterns.find(key);
     if (entry === undefined) return false;
     return entry.untilUs === Number.POSITIVE_INFINITY || this.find(key, clock.now()) !== undefined;
   }

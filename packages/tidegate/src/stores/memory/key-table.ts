@@ -348,7 +348,8 @@ export class KeyTable {
   }
 
   #setDenied(slot: number, denied: 0 | 1): void {
-    this.#deniedCount += denied - this.#denied.get(slot);
+    if (this.#denied.get(slot) === denied) return;
+    this.#deniedCount += denied === 1 ? 1 : -1;
     this.#denied.set(slot, denied);
   }
 
