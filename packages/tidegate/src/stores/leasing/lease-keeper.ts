@@ -136,7 +136,7 @@ export class LeaseKeeper {
   #endReset(old: Lease, isDone: boolean): void {
     const now = this.#options.clock.now();
     old.endReset(isDone);
-    // Those of keys that are still being reset will be delayed again.
+    // If the key of a lease is still being reset, #send delays its request again.
     for (const lease of this.#delayedByReset.splice(0)) {
       lease.isRequested = false;
       this.#queue(lease);
