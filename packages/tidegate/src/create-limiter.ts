@@ -133,7 +133,11 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
     adapted: telemetry?.adapted?.bind(telemetry),
     warn,
-    resender: new Resender({ ...time, warn }),
+    resender: new Resender({
+      ...time,
+      warn,
+      maxBytes: options.store?.isServerless ? 0 : undefined,
+    }),
   };
   const calls = createCalls(context, time);
   return {

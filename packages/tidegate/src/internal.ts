@@ -28,7 +28,13 @@ export {
   withoutId,
 } from "./policy/request.ts";
 export { nameOfPart } from "./ports/parts.ts";
-export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
+export {
+  createSystemId,
+  microtaskScheduler,
+  systemRandom,
+  systemScheduler,
+  systemTimer,
+} from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";
 export { createWarningTelemetry, emitWarning, SERVICE_TEXTS } from "./runtime/warnings.ts";
 export { validateGossip } from "./stores/gossip/gossip-options.ts";

@@ -3,6 +3,7 @@
 import {
   createSystemClock,
   IS_NODE,
+  microtaskScheduler,
   systemScheduler,
   systemTimer,
   type Timing,
@@ -16,8 +17,6 @@ export const IS_PROCESS = IS_NODE || "Bun" in globalThis || "Deno" in globalThis
 
 /** Returns the clock, timer and scheduler of this runtime. */
 export function createTiming(): Timing {
-  const scheduler = IS_PROCESS
-    ? systemScheduler
-    : { afterTurn: (work: () => void) => queueMicrotask(work) };
+  const scheduler = IS_PROCESS ? systemScheduler : microtaskScheduler;
   return { clock: createSystemClock(), timer: systemTimer, scheduler };
 }

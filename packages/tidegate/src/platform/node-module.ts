@@ -13,6 +13,12 @@ interface NodeModules {
  */
 export const IS_NODE = globalThis.navigator?.userAgent?.startsWith("Node.js") === true;
 
+/**
+ * Whether this is a Cloudflare Worker. Its timers, sockets and fetches end with the request that began them, so no
+ * request may wait for those of another.
+ */
+export const IS_WORKER = globalThis.navigator?.userAgent === "Cloudflare-Workers";
+
 /** Returns a module of Node, or undefined in another runtime. */
 export function nodeModule<Name extends keyof NodeModules>(
   name: Name,

@@ -24,6 +24,11 @@ export interface Store {
   defaultTelemetry?(clock: SteadyClock): Telemetry;
   /** Whether it counts adaptive limits too, although it has `open`. It must then count in this process. */
   readonly adapts?: boolean;
+  /**
+   * Whether the process may stop between two requests, so that no work can be left to a timer. The limiter then has no
+   * circuit breaker and no leases, does not count the nodes, and does not repeat settlements.
+   */
+  readonly isServerless?: boolean;
   /** Prepares the store for a policy. Called before the first request for it. */
   use?(policy: Policy): void;
   /**

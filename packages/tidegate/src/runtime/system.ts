@@ -29,6 +29,9 @@ export const systemScheduler: Scheduler = {
   afterTurn: ((nodeModule("timers") ?? globalThis).setImmediate ?? setTimeout).bind(globalThis),
 };
 
+/** Runs work as soon as the running code has ended. In a Worker, that is still within the same request. */
+export const microtaskScheduler: Scheduler = { afterTurn: (work) => queueMicrotask(work) };
+
 /** The platform's random numbers; good for sampling and jitter, not for secrets. */
 export const systemRandom: Random = { next: () => Math.random() };
 

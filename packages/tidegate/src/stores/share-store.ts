@@ -1,5 +1,6 @@
 // Lets limiters use a store that nodes share: each call ends by its deadline, and nodes can lease units.
 
+import { invalid } from "../options/problem.ts";
 import type { Store, StoreContext } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { createWarningTelemetry } from "../runtime/warnings.ts";
@@ -24,9 +25,16 @@ export function shareStore<T extends Store>(
 function openStore(store: Store, context: StoreContext): ReturnType<Required<Store>["open"]> {
   const { clock, random, maxBytes } = context;
   const memory = memoryStore({ clock, random, maxBytes });
-  const guarded = new GuardedStore({ ...context, store, memory, id: createSystemId() });
+  // A Worker has no random numbers while it loads, and a serverless node never announces its id.
+  const id = store.isServerless ? "" : createSystemId();
+  const guarded = new GuardedStore({ ...context, store, memory, id });
   return (coordination) => {
     if (coordination === "central") return guarded;
+    if (store.isServerless) {
+      const wrong =
+        '"hybrid" needs timers between requests, so it works neither with Upstash nor in a Worker';
+      throw invalid({ path: ["coordination"], wrong, remedy: 'set it to "central"' });
+    }
     return new LeasingStore({ ...context, store: guarded, id: createSystemId() });
   };
 }

@@ -2,6 +2,7 @@
 
 import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decision.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type RequestOutcome } from "./exchange.ts";
@@ -120,8 +121,7 @@ export interface WebClient {
 export function webKey(visitor: object, { request, server, address }: WebClient): string {
   const forwardedFor = request.headers.get("x-forwarded-for");
   // Only on Cloudflare: anywhere else, clients could set that header themselves.
-  const isWorker = globalThis.navigator?.userAgent === "Cloudflare-Workers";
-  if (address !== undefined || isWorker) {
+  if (address !== undefined || IS_WORKER) {
     const peer = address === undefined ? request.headers.get("cf-connecting-ip") : address();
     // The platform's proxy always sends X-Forwarded-For, which deserves no warning.
     return forwardedKey(

@@ -3,6 +3,7 @@
 // neither a failed shard nor a policy with a short deadline affects the others. Source: M. Nygard, "Release It!", 2007.
 
 import { messageOf, TidegateError } from "../../errors.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
 import { MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Part, Store } from "../../ports/store.ts";
@@ -46,7 +47,7 @@ const WARN_EVERY_US = 60_000_000;
 const MAX_CIRCUITS = 10_000;
 
 export interface CircuitOptions extends Timing {
-  readonly store: Pick<Store, "ping" | "nodeOf" | "connecting">;
+  readonly store: Pick<Store, "ping" | "nodeOf" | "connecting" | "isServerless">;
   readonly telemetry: Telemetry | undefined;
   readonly random: Random;
   /** Of all calls to the store. Default: the deadline of the circuit. */
@@ -62,9 +63,9 @@ export class Circuit implements ResultCounter {
   /** Error message of the call or probe that opened the circuit last. */
   reason = "";
   /** Deadline of all calls to the node. */
-  readonly deadline: Deadline;
+  deadline: Deadline;
   /** Shared by all circuits of the node: the load of one delays the calls of the others. */
-  readonly queue: CallQueue;
+  queue: CallQueue;
   readonly node: string;
   readonly deadlineMs: number;
   readonly #options: CircuitOptions;
@@ -94,8 +95,18 @@ export class Circuit implements ResultCounter {
     this.#options = options;
     this.#failures = new FailureReport(node, options);
     this.deadline = new Deadline(deadlineMs, options, this);
-    const { shortestDeadlineMs = () => deadlineMs, telemetry } = options;
-    this.queue = queue ?? new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
+    this.queue = queue ?? this.#createQueue();
+  }
+
+  #createQueue(): CallQueue {
+    const { shortestDeadlineMs = () => this.deadlineMs, telemetry } = this.#options;
+    return new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
+  }
+
+  /** Separates the next call from all earlier ones: they share neither a timer nor a queue. */
+  separate(): void {
+    this.deadline = new Deadline(this.deadlineMs, this.#options, this);
+    this.queue = this.#createQueue();
   }
 
   /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
@@ -196,7 +207,8 @@ export class Circuit implements ResultCounter {
   }
 
   #open(reason: string): void {
-    if (this.#stopped) return;
+    // Without a timer for its probes, the circuit would never close again.
+    if (this.#stopped || this.#options.store.isServerless) return;
     this.generation += 1;
     this.#failures.opened(reason);
     this.reason = reason;
@@ -286,6 +298,7 @@ export class Circuits {
     const { store } = this.#options;
     if (store.nodeOf !== undefined) return this.#find(store.nodeOf(policy, key), deadlineMs);
     if (this.#last?.deadlineMs !== deadlineMs) this.#last = this.#find("", deadlineMs);
+    if (IS_WORKER) this.#last.separate();
     return this.#last;
   }
 

@@ -1,6 +1,7 @@
 // Reports calls that failed while their circuit stayed closed. Their answers are degraded, but no change of the circuit
 // would show that. The report waits, because the true reason may arrive after the deadline, or the circuit may open.
 
+import type { Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Timing } from "./deadline.ts";
 
@@ -10,6 +11,7 @@ const QUIET_MS = 10_000;
 
 export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
   readonly telemetry: Telemetry | undefined;
+  readonly store: Pick<Store, "isServerless">;
 }
 
 export class FailureReport {
@@ -32,10 +34,12 @@ export class FailureReport {
   add(reason: string, isDeadline: boolean): void {
     this.#calls += 1;
     if (!isDeadline || this.reason === undefined) this.reason = reason;
-    const { clock, timer } = this.#options;
+    const { clock, timer, store } = this.#options;
     if (this.#cancel !== undefined) return;
     const sinceMs = Math.abs(clock.now() - this.#reportedAt) / 1_000;
-    this.#cancel = timer.after(Math.max(DELAY_MS, QUIET_MS - sinceMs), () => this.flush());
+    if (!store.isServerless)
+      this.#cancel = timer.after(Math.max(DELAY_MS, QUIET_MS - sinceMs), () => this.flush());
+    else if (sinceMs >= QUIET_MS) this.flush();
   }
 
   /** Sets the reason of calls that were counted before. */

@@ -203,7 +203,7 @@ export class GuardedStore implements Store {
     const { away } = this.#circuits;
     if (away !== undefined) throw away.awayError();
     const ping = this.#ping ?? withinDeadline(PING_MS, this.#options, () => this.#store.ping());
-    this.#ping = ping;
+    if (!this.#store.isServerless) this.#ping = ping;
     try {
       await ping.answer;
     } catch (error) {
@@ -269,7 +269,8 @@ export class GuardedStore implements Store {
         error === OVERLOADED
           ? (this.#denialOf(routed.command, true) ?? shed(routed.command.parts, this.#clock.now()))
           : this.#takeKnown(routed, true)!;
-      if (routed.wasSent && this.#users > 0) this.#late.add(routed.command);
+      if (routed.wasSent && this.#users > 0 && !this.#store.isServerless)
+        this.#late.add(routed.command);
       routed.wasDenied = !outcome.decision.allowed;
       return outcome;
     },

@@ -73,7 +73,8 @@ export class LiveNodes {
 
   /** Starts the announcements, if the store supports them. */
   start(): void {
-    if (this.#started || this.#options.store.announce === undefined) return;
+    const { store } = this.#options;
+    if (this.#started || store.announce === undefined || store.isServerless) return;
     this.#started = true;
     void this.#announce();
   }

@@ -44,7 +44,7 @@ export interface NodeRedisSentinelLike extends ConnectionState {
   getMasterNode(): unknown;
 }
 
-/** Any client that redisStore accepts. */
+/** Any client of ioredis or redis. */
 export type RedisClient =
   | IoredisLike
   | NodeRedisLike
@@ -57,6 +57,8 @@ export interface RedisCommands {
   readonly cluster: boolean;
   /** Whether all commands for a server use one connection, in order, also commands without a key. WAIT needs that. */
   readonly ordered: boolean;
+  /** Whether there is no connection to keep, and the process may stop between two requests. */
+  readonly isServerless?: boolean;
   /** Returns the name of a slot's server, or "" if it is unknown. Only in a Cluster. */
   nodeOf?(slot: number): string;
   /**
@@ -176,8 +178,9 @@ function adapt(client: RedisClient): RedisCommands {
     const ordered = !("execute" in client);
     return { cluster: false, ordered, send: (_key, args) => single.sendCommand(args) };
   }
-  const expected = "a client of the package ioredis or redis";
-  throw invalid({ path: ["client"], expected, got: kindOf(client) });
+  const expected = "a client of the package ioredis, redis or @upstash/redis";
+  const remedy = "for any other client, pass send instead";
+  throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
 }
 
 /** Describes a value by its type alone: its content may be a password. */

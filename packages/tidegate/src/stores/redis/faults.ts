@@ -19,6 +19,9 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (/^NOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason)) {
     return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists all";
   }
+  if (/\bglobal (variable )?'(struct|cjson)'/.test(reason)) {
+    return "the server's Lua lacks the library struct or cjson; use Redis or Valkey, or in tests a limiter in memory";
+  }
   if (isSlotMoving(reason)) {
     return "the key's Cluster slot is moving (TRYAGAIN); if that does not end, run `redis-cli --cluster fix`";
   }

@@ -4,6 +4,7 @@
 
 import type { Decision } from "../../decision.ts";
 import { OVERLOADED } from "../../errors.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
@@ -57,12 +58,13 @@ export interface InRedisOptions {
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
   readonly clock: Clock;
   /** Left out if there can be no proxy in front of Redis. */
-  readonly proxy?: ShardOptions;
+  readonly proxy?: ShardOptions | undefined;
   readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
 /** The store over given commands. Tests pass their own script. */
 export class InRedis implements Store {
+  readonly isServerless: boolean;
   readonly #commands: RedisCommands;
   readonly #script: Script;
   readonly #options: InRedisOptions;
@@ -89,6 +91,7 @@ export class InRedis implements Store {
   #stopWatching: (() => void) | undefined;
 
   constructor(commands: RedisCommands, script: Script, options: InRedisOptions) {
+    this.isServerless = commands.isServerless === true;
     this.#commands = commands;
     this.#script = script;
     this.#options = options;
@@ -144,8 +147,10 @@ export class InRedis implements Store {
    * @throws OVERLOADED if too many commands or calls are in flight, as in a burst on many shards.
    */
   #add(policy: Policy, key: string, pending: Pending): void {
-    if (this.#waitingCommands >= MAX_WAITING_COMMANDS || this.#waitingCalls >= MAX_WAITING_CALLS)
-      throw OVERLOADED;
+    const isFull =
+      this.#waitingCommands >= MAX_WAITING_COMMANDS || this.#waitingCalls >= MAX_WAITING_CALLS;
+    // A Worker drops the calls of a request that has ended, so they would count for ever.
+    if (isFull && !IS_WORKER) throw OVERLOADED;
     const { nameOf, maxBatch, scheduler } = this.#options;
     const { groupOf } = this.#shards;
     const group = groupOf === undefined ? ANY_GROUP : groupOf(nameOf(policy.name, key));
@@ -228,6 +233,7 @@ export class InRedis implements Store {
   }
 
   connecting(): Promise<void> | undefined {
+    if (this.isServerless) return undefined;
     this.#pauses?.check();
     if (!this.#connecting.hasBegun) this.#connecting.begin();
     return this.#connecting.pending;
@@ -269,7 +275,7 @@ export class InRedis implements Store {
   attach(telemetry: Telemetry | undefined): void {
     this.#users += 1;
     this.#listeners.add(telemetry);
-    if (this.#users === 1) this.#watch();
+    if (this.#users === 1 && !this.isServerless) this.#watch();
     // A client of the application connects by itself, or with the first call.
     if (this.#commands.close !== undefined) this.connecting();
   }

@@ -1,6 +1,7 @@
 // Entry point "tidegate/redis".
 
 export { shareStore } from "../share-store.ts";
+export type { RedisSend } from "./any-client.ts";
 export type {
   IoredisLike,
   NodeRedisClusterLike,
@@ -12,3 +13,4 @@ export type {
 export type { HashTag } from "./key.ts";
 export { connectRedis, type RedisStoreOptions, redisStore } from "./redis-store.ts";
 export type { RedisTls } from "./redis-tls.ts";
+export type { UpstashLike } from "./upstash.ts";

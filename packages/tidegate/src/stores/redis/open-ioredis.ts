@@ -26,22 +26,19 @@ const TRY_AGAIN_MS = 5;
  */
 export function loadIoredis(): typeof Ioredis {
   try {
-    return requireIoredis();
-  } catch (cause) {
-    const [remark] = (cause as Error).message.split("\n");
-    const wrong = "needs the package ioredis: run `npm install ioredis`, or pass a client";
-    throw invalid({ path: ["url"], wrong, remark }, "INVALID_OPTION", cause);
-  }
-}
-
-function requireIoredis(): typeof Ioredis {
-  try {
     return nodeModule.createRequire(import.meta.url)("ioredis");
   } catch (cause) {
-    // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call below
-    // with its copy of ioredis. Without a bundler, an ES module has no `require`.
-    if (typeof require === "undefined") throw cause;
-    return require("ioredis");
+    try {
+      // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call
+      // below with its copy of ioredis; within `try`, it also accepts that ioredis is not installed. Without a bundler,
+      // an ES module has no `require`.
+      if (typeof require === "undefined") throw cause;
+      return require("ioredis");
+    } catch (error) {
+      const [remark] = (error as Error).message.split("\n");
+      const wrong = "needs the package ioredis: run `npm install ioredis`, or pass a client";
+      throw invalid({ path: ["url"], wrong, remark }, "INVALID_OPTION", error);
+    }
   }
 }
 

@@ -8,13 +8,15 @@ import {
 } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../../options/redis-url.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";
 import { watchPauses } from "../../runtime/pauses.ts";
-import { systemScheduler, systemTimer } from "../../runtime/system.ts";
+import { microtaskScheduler, systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { shareStore } from "../share-store.ts";
+import { adaptSend, type RedisSend } from "./any-client.ts";
 import { adaptClient, type RedisClient, type RedisCommands } from "./client.ts";
 import { InRedis } from "./in-redis.ts";
 import { createKeyNames, type HashTag } from "./key.ts";
@@ -22,8 +24,9 @@ import { OwnConnection } from "./own-connection.ts";
 import type { RedisTls } from "./redis-tls.ts";
 import { ReplicatedCommands } from "./replicas.ts";
 import { SCRIPT } from "./script.ts";
+import { adaptUpstash, isUpstash, type UpstashLike } from "./upstash.ts";
 
-/** Options of the Redis store: a `url` or a `client`. */
+/** Options of the Redis store: a `url`, a `client` or `send`. */
 export interface RedisStoreOptions {
   /**
    * Address of Redis or Valkey. ioredis connects to it: redis://, rediss:// (TLS), unix:///path,
@@ -33,10 +36,15 @@ export interface RedisStoreOptions {
   /** Certificates for a `rediss://` url: an authority of your own, or a certificate of this client. */
   readonly tls?: RedisTls | undefined;
   /**
-   * The application's own client, of ioredis or redis. The store never closes it. In ioredis, set
+   * The application's own client, of ioredis, redis or @upstash/redis. The store never closes it. In ioredis, set
    * `autoResendUnfulfilledCommands` to false, or a reconnect may charge a check twice.
    */
-  readonly client?: RedisClient;
+  readonly client?: RedisClient | UpstashLike;
+  /**
+   * Sends a command through any other client, such as Bun's: `(command, args) => redis.send(command, args)`. The
+   * client must not repeat a command whose reply was lost.
+   */
+  readonly send?: RedisSend;
   /** Prefix of all Redis keys; default "tidegate". */
   readonly prefix?: string | undefined;
   /**
@@ -74,6 +82,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     "url",
     "tls",
     "client",
+    "send",
     "prefix",
     "hashTag",
     "maxBatch",
@@ -81,21 +90,21 @@ export function redisStore(options: RedisStoreOptions): Store {
     "random",
     "scheduler",
   ]);
-  const { url, tls, client, random, scheduler, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
-  if ((url === undefined) === (client === undefined)) {
-    const got = url === undefined ? "neither" : "both";
-    throw invalid({
-      path: ["url"],
-      sentence: "redisStore must be given either url or client",
-      got,
-    });
+  const { url, tls, send, random, scheduler, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
+  const given = (["url", "client", "send"] as const).filter((name) => options[name] !== undefined);
+  if (given.length !== 1) {
+    const sentence = "redisStore must be given one of url, client and send";
+    throw invalid({ path: ["url"], sentence, got: given.join(" and ") || "none" });
+  }
+  if (send !== undefined && typeof send !== "function") {
+    throw invalid({ path: ["send"], expected: "a function of a command and its arguments" });
   }
   validateKeyPrefix("prefix", prefix);
   if (hashTag !== undefined && typeof hashTag !== "function") {
     throw optionError("hashTag", "a function of a policy and a key that returns a text", hashTag);
   }
   validatePort("random", random, "next");
-  if (client !== undefined) {
+  if (url === undefined) {
     for (const [field, value] of Object.entries({ tls, random })) {
       if (value === undefined) continue;
       const expected = "left out with a client: it is only for the connections of a url";
@@ -116,11 +125,10 @@ export function redisStore(options: RedisStoreOptions): Store {
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
-  const { url, tls, client, random, scheduler, hashTag, prefix, replicas, maxBatch } = options;
-  const commands =
-    client === undefined ? new OwnConnection(url!, tls, random) : adaptClient(client);
+  const { scheduler, hashTag, prefix, replicas, maxBatch } = options;
+  const commands = commandsOf(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
-  const afterTurn = scheduler ?? systemScheduler;
+  const afterTurn = scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: createKeyNames(prefix, hashTag),
@@ -128,9 +136,24 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
     timer: systemTimer,
     clock: createSystemClock(),
-    proxy: { prefix, sharesTags: hashTag !== undefined, timer: systemTimer },
+    proxy: commands.isServerless
+      ? undefined
+      : { prefix, sharesTags: hashTag !== undefined, timer: systemTimer },
     watchPauses,
   });
+}
+
+function commandsOf({ url, tls, random, client, send }: RedisStoreOptions): RedisCommands {
+  if (send !== undefined) return adaptSend(send);
+  if (isUpstash(client)) return adaptUpstash(client);
+  if (IS_WORKER) {
+    throw invalid({
+      path: [client === undefined ? "url" : "client"],
+      wrong: "needs a socket, which a Cloudflare Worker cannot keep between requests",
+      remedy: "pass a client of @upstash/redis, or call a Tidegate service with tidegate-client",
+    });
+  }
+  return client === undefined ? new OwnConnection(url!, tls, random) : adaptClient(client);
 }
 
 /** @throws TidegateError INVALID_OPTION if the client may send a WAIT on another connection than the call before it. */
@@ -139,7 +162,7 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
   throw invalid({
     path: ["replicas"],
     wrong: "needs a client with one connection",
-    got: "a client of a Cluster, of Sentinels or with a pool",
+    got: "send, or a client of a Cluster, of Sentinels, of Upstash or with a pool",
     remedy: "pass a url instead",
   });
 }

@@ -3,11 +3,31 @@
 import { redisStore } from "tidegate/redis";
 import { type Rejected, testRejected, untyped } from "../../support/rejected-options.ts";
 
+const unknownClient = (got: string) =>
+  `client must be a client of the package ioredis, redis or @upstash/redis, got ${got}; for any other client, pass ` +
+  "send instead";
+
 const table: Rejected[] = [
   [
-    "redis without both",
+    "redis without a connection",
     () => redisStore({}),
-    "redisStore must be given either url or client, got neither",
+    "redisStore must be given one of url, client and send, got none",
+  ],
+  [
+    "redis url and send",
+    () => redisStore({ url: "redis://127.0.0.1", send: async () => 1 }),
+    "redisStore must be given one of url, client and send, got url and send",
+  ],
+  [
+    "redis send",
+    () => redisStore({ send: untyped({ password: "hunter2" }) }),
+    "send must be a function of a command and its arguments",
+  ],
+  [
+    "redis send and replicas",
+    () => redisStore({ send: async () => 1, replicas: 1 }),
+    "replicas needs a client with one connection, got send, or a client of a Cluster, of Sentinels, of Upstash or " +
+      "with a pool; pass a url instead",
   ],
   [
     "redis prefix",
@@ -22,17 +42,17 @@ const table: Rejected[] = [
   [
     "redis client",
     () => redisStore({ client: untyped({ get() {} }) }),
-    "client must be a client of the package ioredis or redis, got an object of class Object",
+    unknownClient("an object of class Object"),
   ],
   [
     "redis client with a password in it",
     () => redisStore({ client: untyped({ host: "127.0.0.1", password: "hunter2" }) }),
-    "client must be a client of the package ioredis or redis, got an object of class Object",
+    unknownClient("an object of class Object"),
   ],
   [
     "redis client that is a URL",
     () => redisStore({ client: untyped("redis://:hunter2@127.0.0.1") }),
-    "client must be a client of the package ioredis or redis, got a value of type string",
+    unknownClient("a value of type string"),
   ],
   [
     "redis client and random",

@@ -1,0 +1,46 @@
+// Sends the store's commands through a function of the application, for clients that Tidegate does not know.
+
+import { messageOf } from "../../errors.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
+import type { RedisCommands } from "./client.ts";
+
+/**
+ * Sends one command to Redis, once: EVAL or EVALSHA, with `args[2]` as its first key. Resolves with the reply, or
+ * rejects with the error of Redis.
+ */
+export type RedisSend = (command: string, args: string[]) => Promise<unknown>;
+
+/** Valkey GLIDE renames the errors of Redis: "NOSCRIPT" becomes "An error was … - NoScriptError:". */
+const GLIDE_ERROR = /^An error was signalled by the server:? - (\w+?)(?:Error)?:/;
+
+const decoder = new TextDecoder();
+
+export function adaptSend(send: RedisSend): RedisCommands {
+  return {
+    // Otherwise the store tests for shards, which a Worker cannot. Calls for one slot are right on any server.
+    cluster: IS_WORKER,
+    ordered: false,
+    isServerless: IS_WORKER,
+    async send(_key, args) {
+      try {
+        return plainReply(await send(args[0]!, args.slice(1)));
+      } catch (cause) {
+        throw new Error(messageOf(cause).replace(GLIDE_ERROR, codeOf), { cause });
+      }
+    },
+  };
+}
+
+function codeOf(_prefix: string, name: string): string {
+  return name === "PermissionDenied" ? "NOPERM" : name.toUpperCase();
+}
+
+/** Converts the types that clients choose for a reply. Throws if there is no reply, so that a ping fails too. */
+function plainReply(reply: unknown): unknown {
+  if (Array.isArray(reply)) return reply.map(plainReply);
+  if (reply instanceof Uint8Array) return decoder.decode(reply);
+  if (reply instanceof Error) throw reply;
+  if (reply === undefined)
+    throw new Error("send returned nothing; it must return the reply of Redis");
+  return typeof reply === "bigint" ? Number(reply) : reply;
+}

@@ -1,0 +1,119 @@
+// redisStore({ send }), and a store that leaves no work to timers. test/outside/runtimes has the real clients.
+
+import assert from "node:assert/strict";
+import { after, before, describe, type TestContext, test } from "node:test";
+import { createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
+import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { extendDeadlines, patiently } from "../../support/patient.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+const api = patiently({ limits: [tokenBucket({ capacity: 3, refill: "1/d" })] });
+
+describe("any client", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  after(extendDeadlines());
+  before(async () => {
+    redis = await startRedis();
+  });
+  after(() => redis.stop());
+  const send: RedisSend = (command, args) => redis.client.call(command, args);
+
+  function open(t: TestContext, options: RedisStoreOptions, more?: Partial<LimiterOptions>) {
+    const warnings: string[] = [];
+    const limiter = createLimiter({
+      store: redisStore(options),
+      policies: { api },
+      telemetry: { warned: ({ message }) => void warnings.push(message) },
+      ...more,
+    });
+    t.after(() => limiter.close());
+    const request = { policy: "api", key: t.name };
+    return { limiter, warnings, request, check: () => limiter.check(request) };
+  }
+
+  const widen = (reply: unknown): unknown =>
+    Array.isArray(reply) ? reply.map(widen) : typeof reply === "number" ? BigInt(reply) : reply;
+
+  test("send may return bytes and big integers", async (t) => {
+    const { limiter, request, check } = open(t, {
+      send: async (command, args) => widen(await redis.client.callBuffer(command, args)),
+    });
+    assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 2 });
+    await limiter.block(request, "1h");
+    assert.equal((await check()).limitName, "blocked");
+  });
+
+  test("a lost script is sent again if send renames the error, as Valkey GLIDE does", async (t) => {
+    const renamed = "An error was signalled by the server: - NoScriptError:";
+    const { check } = open(t, {
+      send: (command, args) =>
+        send(command, args).catch(({ message }) => new Error(message.replace("NOSCRIPT", renamed))),
+    });
+    await check();
+    await redis.client.script("FLUSH");
+    assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
+  });
+
+  test("trap 24: a ping fails if send forgets to return the reply", async (t) => {
+    const { limiter } = open(t, { send: async () => {} });
+    await assert.rejects(limiter.ping(), /send returned nothing/);
+  });
+
+  for (const library of ["struct", "cjson"]) {
+    test(`a server without ${library} gets an error with a remedy`, async (t) => {
+      await redis.client.script("FLUSH");
+      // Redis cannot drop a library, so the script asks for it by another name.
+      const hide = (arg: string) => arg.replaceAll(`${library}.`, `no_${library}.`);
+      const { limiter, request } = open(t, {
+        send: (command, args) =>
+          send(command, args.map(hide)).catch(
+            ({ message }) => new Error(message.replace("no_", "")),
+          ),
+      });
+      await assert.rejects(limiter.reset(request), /lacks the library struct or cjson; use Redis/);
+    });
+  }
+
+  /** The part of a client of @upstash/redis that the store uses. */
+  const upstashOver = (over: RedisSend) => ({
+    readYourWritesSyncToken: "",
+    client: {
+      request: async ({ body }: { body: string[] }) => ({
+        result: await over(body[0]!, body.slice(1)),
+      }),
+    },
+  });
+
+  test("a serverless limiter reports an outage and recovers, with no timer between its calls", async (t) => {
+    let isAway = false;
+    const client = upstashOver((...call) => (isAway ? Promise.reject("away") : send(...call)));
+    const timers = new Set<unknown>();
+    const timer: typeof systemTimer = {
+      after(delayMs, work) {
+        const cancel = systemTimer.after(delayMs, work);
+        timers.add(cancel);
+        return () => timers.delete(cancel) && cancel();
+      },
+    };
+    const policies = { api: { ...api, onStoreFailure: "local" } } as const;
+    const { limiter, warnings, request, check } = open(t, { client }, { timer, policies });
+    const reservation = await limiter.reserve(request);
+    isAway = true;
+    for (let times = 0; times < 30; times += 1) assert.notEqual((await check()).source, "store");
+    await limiter.reserve({ ...request, key: "other" });
+    await assert.rejects(limiter.settle(reservation, 0), { code: "STORE_UNAVAILABLE" });
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0]!, /^1 call to the shared store failed \(Redis gave no answer: away\)/);
+    assert.equal(timers.size, 0);
+    isAway = false;
+    assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
+  });
+
+  test("a serverless limiter refuses hybrid", (t) => {
+    assert.throws(
+      () => open(t, { client: upstashOver(send) }, { coordination: "hybrid" }),
+      /"hybrid" needs timers between requests.*set it to "central"/,
+    );
+  });
+});
