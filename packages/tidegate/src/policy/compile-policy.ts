@@ -12,6 +12,7 @@ import { CANDIDATE, readLimits } from "./policy.ts";
 import {
   COORDINATIONS,
   type CoordinationName,
+  POLICY_OPTIONS,
   type PolicyOptions,
   readBase,
 } from "./policy-options.ts";
@@ -103,27 +104,14 @@ function refuseOthers(name: string, options: PolicyOptions, coordination: Coordi
     const expected = 'left out for coordination "local", which gives each node the whole limit';
     throw optionError(["policies", name, "regions"], expected, options.regions);
   }
-  for (const [owners, owned] of OWNED_OPTIONS) {
-    if (owners.includes(coordination)) continue;
-    for (const option of owned) {
-      if (options[option] === undefined) continue;
-      const field = ["policies", name, option];
-      const names = owners.map((owner) => `"${owner}"`).join(" and ");
-      const expected = `left out: it applies to coordination ${names}, not to "${coordination}"`;
-      throw optionError(field, expected, options[option]);
-    }
+  for (const [option, owners] of Object.entries(POLICY_OPTIONS)) {
+    const value = options[option as keyof PolicyOptions];
+    if (value === undefined || owners.includes(coordination)) continue;
+    const names = owners.map((owner) => `"${owner}"`).join(" and ");
+    const expected = `left out: it applies to coordination ${names}, not to "${coordination}"`;
+    throw optionError(["policies", name, option], expected, value);
   }
 }
-
-const OWNED_OPTIONS: readonly (readonly [
-  owners: readonly CoordinationName[],
-  options: readonly (keyof PolicyOptions)[],
-])[] = [
-  [["hybrid"], ["syncInterval", "leaseFraction", "maxOvershoot"]],
-  [["gossip"], ["partition"]],
-  // Elsewhere a node also denies units that other nodes hold. That must not block a caller who keeps the limit.
-  [["central", "local"], ["blockFor"]],
-];
 
 /**
  * Rejects store options if the policy itself sets a coordination without a store. If it inherits the coordination from

@@ -112,24 +112,26 @@ export interface OverrideOptions {
   readonly until?: string | number;
 }
 
-const OPTIONS: readonly string[] = [
-  "limits",
-  "plans",
-  "coordination",
-  "overrides",
-  "nearLimit",
-  "shadow",
-  "blockFor",
-  "idTtl",
-  "deadline",
-  "onStoreFailure",
-  "syncInterval",
-  "leaseFraction",
-  "maxOvershoot",
-  "partition",
-  "regions",
-  "candidate",
-];
+/** All options of a policy, each with the coordinations that accept it. */
+export const POLICY_OPTIONS: Record<keyof PolicyOptions, readonly CoordinationName[]> = {
+  limits: COORDINATIONS,
+  plans: COORDINATIONS,
+  coordination: COORDINATIONS,
+  overrides: COORDINATIONS,
+  nearLimit: COORDINATIONS,
+  shadow: COORDINATIONS,
+  // Elsewhere a node also denies units that other nodes hold. That must not block a caller who keeps the limit.
+  blockFor: ["central", "local"],
+  idTtl: COORDINATIONS,
+  deadline: COORDINATIONS,
+  onStoreFailure: COORDINATIONS,
+  syncInterval: ["hybrid"],
+  leaseFraction: ["hybrid"],
+  maxOvershoot: ["hybrid"],
+  partition: ["gossip"],
+  regions: COORDINATIONS,
+  candidate: COORDINATIONS,
+};
 
 /** Settings that apply to all keys of a policy, with or without an override. */
 export type PolicySettings = Omit<
@@ -147,6 +149,6 @@ export interface PolicyBase {
 /** @throws TidegateError INVALID_OPTION if the name is invalid, or an option is unknown. */
 export function readBase(name: string, options: PolicyOptions, region: string): PolicyBase {
   validatePolicyName(name);
-  validateOptions(["policies", name], options, OPTIONS);
+  validateOptions(["policies", name], options, Object.keys(POLICY_OPTIONS));
   return { name, settings: options, region };
 }
