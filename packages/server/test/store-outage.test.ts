@@ -195,8 +195,9 @@ describe("store outage", { skip: withoutRedis }, () => {
       assert.equal(store, "unavailable");
       assert.match(reason!, /WRONGPASS/);
     });
-    const line = log.lines.find(({ message }) => message === "the store does not answer");
-    assert.match((line!.fields as { reason: string }).reason, /WRONGPASS/);
+    // On a busy machine, the first ping may time out.
+    const lines = log.lines.filter(({ message }) => message === "the store does not answer");
+    assert.match(JSON.stringify(lines), /WRONGPASS/);
   });
 
   test("trap 27: a Redis that may evict limited keys causes one line of the log", async (context) => {

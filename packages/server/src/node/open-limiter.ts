@@ -9,6 +9,7 @@ import {
   type Store,
   type Timer,
 } from "tidegate";
+import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
@@ -16,7 +17,6 @@ import type { NodeSettings } from "./control/live-policies.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
-import { logStoreState, openStore } from "./store/open-store.ts";
 import { StoreCircuits } from "./store/store-circuits.ts";
 import { type StoreWatch, watchStore } from "./store/store-watch.ts";
 import { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
@@ -92,7 +92,8 @@ export async function openLimiter(
     ping: async () => (gossip?.hasJoined === false ? store?.ping() : limiter.ping()),
     timers,
     changed(state, cause) {
-      logStoreState(logger, state, cause);
+      if (state === "reachable") logger.info({ store: state }, "the store answers");
+      else logger.warn({ store: state, reason: messageOf(cause) }, "the store does not answer");
       readiness.update();
     },
   });
@@ -122,6 +123,13 @@ export async function openLimiter(
     readiness,
   };
   return { ...watched, limiter, telemetry, overload, close };
+}
+
+/** The limiter creates a store in memory itself. The keys of the section `redis` are options of `redisStore`. */
+async function openStore({ store: url, redis }: NodeSettings) {
+  if (url === "memory") return { store: undefined, name: url };
+  const { redisStore } = await import("tidegate/redis");
+  return { store: redisStore({ ...redis, url }), name: redactRedisUrl(url) };
 }
 
 /** Closes the port of the peers if the options are wrong. */

@@ -9,6 +9,8 @@ export const PING_EVERY_MS = 1_000;
 export const PING_DEADLINE_MS = 1_000;
 /** Time after which a ping without an answer is abandoned and the next one is sent. */
 const PING_ABANDONED_MS = 5_000;
+/** The most reasons that are reported in one outage. */
+const MAX_REASONS = 10;
 
 /** "unknown" until the first ping succeeds, fails or misses its deadline. */
 export type StoreState = "unknown" | "reachable" | "unavailable";
@@ -28,7 +30,7 @@ export interface StoreWatchOptions {
   /** Resolves if the store can decide; rejects otherwise. */
   readonly ping: () => Promise<void>;
   readonly timers: Timers;
-  /** Called on each change of state, with the error of the ping if it failed. */
+  /** Called on each change of state, and once for each further reason of an outage, with the error of the ping. */
   readonly changed: (state: StoreState, cause: unknown) => void;
 }
 
@@ -43,14 +45,20 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreW
   };
   let stopped = false;
   let lastPing = 0;
+  /** The reasons that were reported since the last change of state. */
+  const reported = new Set<string | undefined>();
   let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
 
   function become(next: StoreState, cause: unknown): void {
     if (stopped) return;
     watch.reason = next === "reachable" ? undefined : messageOf(cause);
-    if (next === watch.state) return;
-    watch.state = next;
-    watch.since = timers.timestamp();
+    if (next !== watch.state) {
+      watch.state = next;
+      watch.since = timers.timestamp();
+      reported.clear();
+    }
+    if (reported.has(watch.reason) || reported.size === MAX_REASONS) return;
+    reported.add(watch.reason);
     changed(next, cause);
   }
 

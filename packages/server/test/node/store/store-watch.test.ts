@@ -54,6 +54,26 @@ test("a ping times out after a second; a late answer still counts", async () => 
   assert.equal(changes.length, 2);
 });
 
+test("each reason of an outage is reported once, up to a bound", async () => {
+  const { timers, pings, changes } = createWatch();
+  const fail = async (reason: string) => {
+    pings.at(-1)!.reject(new Error(reason));
+    await turn();
+    timers.advance(1_000);
+  };
+  const reasons = () => changes.map(([, cause]) => (cause as Error | undefined)?.message);
+  timers.advance(1_001);
+  for (const reason of ["WRONGPASS", "WRONGPASS", "refused", "WRONGPASS"]) await fail(reason);
+  assert.deepEqual(reasons(), ["no answer within 1000 ms", "WRONGPASS", "refused"]);
+  for (let count = 0; count < 20; count += 1) await fail(`reason ${count}`);
+  assert.equal(changes.length, 10);
+  pings.at(-1)!.resolve();
+  await turn();
+  timers.advance(1_000);
+  await fail("WRONGPASS");
+  assert.deepEqual(reasons().slice(10), [undefined, "WRONGPASS"]);
+});
+
 test("an answer that arrives together with the deadline counts", async () => {
   const { timers, pings, changes } = createWatch();
   timers.advance(1_000);
