@@ -8,8 +8,7 @@ import {
   rateLimitHeaders,
 } from "tidegate";
 import { MAX_WAIT_MS } from "tidegate/validation";
-import { bytesTag, varintTag } from "../../net/protobuf/wire-reader.ts";
-import { WireWriter } from "../../net/protobuf/wire-writer.ts";
+import { writer } from "../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
 
 /** The answer for one descriptor. */
@@ -26,34 +25,27 @@ type Decided = Required<DescriptorStatus>;
 
 const OK = 1;
 const OVER_LIMIT = 2;
-/** More than a status takes, and more than a header takes besides its value. */
-const ITEM_BYTES = 256;
 const DAY_SECONDS = 86_400;
 const NO_RETRY: RateLimitHeaders = { "X-Should-Retry": "false" };
-
-const writer = new WireWriter();
 
 /** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. The advice to retry does not depend on it. */
 export function writeResponse(statuses: readonly DescriptorStatus[], hasHeaders: boolean): Buffer {
   const isDenied = statuses.some((status) => status.isDenied);
-  writer.begin();
-  writer.reserve(ITEM_BYTES * statuses.length);
-  writer.int64(varintTag(1), isDenied ? OVER_LIMIT : OK);
-  for (const status of statuses) writeStatus(status);
   const bound = isDenied || hasHeaders ? strictest(statuses, isDenied) : undefined;
   const decided = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
   const isHopeless = isDenied && statuses.some((status) => status.isDenied && status.hasNoUnits);
   const headers = isHopeless ? NO_RETRY : decided;
-  for (const name in headers) {
-    if (name === "RateLimit" || name === "RateLimit-Policy" ? !hasHeaders : !isDenied) continue;
-    const value = headers[name as keyof RateLimitHeaders]!;
-    writer.reserve(ITEM_BYTES + value.length);
-    const header = writer.startMessage(bytesTag(3));
-    writer.string(bytesTag(1), name);
-    writer.string(bytesTag(2), value);
-    writer.endMessage(header);
-  }
-  return writer.finish();
+  return writer.encode(() => {
+    writer.int64(1, isDenied ? OVER_LIMIT : OK);
+    for (const status of statuses) writer.nested(2, () => writeStatus(status));
+    for (const name in headers) {
+      if (name === "RateLimit" || name === "RateLimit-Policy" ? !hasHeaders : !isDenied) continue;
+      writer.nested(3, () => {
+        writer.string(1, name);
+        writer.string(2, headers[name as keyof RateLimitHeaders]);
+      });
+    }
+  });
 }
 
 /** Returns the status with the longest wait, or else with the fewest remaining units. Shadow policies do not count. */
@@ -72,24 +64,22 @@ function isStricter(a: Decision, b: Decision): boolean {
 }
 
 function writeStatus({ isDenied, decision, description, hasNoUnits }: DescriptorStatus): void {
-  const status = writer.startMessage(bytesTag(2));
-  writer.int64(varintTag(1), isDenied ? OVER_LIMIT : OK);
+  writer.int64(1, isDenied ? OVER_LIMIT : OK);
   const limit = description?.limits.find(({ name }) => name === decision?.limitName);
   let resetMs: number | undefined;
   // A blocked key has a limit of 0 without a window. An unlimited key has no numbers.
   if (decision !== undefined && (limit !== undefined || decision.limit === 0)) {
-    const current = writer.startMessage(bytesTag(2));
-    writer.int64(varintTag(1), Math.min(decision.limit, MAX_UINT32));
-    if (limit !== undefined) writeWindow(limit, decision.policy);
-    writer.endMessage(current);
-    writer.int64(varintTag(3), Math.min(decision.remaining, MAX_UINT32));
+    writer.nested(2, () => {
+      writer.int64(1, Math.min(decision.limit, MAX_UINT32));
+      if (limit !== undefined) writeWindow(limit, decision.policy);
+    });
+    writer.int64(3, Math.min(decision.remaining, MAX_UINT32));
     resetMs = decision.resetAfterMs;
   }
   // Envoy's own headers turn the reset of a denial into a wait, and a missing one into a second.
   if (isDenied && (hasNoUnits || decision?.retryAfterMs === null)) resetMs = MAX_WAIT_MS;
   // Envoy would round a fraction down.
-  if (resetMs !== undefined) writeNumber(4, Math.ceil(resetMs / 1_000));
-  writer.endMessage(status);
+  if (resetMs !== undefined) writer.wrappedInt64(4, Math.ceil(resetMs / 1_000));
 }
 
 function writeWindow({ name, algorithm, windowMs }: LimitDescription, policy: string): void {
@@ -98,14 +88,7 @@ function writeWindow({ name, algorithm, windowMs }: LimitDescription, policy: st
   if (algorithm === "calendar-window" && seconds === 28 * DAY_SECONDS) seconds = 30 * DAY_SECONDS;
   // The comparison saves most of the divisions, which are slow.
   const unit = UNITS.find((one) => seconds >= one.seconds && seconds % one.seconds === 0)!;
-  writer.int64(varintTag(2), unit.code);
-  if (name !== policy) writer.string(bytesTag(3), name);
-  if (seconds > unit.seconds) writeNumber(4, seconds / unit.seconds);
-}
-
-/** Writes a message with a number in its first field. */
-function writeNumber(field: number, value: number): void {
-  const start = writer.startMessage(bytesTag(field));
-  writer.int64(varintTag(1), value);
-  writer.endMessage(start);
+  writer.int64(2, unit.code);
+  if (name !== policy) writer.string(3, name);
+  if (seconds > unit.seconds) writer.wrappedInt64(4, seconds / unit.seconds);
 }

@@ -4,8 +4,8 @@ import { show } from "tidegate/validation";
 import { invalidArgument } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
-import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
-import { WireWriter } from "../../net/protobuf/wire-writer.ts";
+import { bytesTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import { writer } from "../../net/protobuf/wire-writer.ts";
 import type { GrpcService } from "../door.ts";
 
 export interface HealthService extends GrpcService {
@@ -16,12 +16,6 @@ export interface HealthService extends GrpcService {
 const SERVING = 1;
 const NOT_SERVING = 2;
 const SERVICE_UNKNOWN = 3;
-const FIRST = tag(1, WIRE.bytes);
-const SECOND = tag(2, WIRE.bytes);
-const STATUS_FIELD = tag(1, WIRE.varint);
-const MAX_LIST_BYTES = 1_024;
-
-const writer = new WireWriter();
 
 /** Creates the service. Its first status is NOT_SERVING. */
 export function createHealthService(services: readonly string[]): HealthService {
@@ -70,7 +64,7 @@ function readName(message: Buffer, call: ServerCall): string | undefined {
   let name = "";
   try {
     reader.readFields((field) => {
-      if (field === FIRST) name = reader.string("service", "");
+      if (field === bytesTag(1)) name = reader.string("service");
     });
     return name;
   } catch (error) {
@@ -81,21 +75,16 @@ function readName(message: Buffer, call: ServerCall): string | undefined {
 }
 
 function encodeStatus(status: number): Buffer {
-  writer.begin();
-  writer.int64(STATUS_FIELD, status);
-  return writer.finish();
+  return writer.encode(() => writer.int64(1, status));
 }
 
 function encodeList(names: readonly string[], status: number): Buffer {
-  writer.begin();
-  writer.reserve(MAX_LIST_BYTES);
-  for (const name of names) {
-    const entry = writer.startMessage(FIRST);
-    writer.string(FIRST, name);
-    const value = writer.startMessage(SECOND);
-    writer.int64(STATUS_FIELD, status);
-    writer.endMessage(value);
-    writer.endMessage(entry);
-  }
-  return writer.finish();
+  return writer.encode(() => {
+    for (const name of names) {
+      writer.nested(1, () => {
+        writer.string(1, name);
+        writer.wrappedInt64(2, status);
+      });
+    }
+  });
 }

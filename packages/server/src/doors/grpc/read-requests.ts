@@ -16,20 +16,17 @@ import {
 import { jsonOrText, readJson } from "../../net/http/read-json.ts";
 import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
-/** All requests use the same number for the same field. */
-export const FIELD = {
-  policy: bytesTag(1),
-  key: bytesTag(2),
-  cost: varintTag(3),
-  id: bytesTag(4),
-  milliseconds: varintTag(5),
-  costByUnit: bytesTag(6),
-  plan: bytesTag(7),
-  limits: bytesTag(8),
-  requests: bytesTag(9),
-  priority: bytesTag(10),
-} as const;
-const { policy: POLICY, key: KEY, cost: COST, id: ID } = FIELD;
+// All requests use the same number for the same field.
+const POLICY = bytesTag(1);
+const KEY = bytesTag(2);
+const COST = varintTag(3);
+const ID = bytesTag(4);
+const MILLISECONDS = varintTag(5);
+const COST_BY_UNIT = bytesTag(6);
+const PLAN = bytesTag(7);
+const LIMITS = bytesTag(8);
+const REQUESTS = bytesTag(9);
+const PRIORITY = bytesTag(10);
 // CheckLimitsRequest, SettleRequest and ExtendRequest, and the entries of a map
 const FIRST = bytesTag(1);
 const USED = bytesTag(2);
@@ -89,7 +86,7 @@ export function decodeHeldRequest(bytes: Buffer) {
   let latencyMs: number | undefined;
   reader.readFields((field) => {
     if (field === FIRST) held = readNested(reader, []);
-    if (field === OUTCOME) outcome = reader.string("outcome", "");
+    if (field === OUTCOME) outcome = reader.string("outcome");
     if (field === LATENCY_US) latencyMs = reader.int64() / 1_000;
     if (field !== USED) return;
     requireRoom("used", used, MAX_LIST_REQUESTS);
@@ -113,7 +110,7 @@ export function decodeBatchRequest(bytes: Buffer) {
   reader.readFields((field) => {
     if (field !== FIRST) return;
     requireRoom("requests", requests, MAX_BATCH);
-    const fields = readNested(reader, ["requests", requests.length], requests.at(-1)?.policy);
+    const fields = readNested(reader, ["requests", requests.length]);
     const { policy, key, cost, plan, limits, priority, id } = fields;
     requests.push({ policy, key, cost, plan, limits, priority, id });
   });
@@ -125,19 +122,15 @@ type ListPlace = readonly [] | readonly [list: string, index: number];
 
 const TOP: ListPlace = [];
 
-function readNested(reader: WireReader, place: ListPlace, likelyPolicy?: string): RequestFields {
-  const outerEnd = reader.end;
-  reader.end = reader.lengthDelimitedEnd();
-  const fields = readFields(reader, place, likelyPolicy);
-  reader.end = outerEnd;
+function readNested(reader: WireReader, place: ListPlace): RequestFields {
+  const outerEnd = reader.enter();
+  const fields = readFields(reader, place);
+  reader.leave(outerEnd);
   return fields;
 }
 
-/**
- * Reads all fields up to the reader's end. If a field occurs twice, the last one counts.
- * @param likelyPolicy saves the creation of a string if the policy has this name.
- */
-function readFields(reader: WireReader, place = TOP, likelyPolicy = ""): RequestFields {
+/** Reads all fields up to the reader's end. If a field occurs twice, the last one counts. */
+function readFields(reader: WireReader, place = TOP): RequestFields {
   const path = place.length === 0 ? "" : `${place[0]}[${place[1]}].`;
   const fields: RequestFields = {
     policy: undefined,
@@ -153,17 +146,17 @@ function readFields(reader: WireReader, place = TOP, likelyPolicy = ""): Request
   let units: [string, number][] | undefined;
   let json = "";
   for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
-    if (field === POLICY) fields.policy = reader.string(`${path}policy`, likelyPolicy) || undefined;
-    else if (field === KEY) fields.key = reader.string(`${path}key`, "");
+    if (field === POLICY) fields.policy = reader.string(`${path}policy`) || undefined;
+    else if (field === KEY) fields.key = reader.string(`${path}key`);
     else if (field === COST) fields.cost = reader.int64();
-    else if (field === ID) fields.id = reader.string(`${path}id`, "");
-    else if (field === FIELD.milliseconds) fields.milliseconds = reader.int64();
-    else if (field === FIELD.plan) fields.plan = reader.string(`${path}plan`, "") || undefined;
-    else if (field === FIELD.priority)
-      fields.priority = (reader.string(`${path}priority`, "") || undefined) as Priority;
-    else if (field === FIELD.limits) json = reader.string(`${path}limits_json`, "");
-    else if (field === FIELD.costByUnit) units = withUnit(reader, path, units);
-    else if (field === FIELD.requests) fields.requests = withRequest(reader, path, fields.requests);
+    else if (field === ID) fields.id = reader.string(`${path}id`);
+    else if (field === MILLISECONDS) fields.milliseconds = reader.int64();
+    else if (field === PLAN) fields.plan = reader.string(`${path}plan`) || undefined;
+    else if (field === PRIORITY)
+      fields.priority = (reader.string(`${path}priority`) || undefined) as Priority;
+    else if (field === LIMITS) json = reader.string(`${path}limits_json`);
+    else if (field === COST_BY_UNIT) units = withUnit(reader, path, units);
+    else if (field === REQUESTS) fields.requests = withRequest(reader, path, fields.requests);
   }
   if (json !== "") fields.limits = parseLimits(json, reader, place);
   if (units === undefined) return fields;
@@ -177,7 +170,7 @@ function withUnit(reader: WireReader, path: string, units: [string, number][] = 
   requireRoom(`${path}cost_by_unit`, units, MAX_MEMBERS);
   const entry: [string, number] = ["", 0];
   reader.readNested((field) => {
-    if (field === FIRST) entry[0] = reader.string(`${path}cost_by_unit`, "");
+    if (field === FIRST) entry[0] = reader.string(`${path}cost_by_unit`);
     else if (field === AMOUNT) entry[1] = reader.int64();
   });
   units.push(entry);
@@ -187,7 +180,7 @@ function withUnit(reader: WireReader, path: string, units: [string, number][] = 
 function withRequest(reader: WireReader, path: string, requests: CheckRequest[] = []) {
   if (path !== "") throw new WireError(`${path}requests must be left out: a list has no lists`);
   requireRoom("requests", requests, MAX_LIST_REQUESTS);
-  const fields = readNested(reader, ["requests", requests.length], requests.at(-1)?.policy);
+  const fields = readNested(reader, ["requests", requests.length]);
   requests.push(singleOf(fields));
   return requests;
 }
@@ -205,15 +198,6 @@ function parseLimits(json: string, { size }: WireReader, place: ListPlace): read
 
 /** Beside a list, an empty key counts as absent. */
 function inputOf(fields: RequestFields): CallInput {
-  const { policy, key, cost, plan, limits, priority, id, requests } = fields;
-  return {
-    policy,
-    key: requests && key === "" ? undefined : key,
-    cost,
-    plan,
-    limits,
-    priority,
-    id,
-    requests,
-  };
+  const { key, id, requests } = fields;
+  return { ...singleOf(fields), key: requests && key === "" ? undefined : key, id, requests };
 }

@@ -4,7 +4,8 @@
 import { invalidArgument } from "../../net/http2/error-status.ts";
 import type { Method, ServerCall, StreamHandler } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
-import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import { WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import { writer } from "../../net/protobuf/wire-writer.ts";
 import type { Descriptors } from "./descriptors.ts";
 
 /** Fields of ServerReflectionRequest. */
@@ -52,47 +53,37 @@ export function createReflectionMethods(
 
 function answer(call: ServerCall, request: Buffer, descriptors: Descriptors): void {
   try {
-    const original = encode(ORIGINAL_REQUEST, request);
-    call.send(Buffer.concat([original, responseTo(request, descriptors)]));
+    call.send(writer.encode(() => writeResponse(request, descriptors)));
   } catch (error) {
     if (!(error instanceof WireError)) throw error;
     call.end(invalidArgument(error.message));
   }
 }
 
-/** Returns the field of the response that answers the request. */
-function responseTo(request: Buffer, { services, files, symbols }: Descriptors): Buffer {
+function writeResponse(request: Buffer, { services, files, symbols }: Descriptors): void {
   const reader = new WireReader(request);
   let kind = 0;
   let name = "";
   reader.readFields((field) => {
     const number = field >>> 3;
     if (number > 2) kind = number;
-    if ((field & 7) === WIRE.bytes && number !== 5) name = reader.string("the request", "");
+    if ((field & 7) === WIRE.bytes && number !== 5) name = reader.string("the request");
   });
-  if (kind === LIST_SERVICES)
-    return encode(
-      SERVICES,
-      ...services.map((service) => encode(1, encode(1, Buffer.from(service)))),
-    );
-  const file = kind === FILE_BY_NAME ? files.get(name) : symbols.get(name);
-  if (kind !== FILE_BY_NAME && kind !== FILE_OF_SYMBOL)
-    return encodeError(STATUS.notFound, "the services have no extensions");
-  return file === undefined
-    ? encodeError(STATUS.notFound, `unknown name "${name}"`)
-    : encode(FILES, encode(1, file));
+  writer.bytes(ORIGINAL_REQUEST, request);
+  if (kind === LIST_SERVICES) {
+    writer.nested(SERVICES, () => {
+      for (const service of services) writer.nested(1, () => writer.string(1, service));
+    });
+  } else if (kind === FILE_BY_NAME || kind === FILE_OF_SYMBOL) {
+    const file = (kind === FILE_BY_NAME ? files : symbols).get(name);
+    if (file === undefined) writeNotFound(`unknown name "${name}"`);
+    else writer.nested(FILES, () => writer.bytes(1, file));
+  } else writeNotFound("the services have no extensions");
 }
 
-function encodeError(code: number, message: string): Buffer {
-  return encode(ERROR, Buffer.from([tag(1, WIRE.varint), code]), encode(2, Buffer.from(message)));
-}
-
-/** Encodes a field with a string, bytes, or a message. */
-function encode(field: number, ...parts: readonly Buffer[]): Buffer {
-  const value = Buffer.concat(parts);
-  const head = [tag(field, WIRE.bytes)];
-  let rest = value.length;
-  for (; rest >= 0x80; rest >>>= 7) head.push((rest & 0x7f) | 0x80);
-  head.push(rest);
-  return Buffer.concat([Buffer.from(head), value]);
+function writeNotFound(message: string): void {
+  writer.nested(ERROR, () => {
+    writer.int64(1, STATUS.notFound);
+    writer.string(2, message);
+  });
 }

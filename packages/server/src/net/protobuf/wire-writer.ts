@@ -3,87 +3,92 @@
 
 // The global Buffer is a getter.
 import { Buffer } from "node:buffer";
+import { bytesTag, varintTag } from "./wire-reader.ts";
 
 const FIRST_SIZE = 16_384;
 const LARGEST_KEPT = 1_048_576;
-const NATIVE_ABOVE = 24;
+/** Longer texts are copied by Node. */
+const SHORT = 24;
+/** The most bytes of a tag and a number together. */
+const HEAD_BYTES = 16;
 
-/** Writes one message at a time: call `begin`, write the fields, call `finish`. Default values are omitted. */
-export class WireWriter {
+/** Each `field` is a number in the proto file. Default values are omitted. */
+class WireWriter {
   #buffer = Buffer.allocUnsafeSlow(FIRST_SIZE);
   #position = 0;
 
-  /** Starts a message, and discards the one before. */
-  begin(): void {
+  /** Returns the message whose fields `write` writes. */
+  encode(write: () => void): Buffer {
     this.#position = 0;
-  }
-
-  /** Returns a copy of the message. */
-  finish(): Buffer {
+    write();
     const message = Buffer.allocUnsafe(this.#position);
     this.#buffer.copy(message, 0, 0, this.#position);
     if (this.#buffer.length > LARGEST_KEPT) this.#buffer = Buffer.allocUnsafeSlow(FIRST_SIZE);
     return message;
   }
 
-  /** Makes room for `bytes` more. Call it before you write fields: they do not check the size of the buffer. */
-  reserve(bytes: number): void {
-    const needed = this.#position + bytes;
-    if (needed <= this.#buffer.length) return;
-    const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#buffer.length * 2));
-    this.#buffer.copy(grown, 0, 0, this.#position);
-    this.#buffer = grown;
+  bool(field: number, value: boolean): void {
+    if (value) this.presentInt64(field, 1);
   }
 
-  /** Writes a bool field if it is true. A tag is field number << 3 | wire type. That of a number must be below 128. */
-  bool(tag: number, value: boolean): void {
-    if (!value) return;
-    this.#byte(tag);
-    this.#byte(1);
+  int64(field: number, value: number): void {
+    if (value !== 0) this.presentInt64(field, value);
   }
 
-  /** Writes an int64 field if it is not 0. */
-  int64(tag: number, value: number): void {
-    if (value !== 0) this.presentInt64(tag, value);
-  }
-
-  /** Writes an int64 field that is `optional` in the proto file, so also 0. */
-  presentInt64(tag: number, value: number): void {
-    this.#byte(tag);
+  /** Writes a field that is `optional` in the proto file, so also 0. */
+  presentInt64(field: number, value: number): void {
+    this.#tag(varintTag(field));
     this.#varint(value);
   }
 
-  /** Writes a string field if it is not empty. Needs up to 3 bytes for each UTF-16 code unit, and 6 more. */
-  string(tag: number, text: string): void {
-    const length = text.length;
-    if (length === 0) return;
-    this.#tag(tag);
-    if (length <= NATIVE_ABOVE && this.#shortAscii(text)) return;
-    const bytes = Buffer.byteLength(text);
-    this.#varint(bytes);
-    this.#buffer.write(text, this.#position, "utf8");
-    this.#position += bytes;
+  /** Writes a message with a number in its first field, such as a Duration or a UInt32Value. */
+  wrappedInt64(field: number, value: number): void {
+    this.nested(field, () => this.int64(1, value));
   }
 
-  /** Starts a message field. Returns its start position for `endMessage`. */
-  startMessage(tag: number): number {
-    this.#tag(tag);
-    this.#byte(0);
-    return this.#position;
+  string(field: number, text = ""): void {
+    if (text === "") return;
+    this.#tag(bytesTag(field), 3 * text.length);
+    if (text.length <= SHORT && this.#shortAscii(text)) return;
+    this.#varint(Buffer.byteLength(text));
+    this.#position += this.#buffer.write(text, this.#position, "utf8");
   }
 
-  /** Ends a message field and inserts its length, which needs room for up to 3 more bytes. */
-  endMessage(start: number): void {
+  /** Writes bytes, or a message that is encoded already. */
+  bytes(field: number, bytes: Buffer): void {
+    this.#tag(bytesTag(field), bytes.length);
+    this.#varint(bytes.length);
+    this.#position += bytes.copy(this.#buffer, this.#position);
+  }
+
+  /** Writes the message whose fields `write` writes, also if it is empty. */
+  nested(field: number, write: () => void): void {
+    this.#tag(bytesTag(field));
+    // The length comes first, and mostly takes one byte. Otherwise the message is moved.
+    const start = ++this.#position;
+    write();
     const length = this.#position - start;
-    if (length < 0x80) {
-      this.#buffer[start - 1] = length;
-      return;
+    if (length >= 0x80) {
+      const extra = length < 0x4000 ? 1 : length < 0x20_0000 ? 2 : 3;
+      if (this.#position + extra > this.#buffer.length) this.#grow(extra);
+      this.#buffer.copyWithin(start + extra, start, this.#position);
     }
-    const extra = length < 0x4000 ? 1 : length < 0x20_0000 ? 2 : 3;
-    this.#buffer.copyWithin(start + extra, start, this.#position);
     this.#position = start - 1;
     this.#varint(length);
     this.#position += length;
+  }
+
+  /** Starts a field, and makes room for a number and `bytes` more. */
+  #tag(tag: number, bytes = 0): void {
+    if (this.#position + HEAD_BYTES + bytes > this.#buffer.length) this.#grow(HEAD_BYTES + bytes);
+    if (tag < 0x80) this.#buffer[this.#position++] = tag;
+    else this.#varint(tag);
+  }
+
+  #grow(bytes: number): void {
+    const grown = Buffer.allocUnsafeSlow(2 * this.#buffer.length + bytes);
+    this.#buffer.copy(grown, 0, 0, this.#position);
+    this.#buffer = grown;
   }
 
   #shortAscii(text: string): boolean {
@@ -99,31 +104,17 @@ export class WireWriter {
     return true;
   }
 
-  #tag(tag: number): void {
-    if (tag < 0x80) this.#byte(tag);
-    else this.#varint(tag);
-  }
-
-  #byte(value: number): void {
-    this.#buffer[this.#position] = value;
-    this.#position += 1;
-  }
-
   #varint(value: number): void {
     const buffer = this.#buffer;
+    let at = this.#position;
     let rest = value;
-    while (rest >= 0x8000_0000) {
-      buffer[this.#position] = (rest % 128) | 0x80;
-      this.#position += 1;
-      rest = Math.floor(rest / 128);
+    while (rest >= 0x80) {
+      buffer[at++] = (rest & 0x7f) | 0x80;
+      rest = rest < 0x8000_0000 ? rest >>> 7 : Math.floor(rest / 0x80);
     }
-    let low = rest | 0;
-    while (low >= 0x80) {
-      buffer[this.#position] = (low & 0x7f) | 0x80;
-      this.#position += 1;
-      low >>>= 7;
-    }
-    buffer[this.#position] = low;
-    this.#position += 1;
+    buffer[at] = rest;
+    this.#position = at + 1;
   }
 }
+
+export const writer = new WireWriter();

@@ -3,7 +3,7 @@
 import type { Assignment } from "tidegate-quota";
 import type { Steps } from "../../../base/timers.ts";
 import { bytesTag, varintTag, WireReader } from "../../../net/protobuf/wire-reader.ts";
-import { WireWriter } from "../../../net/protobuf/wire-writer.ts";
+import { writer } from "../../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32 } from "../units.ts";
 
 /** The entries of a bucket's id. */
@@ -26,7 +26,7 @@ export function readDomain(message: Buffer): string {
   const reader = new WireReader(message);
   let domain = "";
   reader.readFields((field) => {
-    if (field === bytesTag(1)) domain = reader.string("domain", "");
+    if (field === bytesTag(1)) domain = reader.string("domain");
   });
   return domain;
 }
@@ -70,8 +70,8 @@ function readId(reader: WireReader): BucketId | undefined {
 function readEntry(reader: WireReader): [string, string] {
   const entry: [string, string] = ["", ""];
   reader.readNested((field) => {
-    if (field === bytesTag(1)) entry[0] = reader.string("key", "");
-    if (field === bytesTag(2)) entry[1] = reader.string("value", "");
+    if (field === bytesTag(1)) entry[0] = reader.string("key");
+    if (field === bytesTag(2)) entry[1] = reader.string("value");
   });
   return entry;
 }
@@ -81,60 +81,48 @@ export function nameOf(id: BucketId): string {
   return JSON.stringify([...id].sort(([one], [other]) => (one < other ? -1 : 1)));
 }
 
-const writer = new WireWriter();
-
 /** Writes assignments, by the names from `nameOf`. Undefined abandons a bucket. */
 export function* writeActions(
   assignments: ReadonlyMap<string, Assignment | undefined>,
 ): Steps<Buffer> {
   const pieces: Buffer[] = [];
-  let count = 0;
-  writer.begin();
-  for (const [name, assignment] of assignments) {
-    writer.reserve(3 * name.length + 64);
-    nested(1, () => {
-      nested(1, () => (JSON.parse(name) as [string, string][]).forEach(writeEntry));
-      if (assignment === undefined) nested(3, () => undefined);
-      else nested(2, () => writeAssignment(assignment));
-    });
-    if (++count % ACTIONS_PER_STEP !== 0) continue;
-    // The writer is shared, so it keeps nothing during a pause.
-    pieces.push(writer.finish());
+  const step: [string, Assignment | undefined][] = [];
+  const encodeStep = () => writer.encode(() => step.splice(0).forEach(writeAction));
+  for (const action of assignments) {
+    if (step.push(action) < ACTIONS_PER_STEP) continue;
+    pieces.push(encodeStep());
     yield;
-    writer.begin();
   }
-  return Buffer.concat([...pieces, writer.finish()]);
+  return Buffer.concat([...pieces, encodeStep()]);
 }
 
-function nested(field: number, write: () => void): void {
-  const start = writer.startMessage(bytesTag(field));
-  write();
-  writer.endMessage(start);
-}
-
-function wrapped(field: number, value: number): void {
-  nested(field, () => writer.int64(varintTag(1), value));
+function writeAction([name, assignment]: [string, Assignment | undefined]): void {
+  writer.nested(1, () => {
+    writer.nested(1, () => (JSON.parse(name) as [string, string][]).forEach(writeEntry));
+    if (assignment === undefined) writer.nested(3, () => undefined);
+    else writer.nested(2, () => writeAssignment(assignment));
+  });
 }
 
 function writeEntry([key, value]: [string, string]): void {
-  nested(1, () => {
-    writer.string(bytesTag(1), key);
-    writer.string(bytesTag(2), value);
+  writer.nested(1, () => {
+    writer.string(1, key);
+    writer.string(2, value);
   });
 }
 
 function writeAssignment({ capacity, perSecond, seconds }: Assignment): void {
-  wrapped(2, seconds);
+  writer.wrappedInt64(2, seconds);
   if (perSecond === 0 || perSecond > MAX_UINT32) {
-    nested(3, () => writer.presentInt64(varintTag(1), perSecond === 0 ? DENY_ALL : ALLOW_ALL));
+    writer.nested(3, () => writer.presentInt64(1, perSecond === 0 ? DENY_ALL : ALLOW_ALL));
     return;
   }
   // Envoy refills evenly, so a long interval only makes the rate exact. It ignores a change of the interval alone.
   const interval = perSecond * DAY_SECONDS <= MAX_UINT32 ? DAY_SECONDS : 1;
   const writeBucket = () => {
-    writer.int64(varintTag(1), Math.min(capacity, MAX_UINT32));
-    wrapped(2, Math.max(1, Math.round(perSecond * interval)));
-    wrapped(3, interval);
+    writer.int64(1, Math.min(capacity, MAX_UINT32));
+    writer.wrappedInt64(2, Math.max(1, Math.round(perSecond * interval)));
+    writer.wrappedInt64(3, interval);
   };
-  nested(3, () => nested(3, writeBucket));
+  writer.nested(3, () => writer.nested(3, writeBucket));
 }
