@@ -10,7 +10,8 @@ from unittest import mock
 from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
-from tidegate_client._loop import submit
+from tidegate_client._loop import Selector, submit
+from tidegate_client._remote import OverloadError
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 
 URL = os.environ["URL"]
@@ -64,6 +65,28 @@ class Calls(unittest.TestCase):
         with self.assertNoLogs("tidegate_client"):
             decision = submit(check_while_busy()).result()
         self.assertEqual((decision.allowed, decision.source, decision.problem["status"]), (False, "overload", 503))
+
+    def test_a_late_call_is_a_denial_unless_a_call_ahead_has_failed(self):
+        """In a flood, the calls ahead may all end as overload, without an answer or a failure."""
+
+        async def check_behind(ending):
+            client, request = AsyncClient(URL, deadline=1), {"policy": "api", "key": "late", "cost": 1}
+            now = [0]
+
+            async def post(*_):
+                await asyncio.sleep(0)
+                now[0] += 2
+                Selector.idle += 2
+                raise ending
+
+            client._remote._addresses[0].is_new = False
+            with mock.patch.multiple("tidegate_client._remote", monotonic=lambda: now[0], MAX_IN_FLIGHT=1):
+                with mock.patch.object(client._remote, "_post", post):
+                    decisions = await asyncio.gather(*(client._decide("check", request) for _ in range(2)))
+            return decisions[1].source
+
+        self.assertEqual(submit(check_behind(OverloadError("too busy"))).result(), "overload")
+        self.assertEqual(submit(check_behind(TimeoutError())).result(), "fail-open")
 
     def test_wrong_options_are_rejected_at_once(self):
         wrong = {"url": "localhost:80", "token": "a\n", "deadline": 250, "on_service_failure": 1, "expected_clients": 0}

@@ -77,7 +77,7 @@ class Remote:
         self._headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._ssl = ssl
         self._deadline = deadline
-        self._answered_at = 0.0
+        self._answered_at = self._failed_at = 0.0
         self._rejection = ""
 
     async def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
@@ -99,9 +99,10 @@ class Remote:
         session, turns = self.pools[os.getpid()]
         has_waited = turns.locked()
 
-        def shed_if_overloaded() -> None:
+        def shed_if_overloaded(has_failed: bool) -> None:
             """A late call shows no outage if others were answered while it waited, or if this process was too busy."""
-            if (has_waited and self._answered_at > started) or Selector.idle - idle < (monotonic() - started) / 4:
+            is_busy = Selector.idle - idle < (monotonic() - started) / 4
+            if is_busy or (has_waited and self._answered_at > started) or not has_failed:
                 raise OverloadError("the client has more calls than it can make in time")
 
         # The wait needs no timeout: the calls ahead end by their own deadlines. A settlement does not wait, because a
@@ -112,7 +113,8 @@ class Remote:
                     continue
                 deadline = max(self._deadline, 1 if address.is_new else 0)
                 if (left := started + deadline - monotonic()) < deadline / 2:
-                    shed_if_overloaded()
+                    # The call has lost its time in this process, unless a call has failed meanwhile.
+                    shed_if_overloaded(has_failed=self._failed_at > started)
                 if left <= 0:
                     break
                 try:
@@ -120,7 +122,8 @@ class Remote:
                         answers = await self._post(session, address.url, data, len(calls))
                 except (RefusedError, aiohttp.ClientError, OSError, ValueError) as error:
                     if isinstance(error, TimeoutError):
-                        shed_if_overloaded()
+                        shed_if_overloaded(has_failed=True)
+                    self._failed_at = monotonic()
                     if is_mistake := isinstance(error, RefusedError) and self.catalog is None:
                         self._rejection = REJECTED % (address.url, error)
                     address.failed(str(error) or "no answer within the deadline", is_mistake)
