@@ -109,10 +109,17 @@ function lookAt(parts: readonly CallPart[]): Promise<Look[]> {
 
 /** Returns the choice of a key's last charge. If the limits of `looks` are unused, other units may have it. */
 async function findChoice(list: PartList, looks: Look[]): Promise<string | undefined> {
+  const request = list.requests[0]!;
+  // An adaptive limit in the memory of this node has not seen the charges of other nodes, so its choice comes last.
+  const shared = (some: Look[]) =>
+    some.filter((_, index) => list.parts[index]!.store === request.entry.store);
   const choiceIn = (some: Look[]) => some.find(({ chosen }) => chosen !== undefined)?.chosen;
-  const isUsed = looks.some(({ limits }) => limits?.some((one) => one.remaining < one.limit));
-  if (!isUsed) list.addOtherUnits(list.requests[0]!);
-  return choiceIn(looks) ?? choiceIn(await lookAt(list.parts.slice(looks.length)));
+  const isUsed = ({ limits }: Look) => limits?.some((one) => one.remaining < one.limit);
+  const chosen = choiceIn(shared(looks));
+  if (chosen !== undefined || shared(looks).some(isUsed)) return chosen;
+  if (!looks.some(isUsed)) list.addOtherUnits(request);
+  const all = [...looks, ...(await lookAt(list.parts.slice(looks.length)))];
+  return choiceIn(shared(all)) ?? choiceIn(all);
 }
 
 /** Runs a command for each unit of a key, whichever limits are in force. */

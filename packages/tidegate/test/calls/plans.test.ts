@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
+  adaptive,
   concurrency,
   fixedWindow,
   type KeyRequest,
@@ -10,6 +11,8 @@ import {
   tokenBucket,
 } from "tidegate";
 import { writtenLimits } from "tidegate/validation";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const ann = { policy: "api", key: "ann" };
@@ -142,4 +145,18 @@ test("wrong plans and limits name their field", async () => {
   assert.throws(() => limiter.setPolicy("api", { ...API, plans: { "a b": API.limits } }), {
     code: "INVALID_OPTION",
   });
+});
+
+test("a look shows the same plan on each node, although each has its own adaptive limit", async () => {
+  const load = adaptive({ name: "load", target: "1s" });
+  const plans = { pro: [daily(5_000), load], free: [daily(10), load] };
+  const api = { limits: [daily(1_000), load], plans, coordination: "central" } as const;
+  for (const plan of [undefined, "free"]) {
+    const clock = createManualClock();
+    const options = { clock, store: createSharedStore(clock) };
+    const nodes = [0, 1].map(() => createTestLimiter({ api }, options).limiter);
+    await nodes[0]!.reserve({ ...ann, plan: "pro" });
+    await nodes[1]!.reserve({ ...ann, plan });
+    for (const node of nodes) assert.equal((await node.peek(ann)).plan, plan);
+  }
 });
