@@ -67,10 +67,12 @@ export class GuardedChanges {
         const backs = [{ units: lease.units, takenAt: at, receipt }];
         this.undo({ kind: "lease", part, ask: { ...ask, want: 0, owed: 0, backs } });
       }
-      if (ask.owed > 0) {
-        const owed = { ...part, cost: ask.owed };
-        this.undo({ kind: "give", part: owed, takenAt: Number.POSITIVE_INFINITY });
-      }
+      // A debt is one limit at most. Near that, the store may cut a charge, and a refund would erase real debt.
+      const { maxOvershoot, maxCost } = part.policy;
+      if (ask.owed === 0 || lease!.debt > (1 - maxOvershoot) * maxCost) return;
+      // The refund must not free units of a later window.
+      const takenAt = at + lease!.windowLeftUs - 1;
+      this.undo({ kind: "give", part: { ...part, cost: ask.owed }, takenAt });
     },
   };
 

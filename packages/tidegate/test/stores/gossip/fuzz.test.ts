@@ -226,15 +226,16 @@ test("any number of unknown nodes, keys and policies takes bounded memory", {
 }, async () => {
   const { cluster, node } = await createTarget(9, undefined, "5s");
   const { echo } = await answerTo(cluster, node);
+  const before = node.status().keys;
   for (let life = 0; life < 800; life += 1) {
-    const liar = nodeStateOf(life.toString(16).padStart(16, "d"), `stranger-${life}:1`);
+    const liar = nodeStateOf(life.toString(16).padStart(16, "0"), `stranger-${life}:1`);
     writeRegister(liar, new CountedKey(`policy-${life}`, `key-${life}`), { units: 5 });
     const { instance, address } = liar;
     const header = headerOf({ kind: "ack", instance, address, echo });
     cluster.deliver(node.address, messageOf([[liar, 0]], 0, header));
   }
   const { keys, peers } = node.status();
-  assert.ok(keys >= 800, "the nodes were accepted");
+  assert.equal(keys, before + 800, "the nodes were accepted");
   assert.ok(keys < 900 && peers.length < 900, `${keys} keys, ${peers.length} peers`);
   await cluster.pass(200_000);
   assert.ok(node.status().keys <= 40, `${node.status().keys} keys`);

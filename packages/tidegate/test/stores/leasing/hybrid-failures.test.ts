@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, TidegateError, tokenBucket } from "tidegate";
+import { fixedWindow, type Limit, TidegateError, tokenBucket } from "tidegate";
 import { settled } from "../../support/manual-timer.ts";
 import { numbersOf } from "../../support/numbers-of.ts";
 import { createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
@@ -164,7 +164,7 @@ test("close() ends even if the store hangs", async () => {
 const MINUTE = fixedWindow({ limit: 100, window: "1m" });
 
 /** Creates nodes that are certain of their number, for so long that earlier nodes cannot have left a debt. */
-async function createCertainNodes(maxOvershoot: number, count = 2, limit = MINUTE) {
+async function createCertainNodes(maxOvershoot: number, count = 2, limit: Limit = MINUTE) {
   const nodes = createHybridNodes([limit], { maxOvershoot, leaseFraction: 0 }, { count });
   await nodes.timer.advanceMs(3_500 + (2 * numbersOf(limit).windowUs) / 1_000);
   return nodes;
@@ -301,11 +301,46 @@ test("maxOvershoot: a charge with a late answer is not repeated", async () => {
   const nodes = await createCertainNodes(0.1, 1);
   nodes.store.set("hung");
   for (let time = 0; time < 4; time += 1) await checkAtOnce(nodes, 0);
-  await nodes.timer.advanceMs(60);
+  await nodes.timer.advanceMs(600);
   nodes.store.set("up");
   nodes.store.thaw();
   await settled();
   await nodes.timer.advanceMs(3_000);
   await nodes.close();
   assert.equal(await nodes.left(), 96);
+});
+
+/** Returns a node that has used the limit, and lent half as much again. Its charge hangs beyond the deadline. */
+async function lendWhileHung(maxOvershoot: number, limit: Limit): Promise<HybridNodes> {
+  const nodes = await createCertainNodes(maxOvershoot, 1, limit);
+  await nodes.limiter.check({ ...request, cost: 100 }, { id: "in the store" });
+  nodes.store.set("hung");
+  assert.equal((await checkAtOnce(nodes, 0, 50))?.allowed, true);
+  await nodes.timer.advanceMs(600);
+  return nodes;
+}
+
+test("maxOvershoot: late charges that reach the largest debt are not refunded", async () => {
+  const nodes = await lendWhileHung(1, tokenBucket({ capacity: 100, refill: "100/m" }));
+  // The charge is repeated twice. The debt has no room for the last time, and only its answer is in time.
+  while (nodes.asked < 3) await nodes.timer.advanceMs(10);
+  nodes.store.set("up");
+  nodes.store.thaw();
+  await nodes.timer.advanceMs(15_000);
+  assert.equal(await nodes.left(), 0, "the refill of 30 s pays the debt");
+  await nodes.close();
+});
+
+test("maxOvershoot: the refund of a late charge frees no units of the next window", async () => {
+  const nodes = await lendWhileHung(0.5, MINUTE);
+  // The late answer arrives, and its refund hangs.
+  nodes.store.thaw();
+  await settled();
+  nodes.store.set("up");
+  await nodes.timer.advanceMs(60_000);
+  await nodes.limiter.check({ ...request, cost: 100 }, { id: "in the next window" });
+  nodes.store.thaw();
+  await settled();
+  assert.equal(await nodes.left(), 0);
+  await nodes.close();
 });
