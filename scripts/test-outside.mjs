@@ -22,7 +22,6 @@ const DEBIAN = {
   haproxy: "haproxy",
   nutcracker: "nutcracker",
   umoci: "umoci",
-  "dh_bash-completion": "bash-completion",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
 };
@@ -37,8 +36,6 @@ const CONDA = [
   "kubernetes-client=1.34.3",
   "kubernetes-helm=4.2.0",
   "grpcurl=1.9.3",
-  "zsh=5.9",
-  "fish=4.6.0",
 ];
 /** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
 const STORES = [

@@ -129,7 +129,7 @@ export interface Doors {
 
 /** Returns the number of timed calls by method. */
 export async function countTimed(metrics: MetricRegistry, transport: string) {
-  const text = await metrics.write("prometheus", systemTimers);
+  const text = await metrics.write(systemTimers);
   const counts = text.matchAll(
     RegExp(`_count{transport="${transport}",method="(.*)"} (\\d+)`, "g"),
   );

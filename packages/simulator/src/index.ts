@@ -16,9 +16,8 @@ export type {
   Timeline,
   WorstSecond,
 } from "./reports/report.ts";
-export { writeCsv } from "./reports/report-csv.ts";
 export { writePage } from "./reports/report-page.ts";
-export { type PaintText, sayReport } from "./reports/report-text.ts";
+export { sayReport } from "./reports/report-text.ts";
 export type { BackendOptions } from "./scenario/backend.ts";
 export type { ConfigurationOptions, EnvoysOptions } from "./scenario/configurations.ts";
 export type { FaultDetails, FaultOptions } from "./scenario/faults.ts";
@@ -32,7 +31,7 @@ export {
   validateScenario,
 } from "./scenario/scenario.ts";
 export type { KeysOptions, TrafficOptions } from "./scenario/streams.ts";
-export { type Progress, type SimulateOptions, simulate } from "./simulate.ts";
+export { simulate } from "./simulate.ts";
 export {
   type MessageCounts,
   type NetworkPartition,

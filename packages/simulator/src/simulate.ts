@@ -22,22 +22,6 @@ import { addTo } from "./world/sums.ts";
 import { createRequests, type SimulatedRequest } from "./world/traffic.ts";
 import { VirtualTime } from "./world/virtual-time.ts";
 
-/** Progress of a simulation. */
-export interface Progress {
-  /** Name of the configuration that is running. */
-  readonly configuration: string;
-  /** Finished share of the whole simulation, 0 to 1. */
-  readonly done: number;
-}
-
-/** Options of `simulate`. */
-export interface SimulateOptions {
-  /** Called about 100 times per configuration. */
-  readonly progress?: (progress: Progress) => void;
-  /** Aborts the simulation. The promise then rejects with the signal's reason. */
-  readonly signal?: AbortSignal;
-}
-
 /** Start of the traffic: 2026-01-01 in UTC, so that clock and calendar windows begin as they do in reality. */
 const START_US = 1_767_225_600_000_000;
 
@@ -48,7 +32,7 @@ const REST_US = 5_000_000;
  * Simulates a scenario. The same scenario and seed always give the same report.
  * @throws TidegateError INVALID_OPTION for the first invalid option. `validateScenario` returns all of them.
  */
-export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
+export async function simulate(scenario: Scenario): Promise<Report> {
   const result = validateScenario(scenario);
   if ("problems" in result) {
     const { field, message, ...problem } = result.problems[0]!;
@@ -56,15 +40,10 @@ export async function simulate(scenario: Scenario, options: SimulateOptions = {}
   }
   const { checked } = result;
   const configurations: ConfigurationReport[] = [];
-  for (const [index, configuration] of checked.configurations.entries()) {
+  for (const configuration of checked.configurations) {
     const subject = { scenario: checked, configuration, startUs: START_US };
     const run = configuration.envoys ? new EnvoyRun(subject) : new Run(subject);
-    const progress = (done: number) => {
-      options.signal?.throwIfAborted();
-      const all = (index + done) / checked.configurations.length;
-      options.progress?.({ configuration: configuration.name, done: all });
-    };
-    configurations.push(await run.report(progress));
+    configurations.push(await run.report());
   }
   return {
     scenario: checked.name,
@@ -161,13 +140,13 @@ class Run {
     });
   }
 
-  async report(progress: (done: number) => void): Promise<ConfigurationReport> {
+  async report(): Promise<ConfigurationReport> {
     const { durationUs } = this.#scenario;
     const { messages } = this.#network;
     await this.#time.runUntil(START_US);
     // Only the messages during the traffic count.
     Object.assign(messages, { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 });
-    await this.#sendTraffic(progress);
+    await this.#sendTraffic();
     const messagesInTraffic = { ...messages };
     await this.#time.runUntil(START_US + durationUs + REST_US);
     const unansweredRequests = this.#nodes.reduce((sum, { pending }) => sum + pending, 0);
@@ -175,7 +154,6 @@ class Run {
     const storeCalls = stores.reduce((sum, { calls }) => sum + calls, 0);
     const keyUpdates = stores.reduce((sum, store) => sum + store.keyUpdates, 0);
     await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, REST_US));
-    progress(1);
     const { name, coordination } = this.#configuration;
     const measured = this.#meter.measured();
     const lostUnits = new Map(this.#undebited);
@@ -196,21 +174,15 @@ class Run {
     };
   }
 
-  async #sendTraffic(progress: (done: number) => void): Promise<void> {
+  async #sendTraffic(): Promise<void> {
     const { nodes, seed, durationUs, backend } = this.#scenario;
     const time = this.#time;
-    const stepUs = Math.max(durationUs / 100, 1);
-    let nextStep = 0;
     let isUnsettled = true;
     for (const request of createRequests(this.#configuration.traffic, nodes, seed)) {
       const nowUs = START_US + request.atUs;
       // Most decisions in memory need no turn of the real event loop. Those turns would take most of the run time.
       if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
       else time.nowUs = nowUs;
-      if (request.atUs >= nextStep * stepUs) {
-        progress(request.atUs / durationUs);
-        nextStep = Math.floor(request.atUs / stepUs) + 1;
-      }
       isUnsettled = this.#send(request) || backend !== undefined;
     }
     await time.runUntil(START_US + durationUs);

@@ -194,10 +194,7 @@ test("under a limit above its capacity, a backend works for callers who have lef
   const { backend, admittedOverIdeal } = report.configurations[0]!;
   assert.equal(admittedOverIdeal, 1);
   assert.ok(backend!.goodput! < 0.1 && backend!.timeouts > 5_000, JSON.stringify(backend));
-  assert.match(
-    sayReport(report, (_, text) => text),
-    /Backend, p99 +2000 ms\n.*Backend, timeouts +5,\d{3}\n/,
-  );
+  assert.match(sayReport(report), /Backend, p99 +2000 ms\n.*Backend, timeouts +5,\d{3}\n/);
 });
 
 const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };

@@ -18,7 +18,7 @@ const blockOf = (kind: string) => {
 test("the example of the docs prints the table below it", async () => {
   const read = readScenario("example.yaml", new TextEncoder().encode(blockOf("yaml")));
   assert.ok("scenario" in read, JSON.stringify(read));
-  const said = sayReport(await simulate(read.scenario), (_, text) => text);
+  const said = sayReport(await simulate(read.scenario));
   assert.equal(
     said.trim(),
     blockOf("text").trim(),

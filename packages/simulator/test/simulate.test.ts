@@ -380,21 +380,3 @@ test("a limit split by weights is kept in each region, with gossip or with a sto
     );
   }
 });
-
-test("progress is reported, and a signal ends the simulation", async () => {
-  const told: number[] = [];
-  const scenario = scenarioOf({ one: { limits }, other: { limits } });
-  await simulate(scenario, { progress: ({ done }) => told.push(done) });
-  assert.deepEqual(
-    told,
-    told.toSorted((one, other) => one - other),
-  );
-  assert.equal(told.at(-1), 1);
-  assert.ok(told.length > 150);
-  const controller = new AbortController();
-  const ended = simulate(scenario, {
-    signal: controller.signal,
-    progress: () => controller.abort(new Error("enough")),
-  });
-  await assert.rejects(ended, /enough/);
-});

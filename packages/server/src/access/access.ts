@@ -77,7 +77,6 @@ export class Access {
       {
         name: "rate_limiter_access_rejected_total",
         help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
-        type: "counter",
         samples: by("reason", this.rejected),
       },
     ]);

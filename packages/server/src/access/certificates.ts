@@ -56,7 +56,6 @@ export function watchCertificates(
     {
       name: "rate_limiter_certificate_expiry_timestamp_seconds",
       help: "End of the validity of this node's certificate, by port, in Unix time.",
-      type: "gauge",
       samples: Object.entries(byPort).map(([port, pem]) => {
         return { labels: { port }, value: new X509Certificate(pem).validToDate.getTime() / 1_000 };
       }),

@@ -20,7 +20,6 @@ export class Overload {
       {
         name: "rate_limiter_refused_total",
         help: "Calls shed because of overload, and connections cut for their memory or work.",
-        type: "counter",
         samples: by("kind", this.refused),
       },
     ]);

@@ -15,7 +15,7 @@ export interface Context {
   readonly directory: string;
   /** For results. */
   readonly stdout: Output;
-  /** For errors, warnings and progress. */
+  /** For errors and warnings. */
   readonly stderr: Output;
 }
 
@@ -38,8 +38,3 @@ export class CommandError extends Error {
     this.reason = reason;
   }
 }
-
-/** Like CommandError, for wrong options. A hint at `--help` follows the message. */
-export class UsageError extends Error {}
-
-export const HELP_HINT = "Run `tidegate --help` for the commands and options.";

@@ -1,7 +1,7 @@
 // The entry point of the command `tidegate`. Only this file reads process.env and process.argv.
 
 import { CommanderError } from "commander";
-import { CommandError, type Context, EXIT, HELP_HINT, UsageError } from "./context.ts";
+import { CommandError, type Context, EXIT } from "./context.ts";
 import { createProgram } from "./program.ts";
 
 /** Runs the command line of this process, and exits. */
@@ -51,11 +51,8 @@ export async function run(args: readonly string[], context: Context): Promise<nu
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.unusable;
     // The library loads only if a command needs it.
     const { TidegateError } = await import("tidegate");
-    if (error instanceof UsageError) {
-      context.stderr.write(`error: ${error.message}\n${HELP_HINT}\n`);
-    } else if (error instanceof CommandError || error instanceof TidegateError) {
-      context.stderr.write(`tidegate: ${error.message}\n`);
-    } else throw error;
+    if (!(error instanceof CommandError || error instanceof TidegateError)) throw error;
+    context.stderr.write(`tidegate: ${error.message}\n`);
     return EXIT.unusable;
   }
 }

@@ -1,10 +1,10 @@
 // The commands and their options. The code of a command is loaded when the command runs, so that all commands start
 // fast.
 
-import { Argument, Command, Option } from "commander";
+import { Command, Option } from "commander";
 import { readVersion } from "../base/version.ts";
 import { addAdminCommands } from "./admin/admin-commands.ts";
-import { type Context, HELP_HINT, UsageError } from "./context.ts";
+import type { Context } from "./context.ts";
 import { MAX_UNITS, parseCost, parsePercent, wholeNumber } from "./option-values.ts";
 
 const EXAMPLES = `
@@ -31,13 +31,6 @@ Commands that call a service send the token in TIDEGATE_TOKEN. With https:// in 
 authority in the file TIDEGATE_CA, and present the client certificate in the files TIDEGATE_CERT and TIDEGATE_KEY.
 `;
 
-const COMPLETION_NOTES = `
-Add one line to the start-up file of your shell. \`tidegate\` must be on the PATH.
-  eval "$(tidegate completion bash)"              ~/.bashrc; needs the package bash-completion
-  eval "$(tidegate completion zsh)"               ~/.zshrc, after compinit
-  tidegate completion fish | source               ~/.config/fish/config.fish
-`;
-
 /**
  * Creates the program.
  * @param done receives the exit code.
@@ -55,7 +48,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
       getErrHelpWidth: () => 120,
     })
     .exitOverride()
-    .showHelpAfterError(HELP_HINT)
+    .showHelpAfterError("Run `tidegate --help` for the commands and options.")
     .addHelpText("after", EXAMPLES);
   addServe(program, context, done);
   addCheck(program, context, done);
@@ -65,7 +58,6 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addToken(program, context, done);
   addSimulate(program, context, done);
   addRecommend(program, context, done);
-  addCompletion(program, context);
   return program;
 }
 
@@ -169,12 +161,10 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
       wholeNumber(0, 2 ** 32 - 1),
     )
     .option("--json <file>", "write the report as JSON")
-    .option("--csv <file>", "write the timelines as CSV")
     .option("--html <file>", "write one page with charts")
-    .action(async (scenario: string | undefined, options: { list?: boolean }) => {
-      if (options.list !== true && scenario === undefined) {
-        throw new UsageError("pass a scenario, or --list");
-      }
+    .action(async (scenario: string | undefined, options: { list?: boolean }, command: Command) => {
+      if (!options.list && scenario === undefined)
+        command.error("error: pass a scenario, or --list");
       const { simulate } = await import("./simulate/simulate.ts");
       done(await simulate({ ...options, scenario }, context));
     });
@@ -205,18 +195,4 @@ function addRecommend(program: Command, context: Context, done: (code: number) =
       const { recommend } = await import("./recommend/recommend.ts");
       done(await recommend(file, options, context));
     });
-}
-
-function addCompletion(program: Command, { stdout }: Context): void {
-  program
-    .command("completion")
-    .description("Print the script with which a shell completes commands and options.")
-    .addArgument(new Argument("<shell>", "the shell").choices(["bash", "zsh", "fish"]))
-    .addHelpText("after", COMPLETION_NOTES)
-    .action(async (shell: string) => {
-      stdout.write((await import("./completion/completion.ts")).completionScript(shell));
-    });
-  program.command("complete [words...]", { hidden: true }).action(async (words: string[]) => {
-    stdout.write((await import("./completion/completion.ts")).complete(program, words));
-  });
 }

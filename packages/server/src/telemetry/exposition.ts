@@ -1,14 +1,8 @@
-// Writes metrics in the two text formats that Prometheus reads: its own (version 0.0.4) and OpenMetrics 1.0.0.
+// Writes metrics in the text format of Prometheus.
 
 import type { PlainHistogram } from "./plain-histogram.ts";
 
-/** The formats, with the media types of their responses. */
-export const MEDIA_TYPES = {
-  prometheus: "text/plain; version=0.0.4; charset=utf-8",
-  openmetrics: "application/openmetrics-text; version=1.0.0; charset=utf-8",
-} as const;
-
-export type Format = keyof typeof MEDIA_TYPES;
+export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 type Labels = Readonly<Record<string, string | number>>;
 
@@ -22,10 +16,10 @@ export interface Sample {
 
 /** A metric with all its series. */
 export interface Metric {
-  /** The name of a counter ends in "_total". */
   readonly name: string;
   readonly help: string;
-  readonly type: "counter" | "gauge" | "histogram";
+  /** Default: a counter if the name ends in "_total", and else a gauge. */
+  readonly type?: "counter" | "gauge" | "histogram";
   /** A number stands for a single series without labels. */
   readonly samples: Iterable<Sample> | number;
 }
@@ -35,15 +29,10 @@ export function by(label: string, counts: object): Sample[] {
   return Object.entries(counts).map(([name, value]) => ({ labels: { [label]: name }, value }));
 }
 
-/** The last line of a response. */
-export const END: Readonly<Record<Format, string>> = { prometheus: "", openmetrics: "# EOF\n" };
-
 /** Returns the lines of one metric. */
-export function writeMetric({ name, help, type, samples }: Metric, format: Format): string {
-  // In OpenMetrics, the series of a counter end in "_total", but its family name does not.
-  const isBare = format === "openmetrics" && type === "counter";
-  const family = isBare ? name.replace(/_total$/, "") : name;
-  let text = `# HELP ${family} ${help}\n# TYPE ${family} ${type}\n`;
+export function writeMetric(metric: Metric): string {
+  const { name, help, samples, type = name.endsWith("_total") ? "counter" : "gauge" } = metric;
+  let text = `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
   if (typeof samples === "number") return `${text}${name} ${writeNumber(samples)}\n`;
   for (const { labels = {}, value, suffix = "" } of samples) {
     text += `${name}${suffix}${writeLabels(labels)} ${writeNumber(value)}\n`;

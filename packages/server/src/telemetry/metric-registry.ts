@@ -1,7 +1,7 @@
 // Collects the metrics of all features for a scrape. Their names are public: they do not change.
 
 import { nextTurn, type Timers } from "../base/timers.ts";
-import { END, type Format, histogramSamples, type Metric, writeMetric } from "./exposition.ts";
+import { histogramSamples, type Metric, writeMetric } from "./exposition.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
 
 /** Reads the metrics of a feature from its counters. */
@@ -28,19 +28,15 @@ export class MetricRegistry {
   }
 
   /** Writes all metrics, and `more`. Pauses after each one, so that a scrape does not delay checks. */
-  async write(
-    format: Format,
-    timers: Pick<Timers, "afterTurn">,
-    more: Iterable<Metric> = [],
-  ): Promise<string> {
+  async write(timers: Pick<Timers, "afterTurn">, more: Iterable<Metric> = []): Promise<string> {
     let text = "";
     for (const source of [...this.#sources, () => more]) {
       for await (const metric of source()) {
-        text += writeMetric(metric, format);
+        text += writeMetric(metric);
         await nextTurn(timers);
       }
     }
-    return text + END[format];
+    return text;
   }
 
   *#durations(): Generator<Metric> {

@@ -15,13 +15,11 @@ export function watchProcess(version: string): () => Promise<Metric[]> {
       {
         name: "rate_limiter_build_info",
         help: "Always 1. The label is the version of Tidegate.",
-        type: "gauge",
         samples: [{ labels: { version }, value: 1 }],
       },
       {
         name: "rate_limiter_memory_used_ratio",
         help: "Memory in use as a share of its limit, 0 to 1: the higher value of V8's heap and the process.",
-        type: "gauge",
         samples: memoryUsed(),
       },
       // Three gauges are named like counters. Their sums are in the gauges of the same name without "_total".
@@ -40,7 +38,7 @@ function memoryUsed(): number {
 }
 
 /** A metric as prom-client returns it. The package's own types are different. */
-interface ReadMetric extends Omit<Metric, "samples"> {
+interface ReadMetric extends Required<Omit<Metric, "samples">> {
   readonly values: readonly (Required<Pick<Sample, "labels" | "value">> & {
     readonly metricName?: string;
   })[];

@@ -24,7 +24,6 @@ const ANY_PORTS = {
   TIDEGATE_HTTP_PORT: "0",
   TIDEGATE_GRPC_PORT: "0",
   TIDEGATE_ADMIN_PORT: "0",
-  NO_COLOR: "1",
 };
 
 interface Served extends Running {

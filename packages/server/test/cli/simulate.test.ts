@@ -1,18 +1,14 @@
 // `tidegate simulate` on the command line.
 
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { tokenBucket } from "tidegate";
-import { type Report, simulate, writeCsv } from "tidegate-simulator";
+import type { Report } from "tidegate-simulator";
 import { onlyLong } from "../../../../test/support/size.ts";
 
-import type { Context } from "../../src/cli/context.ts";
-import { createProgressBar } from "../../src/cli/progress-bar.ts";
 import { exitCode } from "../../src/cli/simulate/simulate.ts";
-import { writeFiles } from "../../src/cli/simulate/simulate-files.ts";
 import { execute, runHere } from "./support.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "tidegate-simulate-"));
@@ -34,18 +30,17 @@ faults:
 writeFileSync(join(directory, "two.yaml"), SCENARIO);
 
 const filesOf = () => {
-  return ["a.json", "a.csv", "a.html"].map((file) => readFileSync(join(directory, file), "utf8"));
+  return ["a.json", "a.html"].map((file) => readFileSync(join(directory, file), "utf8"));
 };
 
 test("prints a table and writes the files, equal in each run", { skip: onlyLong }, async () => {
-  const args = ["simulate", "two.yaml", "--json", "a.json", "--csv", "a.csv", "--html", "a.html"];
+  const args = ["simulate", "two.yaml", "--json", "a.json", "--html", "a.html"];
   const outcome = await execute(args, { directory });
   assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
   assert.match(outcome.stdout, /two nodes\n {2}2 nodes, 2 s of traffic, seed 1\n/);
   assert.match(outcome.stdout, /1 s to 1\.3 s: store refuses/);
   assert.match(outcome.stdout, /Admitted ÷ ideal +\d\.\d{3} +\d\.\d{3}\n/);
   assert.match(outcome.stdout, /Written: a\.html\n/);
-  assert.ok(!outcome.stdout.includes("\u001b"), "no colours where there is no terminal");
   const files = filesOf();
   const report = JSON.parse(files[0]!) as Report;
   assert.deepEqual(
@@ -113,73 +108,16 @@ test("without a scenario, the error names the argument", async () => {
   assert.match(stderr, /error: pass a scenario, or --list/);
 });
 
-test("output paths are checked before the simulation", async () => {
-  const args = [
-    "simulate",
-    "two.yaml",
-    "--csv",
-    "not/there.csv",
-    "--html",
-    ".",
-    "--json",
-    "new.json",
-  ];
-  const { code, stdout, stderr } = await runHere(args, {}, directory);
-  assert.deepEqual([code, stdout], [2, ""]);
-  const folder = JSON.stringify(join(directory, "not"));
-  assert.equal(
-    stderr,
-    `--csv "not/there.csv" cannot be written: there is no directory ${folder}\n` +
-      '--html "." cannot be written: it is a directory, not a file\n',
-  );
-  assert.ok(!existsSync(join(directory, "new.json")), "nothing is left behind");
-  const below = await runHere(["simulate", "two.yaml", "--csv", "two.yaml/a"], {}, directory);
-  assert.equal(below.code, 2);
-  assert.match(
-    below.stderr,
-    /^--csv "two\.yaml\/a" cannot be written: .*two\.yaml" is not a directory\n$/,
-  );
-});
-
 test("if one file cannot be written, the others are", async () => {
-  const said: string[] = [];
-  const stream = { write: (text: string) => said.push(text) };
-  const context = {
-    directory,
-    environment: {},
-    stdout: stream,
-    stderr: stream,
-  } as unknown as Context;
-  const report = await simulate({
-    name: "files",
-    duration: "1s",
-    nodes: { count: 1 },
-    traffic: [{ rate: 1, keys: ["a"] }],
-    configurations: { one: { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] } },
-  });
-  const files = { json: "not/there.json", csv: "there.csv" };
-  assert.equal(writeFiles(report, files, context), false);
-  assert.match(said[0]!, /^--json "not\/there\.json" cannot be written: ENOENT/);
-  assert.deepEqual(said.slice(1), ["  Written: there.csv\n"]);
-  assert.equal(readFileSync(join(directory, "there.csv"), "utf8"), writeCsv(report));
-});
-
-test("a progress bar appears on terminals only, and is erased", () => {
-  const written: string[] = [];
-  const write = (text: string) => written.push(text);
-  const silent = createProgressBar({ write });
-  silent.show(0.5, "central");
-  silent.clear();
-  assert.equal(written.length, 0);
-  const bar = createProgressBar({ write, isTTY: true, columns: 60 });
-  bar.show(0.5, "central");
-  bar.show(0.501, "central");
-  bar.show(1, "a name that is too long for the line");
-  bar.clear();
-  assert.equal(written.length, 3);
-  assert.match(written[0]!, /█{15}░{15} {2}50 % {2}central$/);
-  assert.ok(written[1]!.length < 60 + "\r\u001b[2K".length);
-  assert.equal(written[2], "\r\u001b[2K");
+  const args = ["simulate", "two.yaml", "--json", "not/there.json", "--html", "there.html"];
+  const { code, stdout, stderr } = await runHere(args, {}, directory);
+  assert.equal(code, 2);
+  assert.match(stderr, /^--json "not\/there\.json" cannot be written: ENOENT/);
+  assert.deepEqual(stdout.match(/ {2}Written: .*\n/g), ["  Written: there.html\n"]);
+  assert.match(
+    readFileSync(join(directory, "there.html"), "utf8"),
+    /^<!doctype html>.*<\/html>\n$/s,
+  );
 });
 
 test("a failed check sets the exit code", () => {

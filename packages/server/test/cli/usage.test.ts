@@ -48,7 +48,6 @@ const mistakes: readonly (readonly [string, readonly string[], RegExp])[] = [
     /--url must be an address without user or password, such as http/,
   ],
   ["config alone", ["config"], /check <file>/],
-  ["shell", ["completion", "csh"], /Allowed choices are bash, zsh, fish/],
 ];
 
 for (const [name, args, expected] of mistakes) {

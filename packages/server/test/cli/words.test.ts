@@ -113,7 +113,6 @@ async function bannerOf(text: string | undefined, host = "127.0.0.1", storeAnswe
     configuration,
     file: text === undefined ? undefined : "tidegate.yaml",
     storeAnswers,
-    paint: (_, shown) => shown,
   });
 }
 

@@ -66,19 +66,17 @@ export class EnvoyRun {
     planFaults(faults, { time, network, stores: [store], nodes: this.#nodes }, startUs);
   }
 
-  async report(tell: (done: number) => void): Promise<ConfigurationReport> {
+  async report(): Promise<ConfigurationReport> {
     const { scenario, configuration, startUs } = this.#subject;
     const { seed, durationUs, nodes } = scenario;
     const { name, coordination, envoys, traffic } = configuration;
     const time = this.#time;
     const meter = new Meter(this.#subject, time);
     const draw = createWeighted(envoys!.weights, createSeededRandom(seed, 6));
-    let percent = 0;
     for (const request of createRequests(traffic, nodes, seed)) {
       const nowUs = startUs + request.atUs;
       if (time.nextUs <= nowUs) await time.runUntil(nowUs);
       else time.nowUs = nowUs;
-      for (; percent <= (100 * request.atUs) / durationUs; percent += 1) tell(percent / 100);
       let envoy = this.#envoys[draw()]!;
       while (envoy.isStopped) envoy = this.#envoys[draw()]!;
       meter.arrived(request);
@@ -89,7 +87,6 @@ export class EnvoyRun {
       });
     }
     await time.runUntil(startUs + durationUs);
-    tell(1);
     return {
       name,
       coordination,

@@ -123,7 +123,7 @@ ${writeVerdicts(report)}
 </ul>
 <p class="soft foot">Units per second, in intervals of ${configurations[0]!.timeline.intervalMs} ms.
 All configurations receive the same requests.
-The same scenario and seed produce the same page.</p>
+The same scenario and seed produce the same page. docs/simulation.md explains each row of the table.</p>
 </body>
 </html>
 `;
@@ -142,10 +142,9 @@ function writeVerdicts({ configurations }: Report): string {
 
 function writeTable(report: Report): string {
   const names = report.configurations.map(({ name }) => `<th scope="col">${escapeHtml(name)}</th>`);
-  const rows = createRows(report).map(({ label, meaning, values }) => {
+  const rows = createRows(report).map(({ label, values }) => {
     const cells = values.map((value) => `<td>${escapeHtml(value)}</td>`);
-    const head = `<th scope="row" title="${escapeHtml(meaning)}">${escapeHtml(label)}</th>`;
-    return `<tr>${head}${cells.join("")}</tr>`;
+    return `<tr><th scope="row">${escapeHtml(label)}</th>${cells.join("")}</tr>`;
   });
   return `<table>
 <thead><tr><th></th>${names.join("")}</tr></thead>

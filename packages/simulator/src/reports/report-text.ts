@@ -1,12 +1,10 @@
 // Formats the report of a simulation for a terminal: a table with a column for each configuration. If the terminal is
 // too narrow, the columns are split into several tables.
 
+import { sayCount } from "./counts.ts";
 import { sayFault, sayWhen } from "./fault-marks.ts";
 import type { Report } from "./report.ts";
 import { createRows, sayFailures } from "./report-rows.ts";
-
-/** Returns the text in a colour or style. */
-export type PaintText = (style: "bold" | "dim" | "red" | "yellow", text: string) => string;
 
 const MARGIN = "  ";
 
@@ -14,29 +12,24 @@ const MARGIN = "  ";
  * Returns the report as text.
  * @param columns width of the terminal. A table always has at least one configuration, even if that is wider.
  */
-export function sayReport(
-  report: Report,
-  paint: PaintText,
-  columns: number = Number.POSITIVE_INFINITY,
-): string {
+export function sayReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
   const { scenario, nodes, durationMs, seed, faults } = report;
-  const count = `${nodes} node${nodes === 1 ? "" : "s"}`;
-  const about = `${count}, ${durationMs / 1_000} s of traffic, seed ${seed}`;
-  const said = faults.map((one) => `  ${paint("yellow", `${sayWhen(one)}: ${sayFault(one)}`)}`);
+  const about = `${sayCount(nodes, "node")}, ${durationMs / 1_000} s of traffic, seed ${seed}`;
+  const said = faults.map((one) => `  ${sayWhen(one)}: ${sayFault(one)}`);
   return [
     "",
-    `  ${paint("bold", scenario)}`,
-    `  ${paint("dim", about)}`,
+    `  ${scenario}`,
+    `  ${about}`,
     ...said,
     "",
-    ...sayTables(report, paint, columns),
-    ...sayFailures(report).map((failure) => `  ${paint("red", `FAILED ${failure}`)}`),
+    ...sayTables(report, columns),
+    ...sayFailures(report).map((failure) => `  FAILED ${failure}`),
     "",
   ].join("\n");
 }
 
 /** Returns the lines of the tables, with an empty line after each. */
-function sayTables(report: Report, paint: PaintText, columns: number): string[] {
+function sayTables(report: Report, columns: number): string[] {
   const rows = createRows(report);
   const names = report.configurations.map(({ name }) => name);
   const labelWidth = Math.max(...rows.map(({ label }) => label.length));
@@ -50,7 +43,7 @@ function sayTables(report: Report, paint: PaintText, columns: number): string[] 
       return `${MARGIN}${label.padEnd(labelWidth)}${cells.join("")}`;
     };
     const lines = rows.map(({ label, values }) => line(label, values));
-    return [paint("bold", line("", names)), ...lines, ""];
+    return [line("", names), ...lines, ""];
   });
 }
 

@@ -1,4 +1,4 @@
-// The page, the table and the CSV of a report: they contain its figures, and escape all names.
+// The page and the table of a report: they contain its figures, and escape all names.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,6 @@ import { tokenBucket } from "tidegate";
 import { type Report, simulate } from "tidegate-simulator";
 import { linesOf, placeNames, sayFault } from "../../src/reports/fault-marks.ts";
 import { createTicks } from "../../src/reports/report-chart.ts";
-import { writeCsv } from "../../src/reports/report-csv.ts";
 import { writePage } from "../../src/reports/report-page.ts";
 import { createRows } from "../../src/reports/report-rows.ts";
 import { sayReport } from "../../src/reports/report-text.ts";
@@ -35,25 +34,6 @@ function run(): Promise<Report> {
   });
 }
 
-test("the CSV has a line for each interval, with the right totals", async () => {
-  const report = await run();
-  const [header, ...lines] = writeCsv(report).trimEnd().split("\r\n");
-  assert.equal(
-    header,
-    "configuration,from_seconds,asked_units,admitted_units,ideal_units,messages,message_bytes,faults",
-  );
-  assert.equal(lines.length, 60);
-  assert.ok(lines[0]!.startsWith(`"<b>""hot"" & 'cold'</b>",0,`));
-  const local = lines.slice(30).map((line) => line.split(",").map(Number));
-  const sum = (column: number) => local.reduce((total, line) => total + line[column]!, 0);
-  const { units, admittedUnits, idealUnits } = report.configurations[1]!;
-  assert.deepEqual([sum(2), sum(3), sum(4)], [units, admittedUnits, idealUnits]);
-  const faultsAt = (line: number) => /"([^"]*)"$/.exec(lines[line]!)![1];
-  const named = [9, 10, 14, 15, 20, 21, 28, 29].map(faultsAt);
-  const [refuses, crash, step] = report.faults.map(sayFault);
-  assert.deepEqual(named, ["", refuses, refuses, "", crash, "", "", step]);
-});
-
 test("the HTML page is complete, loads no other file, and escapes names", async () => {
   const report = await run();
   const page = writePage(report);
@@ -77,7 +57,7 @@ test("the table has a column for each configuration, and rare rows only if neede
   assert.ok(labels.includes("Decided by fail-open") && labels.includes("Admitted ÷ ideal, one"));
   assert.ok(!labels.includes("Never answered"));
   for (const { values, label } of rows) assert.equal(values.length, 2, label);
-  const said = sayReport(report, (_, text) => text);
+  const said = sayReport(report);
   assert.match(said, /2 nodes, 3 s of traffic, seed 1/);
   assert.match(said, /2\.9 s: clock step, nodes 1, 2, \+5 ms/);
   assert.match(said, /Coordination +central +local\n/);
@@ -98,7 +78,7 @@ test("figures are formatted: none as 0, large ones with separators", async () =>
 
 test("a narrow terminal gets several tables", async () => {
   const report = await run();
-  const say = (columns: number) => sayReport(report, (_, text) => text, columns).split("\n");
+  const say = (columns: number) => sayReport(report, columns).split("\n");
   const whole = say(Number.POSITIVE_INFINITY);
   const width = Math.max(...whole.map((line) => line.length));
   assert.deepEqual(say(width), whole);
@@ -123,7 +103,7 @@ function fail(report: Report): Report {
 
 test("the table and the page show each check and its failures", async () => {
   const report = await run();
-  const say = (one: Report) => sayReport(one, (_, text) => text);
+  const say = (one: Report) => sayReport(one);
   assert.match(say(report), /Check: bound +held +held\n/);
   assert.ok(!say(report).includes("FAILED"));
   assert.match(
@@ -181,10 +161,7 @@ test("the chart works if the ideal admits nothing", async () => {
   });
   assert.equal(report.configurations[0]!.admittedOverIdeal, null);
   assert.ok(!/NaN|Infinity|undefined/.test(writePage(report)));
-  assert.match(
-    sayReport(report, (_, text) => text),
-    /Admitted ÷ ideal +–/,
-  );
+  assert.match(sayReport(report), /Admitted ÷ ideal +–/);
 });
 
 for (const [most, count, ticks] of [
@@ -196,7 +173,7 @@ for (const [most, count, ticks] of [
   test(`the ticks up to ${most}`, () => assert.deepEqual(createTicks(most, count), ticks));
 }
 
-test("gossip messages are a row of the table and a column of the CSV", async () => {
+test("gossip messages are a row of the table", async () => {
   const report = await simulate({
     name: "gossip",
     duration: "2s",
@@ -212,13 +189,6 @@ test("gossip messages are a row of the table and a column of the CSV", async () 
   assert.equal(rowOf("Messages per node per second")[0], "0");
   assert.ok(Math.abs(number(rowOf("Messages per node per second")[1]!) / (sent / 6) - 1) < 0.01);
   assert.ok(Math.abs(number(rowOf("Bytes per node per second")[1]!) / (sentBytes / 6) - 1) < 0.01);
-  const lines = writeCsv(report)
-    .trimEnd()
-    .split("\r\n")
-    .slice(1)
-    .map((line) => line.split(","));
-  const sum = (column: number) => lines.reduce((total, line) => total + Number(line[column]), 0);
-  assert.deepEqual([sum(5), sum(6)], [sent, sentBytes]);
   assert.ok(writePage(report).includes("Bytes per node per second"));
 });
 

@@ -3,9 +3,8 @@
 
 import type { Cost } from "tidegate";
 import { askService, refusalError } from "../ask-service.ts";
-import type { Context } from "../context.ts";
-import { createPaint } from "../paint.ts";
-import { sayBody } from "./check-answer.ts";
+import { type Context, EXIT } from "../context.ts";
+import { isDecision, sayDecision } from "./check-answer.ts";
 
 /** The arguments and options of `tidegate check`. */
 export interface CheckArguments {
@@ -26,15 +25,14 @@ export interface CheckArguments {
  * @throws CommandError if the service rejected it or did not respond.
  */
 export async function check(options: CheckArguments, context: Context): Promise<number> {
-  const { stdout, environment } = context;
   const { policy, key, cost, plan, priority, peek } = options;
   const response = await askService(context, options.url, peek ? "/v1/peek" : "/v1/check", {
     method: "POST",
     json: { policy: policy || undefined, key, cost, plan, priority },
   });
   const { ok, body, text } = response;
-  const said = ok ? sayBody({ cost, peek }, body, createPaint(stdout, environment)) : undefined;
-  if (said === undefined) throw refusalError(response);
-  stdout.write(`${options.json ? text : said.text}\n`);
-  return said.code;
+  if (!ok || !isDecision(body)) throw refusalError(response);
+  const said = `${peek ? "would be " : ""}${sayDecision(body, cost)}`;
+  context.stdout.write(`${options.json ? text : said}\n`);
+  return body.allowed ? EXIT.ok : EXIT.failed;
 }

@@ -9,7 +9,7 @@ import { createServer } from "../../doors/http/http-server.ts";
 import { sendBody } from "../../net/http/answer.ts";
 import { createRouter, get } from "../../net/http/router.ts";
 import { listen } from "../../net/tcp-server.ts";
-import { MEDIA_TYPES } from "../../telemetry/exposition.ts";
+import { METRICS_TYPE } from "../../telemetry/exposition.ts";
 import { createJsonRoute } from "./json-route.ts";
 import { metadataWriter } from "./messages.ts";
 import { RuleMetrics } from "./rule-metrics.ts";
@@ -60,9 +60,9 @@ async function servePrometheus(
 ): Promise<OpenDoor> {
   const { metrics, timers, readiness } = context;
   /** Scrapes at the same time share one text. */
-  const write = withoutOverlap(() => metrics.write("prometheus", timers, rules.read()));
+  const write = withoutOverlap(() => metrics.write(timers, rules.read()));
   const page = get(async (_, response) => {
-    sendBody(response, readiness, 200, await write(), { "Content-Type": MEDIA_TYPES.prometheus });
+    sendBody(response, readiness, 200, await write(), { "Content-Type": METRICS_TYPE });
   });
   const { listener } = createRouter({ [path]: page }, `this port has ${path}`, context);
   const { server, drain } = createServer({ ...context, secure: undefined }, { listener });

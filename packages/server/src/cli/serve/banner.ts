@@ -4,7 +4,6 @@ import { formatPeerAddress } from "tidegate/validation";
 import { ANONYMOUS, createCaller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
-import type { Paint } from "../paint.ts";
 import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
 
 /** The contents of a banner. */
@@ -15,7 +14,6 @@ export interface BannerFacts {
   /** The configuration file; undefined if there is none. */
   readonly file: string | undefined;
   readonly storeAnswers: boolean;
-  readonly paint: Paint;
 }
 
 const MINIMAL_FILE = `
@@ -27,7 +25,7 @@ const MINIMAL_FILE = `
 
 /** Returns the banner. It contains no password. */
 export function writeBanner(facts: BannerFacts): string {
-  const { addresses, configuration, file, paint } = facts;
+  const { addresses, configuration, file } = facts;
   const { http, grpc, admin } = addresses;
   const policy =
     "login" in configuration.policies
@@ -39,12 +37,9 @@ export function writeBanner(facts: BannerFacts): string {
   const url = `${scheme}://${authority(http)}`;
   const away = facts.storeAnswers
     ? ""
-    : paint("yellow", ", not reachable yet (see the log): until then, onStoreFailure answers");
+    : ", not reachable yet (see the log): until then, onStoreFailure answers";
   const table = writeTable([
-    [
-      "HTTP",
-      [paint("cyan", url), ...(configuration.socket ? [`unix:${configuration.socket}`] : [])],
-    ],
+    ["HTTP", [url, ...(configuration.socket ? [`unix:${configuration.socket}`] : [])]],
     ["gRPC", [authority(grpc)]],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
@@ -66,7 +61,7 @@ export function writeBanner(facts: BannerFacts): string {
   const invitation =
     file === undefined ? "Send a request. The sixth in a row is denied:" : "Send a request:";
   return (
-    `\n  ${paint("bold", `Tidegate ${facts.version}`)} is listening.\n\n${table}\n` +
+    `\n  Tidegate ${facts.version} is listening.\n\n${table}\n` +
     `  ${invitation}\n\n${ask.map((line) => `    ${line}\n`).join("")}${hint}\n  Ctrl-C stops it.\n\n`
   );
 }

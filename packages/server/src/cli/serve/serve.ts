@@ -100,9 +100,7 @@ function logEverything(): Logger {
 }
 
 async function showBanner(service: Service, loaded: Accepted, context: Context): Promise<void> {
-  const { stdout, environment } = context;
   const { writeBanner } = await import("./banner.ts");
-  const { createPaint } = await import("../paint.ts");
   const banner = writeBanner({
     version: readVersion(),
     addresses: service.addresses,
@@ -110,9 +108,8 @@ async function showBanner(service: Service, loaded: Accepted, context: Context):
     file: loaded.file,
     // Waits for a second at most. If the store does not answer, the banner says so.
     storeAnswers: await service.storeAnswers(),
-    paint: createPaint(stdout, environment),
   });
-  stdout.write(banner);
+  context.stdout.write(banner);
 }
 
 /** Describes why the service did not start, and how to fix it. */

@@ -1,9 +1,9 @@
 // `tidegate simulate SCENARIO`: runs configurations side by side in virtual time, with the faults of the scenario, and
 // prints how much each admitted, denied and cost.
 
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { didYouMean } from "tidegate/validation";
+import { didYouMean, messageOf } from "tidegate/validation";
 import { whyUnreadable } from "tidegate-schema";
 import {
   listScenarios,
@@ -13,41 +13,56 @@ import {
   simulate as runScenario,
   type Scenario,
   sayReport,
+  writePage,
 } from "tidegate-simulator";
 import { type Context, EXIT } from "../context.ts";
-import { createPaint } from "../paint.ts";
-import { createProgressBar } from "../progress-bar.ts";
 import { reportProblems } from "../report-problems.ts";
-import { type ReportFiles, validateFiles, writeFiles } from "./simulate-files.ts";
 
 /** Options of `tidegate simulate`. */
-export interface SimulateFlags extends ReportFiles {
+export interface SimulateFlags {
   /** A file, or the name of a scenario that is part of the package. */
   readonly scenario?: string | undefined;
   readonly list?: boolean;
   /** Replaces the seed of the scenario. */
   readonly seed?: number;
+  /** The paths of the report in these formats. */
+  readonly json?: string;
+  readonly html?: string;
 }
+
+const WRITERS = {
+  json: (report: Report) => `${JSON.stringify(report, undefined, 2)}\n`,
+  html: writePage,
+};
 
 /**
  * Runs the simulation. Returns 0, 1 if a check of the report failed, or 2 if the scenario is invalid or a file cannot
  * be written.
  */
 export async function simulate(options: SimulateFlags, context: Context): Promise<number> {
-  const { stdout, stderr, environment } = context;
+  const { stdout, stderr, directory } = context;
   if (options.list === true) {
     stdout.write(sayList());
     return EXIT.ok;
   }
   const scenario = load(options.scenario!, context);
-  if (scenario === undefined || !validateFiles(options, context)) return EXIT.unusable;
-  const bar = createProgressBar(stderr);
+  if (scenario === undefined) return EXIT.unusable;
   const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
-  const report = await runScenario(seeded, {
-    progress: ({ configuration, done }) => bar.show(done, configuration),
-  }).finally(bar.clear);
-  stdout.write(sayReport(report, createPaint(stdout, environment), stdout.columns));
-  return writeFiles(report, options, context) ? exitCode(report) : EXIT.unusable;
+  const report = await runScenario(seeded);
+  stdout.write(sayReport(report, stdout.columns));
+  let code = exitCode(report);
+  for (const format of ["json", "html"] as const) {
+    const path = options[format];
+    if (path === undefined) continue;
+    try {
+      writeFileSync(resolve(directory, path), WRITERS[format](report));
+      stdout.write(`  Written: ${path}\n`);
+    } catch (error) {
+      stderr.write(`--${format} ${JSON.stringify(path)} cannot be written: ${messageOf(error)}\n`);
+      code = EXIT.unusable;
+    }
+  }
+  return code;
 }
 
 /** Returns the exit code for a report that was written. */

@@ -16,7 +16,7 @@ import {
 import { createWebServer } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
-import { type Format, MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
+import { METRICS_TYPE, type Metric } from "../../telemetry/exposition.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
 import { createProbes } from "../probes.ts";
 
@@ -87,7 +87,7 @@ function page(
       ...content.headers,
       ...NO_STORE,
       "Content-Type": type,
-      Vary: "Accept, Accept-Encoding",
+      Vary: "Accept-Encoding",
     };
     const accepted = String(request.headers["accept-encoding"]);
     if (body.length < MIN_COMPRESSED || !/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(accepted))
@@ -106,12 +106,8 @@ function createMetricsPage({ metrics, timers }: DoorContext) {
     readProcess ??= watchProcess(readVersion());
     yield* await readProcess();
   });
-  /** Requests at the same time share one text, so many of them cost no more. */
-  const writerOf = (format: Format) =>
-    withoutOverlap(async () => {
-      return { status: 200, type: MEDIA_TYPES[format], body: await metrics.write(format, timers) };
-    });
-  const [openMetrics, prometheus] = [writerOf("openmetrics"), writerOf("prometheus")];
-  return ({ headers: { accept } }: IncomingMessage) =>
-    accept?.includes("application/openmetrics-text") ? openMetrics() : prometheus();
+  // Requests at the same time share one text, so many of them cost no more.
+  return withoutOverlap(async () => {
+    return { status: 200, type: METRICS_TYPE, body: await metrics.write(timers) };
+  });
 }

@@ -170,7 +170,6 @@ function createMisses({ metrics, timers, logger, node }: DoorContext) {
     {
       name: "rate_limiter_envoy_misses_total",
       help: "Calls or descriptors of Envoy that were not counted as they asked, by reason.",
-      type: "counter",
       samples: by("reason", counts),
     },
   ]);

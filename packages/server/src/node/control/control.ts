@@ -68,19 +68,16 @@ function* controlMetrics(
   yield {
     name: "rate_limiter_config_revision",
     help: "Revision of the last change made at run time that this node has applied.",
-    type: "gauge",
     samples: revision,
   };
   yield {
     name: "rate_limiter_overrides",
     help: "Keys and patterns that have a plan, other limits or a block, in all policies.",
-    type: "gauge",
     samples: [...byName.values()].reduce((sum, { overrides }) => sum + overrides.size, 0),
   };
   yield {
     name: "rate_limiter_config_problems",
     help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
-    type: "gauge",
     samples: TOPICS.map((topic) => ({ labels: { topic }, value: problems.of(topic).length })),
   };
 }

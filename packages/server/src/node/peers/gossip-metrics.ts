@@ -51,9 +51,9 @@ export async function* gossipMetrics(counts: GossipCounts, timers: Timers): Asyn
 }
 
 function counter(name: string, help: string, samples: Metric["samples"]): Metric {
-  return { name: `rate_limiter_gossip_${name}_total`, help, type: "counter", samples };
+  return { name: `rate_limiter_gossip_${name}_total`, help, samples };
 }
 
 function gauge(name: string, help: string, samples: Metric["samples"]): Metric {
-  return { name: `rate_limiter_gossip_${name}`, help, type: "gauge", samples };
+  return { name: `rate_limiter_gossip_${name}`, help, samples };
 }

@@ -36,13 +36,11 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   yield {
     name: "rate_limiter_request_total",
     help: "Requests decided. Calls of GetStatus are not counted.",
-    type: "counter",
     samples: Array.from(policies).flatMap(requestSamples),
   };
   yield {
     name: "rate_limiter_active_clients",
     help: "Different keys checked on this node in the last 60 to 70 seconds, estimated (standard error 1.6 %).",
-    type: "gauge",
     samples: telemetry.keys.estimate(),
   };
   yield {
@@ -84,7 +82,7 @@ function* counterMetrics(policies: CountsByLabel): Generator<Metric> {
     const samples = Array.from(policies)
       .filter(([, { totals, facts }]) => totals[name] > 0 || !needs || HAS_FEATURE[needs](facts))
       .map(([policy, { totals }]) => ({ labels: { policy }, value: totals[name] }));
-    yield { name: `rate_limiter_${name}_total`, help, type: "counter", samples };
+    yield { name: `rate_limiter_${name}_total`, help, samples };
   }
 }
 
@@ -93,7 +91,6 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   yield {
     name: "rate_limiter_redis_operations_total",
     help: "Calls to Redis. One script call can decide many requests.",
-    type: "counter",
     samples: Array.from(storeCalls).flatMap(([operation, { ok, error }]) => [
       { labels: { operation, status: "ok" }, value: ok },
       { labels: { operation, status: "error" }, value: error },
@@ -102,7 +99,6 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   yield {
     name: "rate_limiter_store_circuit_state",
     help: "Circuit of each store node: 0 closed (in use), 1 half-open (probing), 2 open (not in use).",
-    type: "gauge",
     samples: circuits.list().map(({ node, state }) => {
       return { labels: { node }, value: CIRCUIT_LEVELS[state] };
     }),
@@ -110,7 +106,6 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   yield {
     name: "rate_limiter_degraded_total",
     help: "Requests answered by the policy's onStoreFailure, because the store did not answer.",
-    type: "counter",
     samples: Array.from(policies).flatMap(([policy, { facts, allowed, denied }]) => {
       return SOURCES.flatMap((name, source) => {
         const mode = DEGRADED_MODES[name];
@@ -129,7 +124,6 @@ function* adaptiveMetrics(policies: CountsByLabel): Generator<Metric> {
   yield {
     name: "rate_limiter_adaptive_limit",
     help: "Requests that the adaptive limit allows in flight on this node, for the key that was settled last.",
-    type: "gauge",
     samples: all.flatMap(({ policy, normal, high }) => [
       { labels: { policy, priority: "normal" }, value: normal },
       { labels: { policy, priority: "high" }, value: high },
@@ -154,19 +148,16 @@ function* leaseMetrics(
   yield {
     name: "rate_limiter_lease_events_total",
     help: "Leases by event: granted to this node, returned with unspent units, or expired with unspent units.",
-    type: "counter",
     samples: ofEvents(({ leases }) => leases),
   };
   yield {
     name: "rate_limiter_lease_units_total",
     help: "Units of leases, by the same events.",
-    type: "counter",
     samples: ofEvents(({ leaseUnits }) => leaseUnits),
   };
   yield {
     name: "rate_limiter_lease_held_units",
     help: "Leased units that this node can still spend.",
-    type: "gauge",
     samples: leasing.map(([policy, one]) => ({ labels: { policy }, value: held.get(one) ?? 0 })),
   };
 }

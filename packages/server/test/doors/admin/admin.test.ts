@@ -73,23 +73,14 @@ test("a second scrape does not count anything twice", async (context) => {
   }
 });
 
-test("metrics are sent as OpenMetrics and compressed if the caller accepts that", async (context) => {
+test("metrics are sent in the text format, and compressed if the caller accepts that", async (context) => {
   const { service } = await startTestService(context);
   const admin = createHttpClient(service.addresses.admin.port);
   const accept = "application/openmetrics-text;version=1.0.0;q=0.7,text/plain;version=0.0.4;q=0.4";
-  const open = await admin("GET", "/metrics", undefined, { headers: { accept } });
-  assert.equal(
-    open.headers["content-type"],
-    "application/openmetrics-text; version=1.0.0; charset=utf-8",
-  );
-  assert.match(open.text, /^# TYPE rate_limiter_hits counter\nrate_limiter_hits_total\{/m);
-  assert.ok(open.text.endsWith("\n# EOF\n"));
-  const plain = await admin("GET", "/metrics");
-  assert.match(
-    plain.text,
-    /^# TYPE rate_limiter_hits_total counter$/m,
-    "one format does not change the other",
-  );
+  const plain = await admin("GET", "/metrics", undefined, { headers: { accept } });
+  assert.equal(plain.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
+  assert.match(plain.text, /^# TYPE rate_limiter_hits_total counter$/m);
+  assert.match(plain.text, /^# TYPE rate_limiter_active_clients gauge$/m);
   assert.ok(!plain.text.includes("# EOF"));
   const encodings = [
     ["gzip", "gzip"],

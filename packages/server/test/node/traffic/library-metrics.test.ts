@@ -38,7 +38,7 @@ function watch() {
     for (const { name, type, read } of instruments) {
       const samples: Sample[] = [];
       await read({ observe: (value, labels = {}) => void samples.push({ value, labels }) });
-      text += writeMetric({ name, type, help: "", samples }, "prometheus");
+      text += writeMetric({ name, type, help: "", samples });
     }
     return text;
   }
@@ -98,7 +98,7 @@ async function scrapeService(): Promise<string> {
   metrics.add(() => trafficMetrics(service, systemTimers));
   metrics.add(() => gossipMetrics(gossip.counts, systemTimers));
   sendEvents(service);
-  return await metrics.write("prometheus", systemTimers);
+  return await metrics.write(systemTimers);
 }
 
 test("the same events give the same names, types, labels and values as in the service", async () => {

@@ -22,7 +22,7 @@ function createNode(names = NAMES) {
   metrics.add(() => trafficMetrics(telemetry, timers));
   return {
     telemetry,
-    scrape: async () => readSeries(await metrics.write("prometheus", timers)),
+    scrape: async () => readSeries(await metrics.write(timers)),
     deny(policy: string, times = 1) {
       for (let count = 0; count < times; count += 1)
         telemetry.decided(decisionWith({ policy, key: "ann", allowed: false }));

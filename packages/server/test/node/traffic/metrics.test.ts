@@ -27,7 +27,7 @@ function metricsOf(
 ): Promise<string> {
   const metrics = new MetricRegistry();
   metrics.add(() => trafficMetrics(telemetry, timers));
-  return metrics.write("prometheus", timers);
+  return metrics.write(timers);
 }
 
 test("a name with quotes, backslashes and line breaks stays one label", async () => {
@@ -46,7 +46,7 @@ test("the expiry of a certificate is a metric", async () => {
     undefined,
     around as never,
   ).stop();
-  const series = readSeries(await around.metrics.write("prometheus", systemTimers));
+  const series = readSeries(await around.metrics.write(systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
 });

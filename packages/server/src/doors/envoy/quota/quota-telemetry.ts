@@ -43,7 +43,6 @@ export class QuotaTelemetry {
     yield {
       name: "rate_limiter_quota_requests_total",
       help: "Requests that Envoys have decided by their shares, and reported.",
-      type: "counter",
       samples: series.flatMap(([policy, { quota }]) => [
         { labels: { policy, allowed: "true" }, value: quota.allowed },
         { labels: { policy, allowed: "false" }, value: quota.denied },
@@ -52,13 +51,11 @@ export class QuotaTelemetry {
     yield {
       name: "rate_limiter_quota_messages_total",
       help: "Messages of the quota service: reports received, and assignments sent.",
-      type: "counter",
       samples: by("direction", this.messages),
     };
     yield {
       name: "rate_limiter_quota_buckets",
       help: "Buckets of Envoys that hold a share from this node.",
-      type: "gauge",
       samples: node?.buckets ?? 0,
     };
   }
