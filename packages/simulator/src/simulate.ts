@@ -90,7 +90,6 @@ class Run {
     this.#configuration = configuration;
     this.#meter = new Meter(subject, this.#time);
     this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
-    this.#network.sent = (bytes) => this.#meter.sent(bytes);
     this.#checkers = new Checkers(subject, this.#time, () => this.#meter.units());
     this.#backend = scenario.backend && new SimulatedBackend(scenario.backend, this.#time, seed);
     const skew = createSeededRandom(seed, 4);

@@ -289,8 +289,6 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   const { sent, sentBytes, arrived, arrivedBytes } = report.messages;
   assert.ok(sent > 500 && sentBytes > 10 * sent, `${sent} messages of ${sentBytes} bytes`);
   assert.ok(arrived > 1.05 * sent && arrivedBytes > 1.05 * sentBytes, "a tenth comes twice");
-  assert.equal(sum(report.timeline.messages), sent);
-  assert.equal(sum(report.timeline.messageBytes), sentBytes);
   const seldom = await only({ seldom: { ...GOSSIP, gossip: { interval: "1s" } } });
   assert.ok(seldom.messages.sent < sent / 5, `${seldom.messages.sent}`);
   const memory = seldom.verdicts.find(({ check }) => check === "memory");

@@ -4,27 +4,20 @@
 /** Counts values in buckets with upper bounds. An extra bucket counts the values above the last bound. */
 export class PlainHistogram {
   readonly bounds: readonly number[];
-  readonly #bounds: Float64Array;
   readonly #counts: Float64Array;
   #sum = 0;
 
   /** @param bounds upper bounds in ascending order, each inclusive. */
   constructor(bounds: readonly number[]) {
     this.bounds = bounds;
-    this.#bounds = Float64Array.from(bounds);
     this.#counts = new Float64Array(bounds.length + 1);
   }
 
   observe(value: number): void {
-    const bounds = this.#bounds;
-    let low = 0;
-    let high = bounds.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (value > bounds[middle]!) low = middle + 1;
-      else high = middle;
-    }
-    this.#counts[low] = this.#counts[low]! + 1;
+    const { bounds } = this;
+    let bucket = 0;
+    while (bucket < bounds.length && value > bounds[bucket]!) bucket += 1;
+    this.#counts[bucket]! += 1;
     this.#sum += value;
   }
 

@@ -1,9 +1,8 @@
 // Parses the timestamps in logs.
 
 const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-const ISO =
-  /^(\d{4})-(\d\d)-(\d\d)[T ](\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s?(Z|[+-]\d\d:?\d\d)?$/i;
-const COMMON = /^(\d\d)\/([A-Z][a-z]{2})\/(\d{4}):(\d\d):(\d\d):(\d\d) ([+-]\d{4})$/;
+const ISO = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d(?:[.,]\d{1,9})?))?\s?(Z|[+-]\d\d:?\d\d)?$/i;
+const COMMON = /^(\d\d)\/([A-Z][a-z]{2})\/(\d{4}):(\d\d:\d\d):(\d\d) ([+-]\d{4})$/;
 const NUMBER = /^\d{1,19}(\.\d+)?$/;
 
 /** The formats that `parseInstant` accepts, for error messages. */
@@ -22,16 +21,14 @@ export function parseInstant(value: unknown): number | undefined {
   if (NUMBER.test(text)) return fromNumber(Number(text));
   const iso = ISO.exec(text);
   if (iso !== null) {
-    const [, year, month, day, hour, minute, second = "0", fraction = "0", offset = "Z"] = iso;
-    const time = [hour, minute, second].map(Number);
-    const ms = Number(`0.${fraction}`) * 1_000;
-    return fromParts([Number(year), Number(month), Number(day)], time, offset, ms);
+    const [, date, time, seconds = "0", offset = "Z"] = iso;
+    return fromMinute(`${date}T${time}${offset}`, seconds.replace(",", "."));
   }
   const common = COMMON.exec(text);
   if (common === null) return undefined;
-  const [, day, month, year, hour, minute, second, offset] = common;
-  const date = [Number(year), MONTHS.indexOf(month!) + 1, Number(day)];
-  return fromParts(date, [hour, minute, second].map(Number), offset!, 0);
+  const [, day, name, year, time, seconds, offset] = common;
+  const month = `${MONTHS.indexOf(name!) + 1}`.padStart(2, "0");
+  return fromMinute(`${year}-${month}-${day}T${time}${offset}`, seconds!);
 }
 
 /** Derives the unit from the size of the number: correct for seconds until 5138, and for smaller units since 1973. */
@@ -42,18 +39,8 @@ function fromNumber(value: number): number | undefined {
   return value < 1e17 ? value / 1e3 : value / 1e6;
 }
 
-function fromParts(
-  [year, month, day]: readonly number[],
-  [hour, minute, second]: readonly number[],
-  offset: string,
-  ms: number,
-): number | undefined {
-  const isRight =
-    month! >= 1 && month! <= 12 && day! >= 1 && day! <= 31 && hour! <= 23 && minute! <= 59;
-  // A leap second is written as second 60.
-  if (!isRight || second! > 60) return undefined;
-  const [, sign, hours, minutes] = /^([+-])(\d\d):?(\d\d)$/.exec(offset) ?? [];
-  const aheadMinutes =
-    sign === undefined ? 0 : Number(`${sign}1`) * (60 * Number(hours) + Number(minutes));
-  return Date.UTC(year!, month! - 1, day, hour, minute! - aheadMinutes, second) + ms;
+/** Adds the seconds itself: a `Date` cuts off microseconds, and refuses a leap second, which is second 60. */
+function fromMinute(minute: string, seconds: string): number | undefined {
+  const ms = new Date(minute).getTime() + Number(seconds) * 1_000;
+  return Number.isNaN(ms) || Number(seconds) >= 61 ? undefined : ms;
 }

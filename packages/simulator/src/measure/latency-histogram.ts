@@ -32,11 +32,7 @@ export class LatencyHistogram {
   }
 
   report(): LatencyReport {
-    const [p50, p99, p999] = [0.5, 0.99, 0.999].map((share) => this.#quantileMs(share)) as [
-      number,
-      number,
-      number,
-    ];
-    return { p50, p99, p999, max: this.#maxUs / 1_000 };
+    const [p50, p99, p999] = [0.5, 0.99, 0.999].map((share) => this.#quantileMs(share));
+    return { p50: p50!, p99: p99!, p999: p999!, max: this.#maxUs / 1_000 };
   }
 }

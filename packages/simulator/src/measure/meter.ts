@@ -43,7 +43,7 @@ export type Units = Pick<StreamReport, "units" | "admittedUnits" | "idealUnits">
 const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
 const MAX_INTERVALS = 240;
 
-/** Counts requests, decisions and messages for the report. */
+/** Counts requests and decisions for the report. */
 export class Meter {
   readonly #subject: Subject;
   readonly #time: VirtualTime;
@@ -138,14 +138,6 @@ export class Meter {
     this.#countOf(key).waiting -= units;
   }
 
-  /** Counts a message between nodes, if it was sent during the traffic. */
-  sent(bytes: number): void {
-    const atUs = this.#time.nowUs - this.#subject.startUs;
-    if (atUs < 0 || atUs >= this.#subject.scenario.durationUs) return;
-    this.#intervals.add("messages", atUs, 1);
-    this.#intervals.add("messageBytes", atUs, bytes);
-  }
-
   /** Units requested, admitted, and admitted by the ideal so far. */
   units(): Units {
     return {
@@ -205,7 +197,7 @@ export class Meter {
   }
 }
 
-/** Units and messages per interval. Events after the end of the traffic count for the last interval. */
+/** Units per interval. Events after the end of the traffic count for the last interval. */
 class Series {
   readonly timeline;
 
@@ -217,8 +209,6 @@ class Series {
       admittedUnits: zeros(),
       idealUnits: zeros(),
       streams: Array.from({ length: streams }, zeros),
-      messages: zeros(),
-      messageBytes: zeros(),
     };
   }
 

@@ -140,7 +140,4 @@ export interface Timeline {
   readonly idealUnits: readonly number[];
   /** `admittedUnits` of each stream. */
   readonly streams: readonly (readonly number[])[];
-  /** Messages sent between nodes. */
-  readonly messages: readonly number[];
-  readonly messageBytes: readonly number[];
 }

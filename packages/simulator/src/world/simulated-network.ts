@@ -52,8 +52,6 @@ export class SimulatedNetwork {
   readonly cuts = new Map<number, Cut>();
   readonly partitions = new Set<NetworkPartition>();
   readonly messages: MessageCounts = { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 };
-  /** Called with the size of each message that a node sends to another. */
-  sent: (bytes: number) => void = () => {};
   readonly #time: VirtualTime;
   readonly #regions: readonly string[];
   readonly #toStore: Random;
@@ -102,7 +100,6 @@ export class SimulatedNetwork {
     const { messages } = this;
     messages.sent += 1;
     messages.sentBytes += message.length;
-    this.sent(message.length);
     const to = this.#receivers.get(address)?.node;
     const delays = this.#delaysUs(from, to ?? from);
     if (to === undefined) return;

@@ -275,17 +275,12 @@ async function changeOverrides(
 
 function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
   const policy = validateName("policy", requireRight(call, call.name));
-  return record(call, () => ({
-    kind: "policy",
-    policy,
-    value: definePolicy(definition),
-    ...call.by,
-  }));
+  return record(call, () => ({ kind: "policy", policy, value: definePolicy(definition) }));
 }
 
 function revertPolicy(call: EditCall) {
   const policy = requireRight(call, call.name);
-  return record(call, () => ({ kind: "policy", policy, value: null, ...call.by }));
+  return record(call, () => ({ kind: "policy", policy, value: null }));
 }
 
 function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
@@ -295,29 +290,17 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
     const value = defineOverride(
       readOverride(findPolicy(call, policy).definition, fields, nowOf(call)),
     );
-    return {
-      kind: isPlanOnly(value) ? "plan" : "override",
-      policy,
-      key: fields.key,
-      value,
-      ...call.by,
-    };
+    return { kind: isPlanOnly(value) ? "plan" : "override", policy, key: fields.key, value };
   });
 }
 
 function removeOverride(call: EditCall, { key, plan }: FieldsOf<typeof removalRequest>) {
   const policy = requireRight(call, call.name);
-  return record(call, () => ({
-    kind: plan ? "plan" : "override",
-    policy,
-    key,
-    value: null,
-    ...call.by,
-  }));
+  return record(call, () => ({ kind: plan ? "plan" : "override", policy, key, value: null }));
 }
 
 async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
-  const { name: policy, node, by } = call;
+  const { name: policy, node } = call;
   findPolicy(call, policy);
   const { limits: before } = await explain(node, { policy, key, cost: 0 });
   // Recorded first, so that there is no reset without a record.
@@ -327,7 +310,6 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
     key: countedKey(key),
     value: null,
     before,
-    ...by,
   }));
   await node.limiter.reset({ policy, key }).catch(() => {
     throw new ProblemError(
@@ -339,22 +321,20 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
 }
 
 function undo(call: EditCall) {
-  const { by } = call;
   return record(call, (log) => {
     const found = findChange(log, call.name, (policy) => call.caller.may("read", policy));
     requireRight(call, found.policy);
-    const reverse = undoOf(log, found);
-    return { ...reverse, ...by, revision: by.revision ?? reverse.revision };
+    return undoOf(log, found);
   });
 }
 
-async function record(
-  call: AdminCall,
-  editOf: (log: ChangeLog) => Edit & Authorship,
-): Promise<ChangeEntry> {
+async function record(call: EditCall, editOf: (log: ChangeLog) => Edit): Promise<ChangeEntry> {
   const { changes, policies } = call.node.control;
-  const [stored] = await changes.update((log) =>
-    changesOf(log, [editOf(log)], policies, nowOf(call)),
-  );
+  const [stored] = await changes.update((log) => {
+    const one = editOf(log);
+    // An undo has a revision of its own.
+    const revision = call.by.revision ?? one.revision;
+    return changesOf(log, [{ ...one, ...call.by, revision }], policies, nowOf(call));
+  });
   return showChange(changes.log, changes.log.find(stored!.id) ?? stored!);
 }

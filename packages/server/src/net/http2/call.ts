@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import { gunzipSync } from "node:zlib";
 import { type Account, CALL_WORK, PIECE_BYTES } from "../account.ts";
-import { ERROR, readUint32 } from "./frames.ts";
+import { ERROR } from "./frames.ts";
 import type { HeaderField } from "./hpack.ts";
 import { literal } from "./hpack.ts";
 import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
@@ -117,7 +117,7 @@ export class Http2Stream implements ServerCall, Outgoing {
     if (this.isReceived && this.#length === 0 && method?.kind === "unary") {
       // Nearly every call: one frame with one message, which needs no copy.
       const size = end - from - PREFIX_BYTES;
-      if (size >= 0 && buffer[from] === 0 && readUint32(buffer, from + 1) === size) {
+      if (size >= 0 && buffer[from] === 0 && buffer.readUInt32BE(from + 1) === size) {
         this.#isRunning = true;
         method.handle(buffer.subarray(from + PREFIX_BYTES, end), this);
         return;
@@ -264,7 +264,7 @@ export class Http2Stream implements ServerCall, Outgoing {
     const bytes = this.#partial;
     let at = 0;
     while (this.#isReading && this.#length - at >= PREFIX_BYTES) {
-      const size = readUint32(bytes, at + 1);
+      const size = bytes.readUInt32BE(at + 1);
       const refusal = this.#refusalOf(bytes[at]!, size);
       if (refusal !== undefined) {
         const refuse = refusal.code === STATUS.resourceExhausted && this.head.method?.refuse;

@@ -1,15 +1,6 @@
 // Cuts the bytes of a connection into frames, and checks their sizes and order.
 
-import {
-  ERROR,
-  FLAG,
-  FRAME,
-  HEAD_BYTES,
-  Http2Error,
-  MAX_FRAME,
-  PREFACE,
-  readUint32,
-} from "./frames.ts";
+import { ERROR, FLAG, FRAME, HEAD_BYTES, Http2Error, MAX_FRAME, PREFACE } from "./frames.ts";
 
 /** Receives frames. The payload is valid only during the call. */
 export type FrameSink = (
@@ -72,7 +63,7 @@ export class FrameReader {
         throw new Http2Error(ERROR.frameSize, `a frame of ${length} bytes; at most ${MAX_FRAME}`);
       const end = at + HEAD_BYTES + length;
       if (end > buffer.length) break;
-      const stream = readUint32(buffer, at + 5) & 0x7fff_ffff;
+      const stream = buffer.readUInt32BE(at + 5) & 0x7fff_ffff;
       this.#frame(buffer[at + 3]!, buffer[at + 4]!, stream, buffer, at + HEAD_BYTES, end);
       at = end;
     }
@@ -135,5 +126,5 @@ export class FrameReader {
 
 /** Returns whether a stream is named as its own parent. Otherwise, priorities are ignored. */
 export function dependsOn(buffer: Buffer, at: number, stream: number): boolean {
-  return (readUint32(buffer, at) & 0x7fff_ffff) === stream;
+  return (buffer.readUInt32BE(at) & 0x7fff_ffff) === stream;
 }

@@ -1,4 +1,4 @@
-// The frames of HTTP/2 (RFC 9113): names of their numbers, and how their first nine bytes are written.
+// The frames of HTTP/2 (RFC 9113): the names of their numbers, and their sizes.
 
 export const FRAME = {
   data: 0,
@@ -51,19 +51,6 @@ export class Http2Error extends Error {
     super(message);
     this.code = code;
   }
-}
-
-export function readUint32(buffer: Buffer, at: number): number {
-  return (
-    ((buffer[at]! << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | buffer[at + 3]!) >>> 0
-  );
-}
-
-export function writeUint32(buffer: Buffer, at: number, value: number): void {
-  buffer[at] = value >>> 24;
-  buffer[at + 1] = value >>> 16;
-  buffer[at + 2] = value >>> 8;
-  buffer[at + 3] = value;
 }
 
 export const protocolError = (reason: string) => new Http2Error(ERROR.protocol, reason);

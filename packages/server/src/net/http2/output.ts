@@ -4,7 +4,7 @@
 import type { Socket } from "node:net";
 import type { Timers } from "../../base/timers.ts";
 import { type Account, PIECE_BYTES } from "../account.ts";
-import { HEAD_BYTES, writeUint32 } from "./frames.ts";
+import { HEAD_BYTES } from "./frames.ts";
 
 const BUFFER_BYTES = 16_384;
 /** If more bytes are unsent, the connection is read no further, so it cannot cause more answers. */
@@ -45,7 +45,7 @@ export class FrameOutput {
     buffer[at + 2] = length;
     buffer[at + 3] = type;
     buffer[at + 4] = flags;
-    writeUint32(buffer, at + 5, stream);
+    buffer.writeUInt32BE(stream, at + 5);
     this.#position = at + HEAD_BYTES;
   }
 
@@ -60,7 +60,7 @@ export class FrameOutput {
   }
 
   uint32(value: number): void {
-    writeUint32(this.#buffer, this.#position, value);
+    this.#buffer.writeUInt32BE(value, this.#position);
     this.#position += 4;
   }
 

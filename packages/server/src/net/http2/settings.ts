@@ -1,14 +1,6 @@
 // The settings of HTTP/2: those that this server sends, and the one of the client that it needs.
 
-import {
-  ERROR,
-  Http2Error,
-  MAX_FRAME,
-  MAX_WINDOW,
-  readUint32,
-  SETTING,
-  writeUint32,
-} from "./frames.ts";
+import { ERROR, Http2Error, MAX_FRAME, MAX_WINDOW, SETTING } from "./frames.ts";
 import { MAX_HEADER_BYTES } from "./head-cache.ts";
 
 /** Calls in flight on one connection. */
@@ -30,7 +22,7 @@ function encode(settings: readonly (readonly [number, number])[]): Buffer {
   const payload = Buffer.alloc(settings.length * SETTING_BYTES);
   settings.forEach(([name, value], index) => {
     payload[index * SETTING_BYTES + 1] = name;
-    writeUint32(payload, index * SETTING_BYTES + 2, value);
+    payload.writeUInt32BE(value, index * SETTING_BYTES + 2);
   });
   return payload;
 }
@@ -45,8 +37,8 @@ export function readInitialWindow(payload: Buffer): number | undefined {
     throw new Http2Error(ERROR.frameSize, "SETTINGS must have 6 bytes for each setting");
   let window: number | undefined;
   for (let at = 0; at < payload.length; at += SETTING_BYTES) {
-    const name = (payload[at]! << 8) | payload[at + 1]!;
-    const value = readUint32(payload, at + 2);
+    const name = payload.readUInt16BE(at);
+    const value = payload.readUInt32BE(at + 2);
     if (name === SETTING.initialWindow) {
       if (value > MAX_WINDOW) throw new Http2Error(ERROR.flowControl, "the window is too large");
       window = value;

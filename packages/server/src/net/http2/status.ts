@@ -33,16 +33,8 @@ export const RESPONSE_HEADERS = Buffer.concat([
   literal("content-type", "application/grpc"),
 ]);
 
-/** The last status that was encoded, and its trailers. Under overload, nearly all calls end with the same one. */
-let last: { readonly status: CallStatus; readonly trailers: Buffer } | undefined;
-
 /** Encodes the trailers of a failed call. */
-export function encodeTrailers(status: CallStatus): Buffer {
-  if (last?.status !== status) last = { status, trailers: encode(status) };
-  return last.trailers;
-}
-
-function encode({ code, details }: CallStatus): Buffer {
+export function encodeTrailers({ code, details }: CallStatus): Buffer {
   // Printable ASCII is sent as it is, except for "%".
   let text = details
     .slice(0, MAX_DETAILS)

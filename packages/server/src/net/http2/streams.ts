@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { type Account, CALL_WORK, PIECE_BYTES } from "../account.ts";
 import { type CallOwner, Http2Stream } from "./call.ts";
 import type { ControlFrames } from "./control-frames.ts";
-import { ERROR, FLAG, Http2Error, MAX_WINDOW, protocolError, readUint32 } from "./frames.ts";
+import { ERROR, FLAG, Http2Error, MAX_WINDOW, protocolError } from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
 import { HeaderDecoder } from "./hpack.ts";
 import type { Methods } from "./method.ts";
@@ -184,7 +184,7 @@ export class Streams implements CallOwner {
 
   receiveWindowUpdate(id: number, buffer: Buffer, from: number, end: number): void {
     if (end - from !== 4) throw new Http2Error(ERROR.frameSize, "WINDOW_UPDATE must have 4 bytes");
-    const bytes = readUint32(buffer, from) & MAX_WINDOW;
+    const bytes = buffer.readUInt32BE(from) & MAX_WINDOW;
     const target = id === 0 ? this.sender : this.calls.get(id);
     if (target === undefined) {
       if (id > this.lastId) throw protocolError(`stream ${id} is not open`);
