@@ -1,28 +1,18 @@
 // The packed library and client in other runtimes, and under Jest. The servers are those of docs/runtimes.md.
 
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, type TestContext, test } from "node:test";
-import { promisify } from "node:util";
+import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { freePort } from "../../support/free-port.ts";
-import { packPackages, userEnvironment } from "../../support/packed.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+import { BUN, bin, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
-const PROGRAMS = [
-  "node@22.18.0",
-  "bun@1.5.0",
-  "deno@2.9.6",
-  "workerd@1.20261211.1",
-  "esbuild@0.28.2",
-];
+const PROGRAMS = ["node@22.18.0", BUN, "deno@2.9.6", ...WORKERD];
 const LIBRARIES = [
   "jest@30.5.2",
   "ts-jest@29.4.15",
@@ -36,31 +26,14 @@ const LIBRARIES = [
   "@nestjs/testing@12.6.3",
 ];
 
-const project = mkdtempSync(join(tmpdir(), "tidegate-runtimes-"));
 const socket = join(project, "http.sock");
-const env = { ...userEnvironment, DENO_DIR: join(project, ".deno"), DENO_NO_UPDATE_CHECK: "1" };
-const bin = (name: string) => join(project, "node_modules", ".bin", name);
-const run = async (file: string, ...args: string[]) =>
-  (await promisify(execFile)(file, args, { cwd: project, env })).stdout;
 
 let redis: Awaited<ReturnType<typeof startRedis>>;
 let service: TidegateProcess;
 let serviceUrl: string;
 
 before(async () => {
-  cpSync(new URL("programs", import.meta.url), project, { recursive: true });
-  const allowScripts = Object.fromEntries(PROGRAMS.map((name) => [name, true]));
-  writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", allowScripts }));
-  const tarballs = (await packPackages(project, ["tidegate", "client"])).values();
-  await run(
-    "npm",
-    "install",
-    "--prefer-offline",
-    "--no-audit",
-    ...tarballs,
-    ...PROGRAMS,
-    ...LIBRARIES,
-  );
+  await install(PROGRAMS, LIBRARIES);
   redis = await startRedis();
   service = await startTidegate(`
 socket: ${socket}
@@ -80,48 +53,6 @@ const library = await (await import(import.meta.resolve("./programs/library.mjs"
 const [SERVER, WORKER] = codeBlocks("docs/runtimes.md")
   .filter(({ flags }) => flags.file !== undefined)
   .map(({ code }) => code);
-
-/** Starts a server. Returns a function that sends it a request from an address. */
-async function serve(t: TestContext, program: string, args: (port: number) => string[]) {
-  const port = await freePort();
-  const child = spawn(bin(program), args(port), {
-    cwd: project,
-    env,
-    stdio: ["ignore", "ignore", "inherit"],
-  });
-  t.after(() => child.kill("SIGKILL"));
-  const get = (path: string, address: string) =>
-    fetch(`http://127.0.0.1:${port}${path}`, { headers: { "cf-connecting-ip": address } });
-  await eventually(() => get("/source", "192.0.2.0"));
-  return get;
-}
-
-async function serveWorker(t: TestContext, file: string, url: string, flags = "") {
-  await run(
-    bin("esbuild"),
-    file,
-    "--bundle",
-    "--format=esm",
-    `--define:SERVICE_URL="${url}"`,
-    "--outfile=bundle.js",
-  );
-  writeFileSync(
-    join(project, "config.capnp"),
-    `using Workerd = import "/workerd/workerd.capnp";
-    const config :Workerd.Config = (
-      services = [
-        (name = "main", worker = (
-          modules = [(name = "main", esModule = embed "bundle.js")],
-          compatibilityDate = "2026-12-01", compatibilityFlags = [${flags}])),
-        (name = "internet", network = (allow = ["local"]))],
-      sockets = [(name = "http", http = (), service = "main")]);`,
-  );
-  return serve(t, "workerd", (port) => [
-    "serve",
-    "config.capnp",
-    `--socket-addr=http=127.0.0.1:${port}`,
-  ]);
-}
 
 async function assertLimits(get: () => Promise<Response>, admitted: number): Promise<void> {
   const responses = await Promise.all(Array.from({ length: 20 }, get));
@@ -159,7 +90,7 @@ for (const [program, ...command] of [
       join(project, "server.ts"),
       SERVER!.replace("fetch:", 'hostname: "127.0.0.1", fetch:'),
     );
-    const get = await serve(t, program, (port) => [...command, `--port=${port}`, "server.ts"]);
+    const get = await serve(t, bin(program), (port) => [...command, `--port=${port}`, "server.ts"]);
     // The wait for the server has taken one unit. Outside Cloudflare, the header with another address has no effect.
     await assertLimits(() => get("/", "192.0.2.1"), 2);
   });

@@ -17,7 +17,7 @@ export interface UpstashLike {
 interface UpstashRequester {
   request(request: {
     body: string[];
-    signal: () => AbortSignal;
+    signal: AbortSignal;
   }): Promise<{ result?: unknown; error?: string }>;
 }
 
@@ -43,8 +43,9 @@ export function adaptUpstash(client: UpstashLike): RedisCommands {
         timeout.abort(new Error(`no answer within ${CALL_TIMEOUT_MS} ms`));
       });
       try {
-        // With a plain signal, an aborted request would succeed with the result null.
-        const { result, error } = await once.request({ body, signal: () => timeout.signal });
+        const { result, error } = await once.request({ body, signal: timeout.signal });
+        // The client returns the result null for an aborted request.
+        timeout.signal.throwIfAborted();
         if (error !== undefined) throw new Error(error);
         return result;
       } catch (error) {

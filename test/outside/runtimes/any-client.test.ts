@@ -1,0 +1,315 @@
+// The clients of docs/redis-clients.md, with the code of that page: Bun's, Valkey GLIDE and @upstash/redis. The project
+// has no ioredis.
+
+import assert from "node:assert/strict";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { after, before, type TestContext, test } from "node:test";
+import { createLimiter, type Decision, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { storeContract } from "../../behaviour/integration/store-contract.ts";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startFaultProxy, type Weather } from "../../support/fault-proxy.ts";
+import { extendDeadlines, patient } from "../../support/patient.ts";
+import { type RedisServer, startRedis, startRedisCluster } from "../../support/redis-server.ts";
+import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
+import { startRestFront, TOKEN } from "./rest-front.ts";
+
+const LIBRARIES = ["@upstash/redis@1.41.1", "@valkey/valkey-glide@2.5.3", "@types/bun@1.4.5"];
+const [UPSTASH, BUN_STORE, GLIDE_STORE] = codeBlocks("docs/redis-clients.md").map(
+  ({ code }) => code,
+) as [string, string, string];
+const UPSTASH_STORE = `import { Redis } from "@upstash/redis";
+  import { redisStore } from "tidegate/redis";
+  export const store = ${/redisStore\(.*\)/.exec(UPSTASH)![0]};`;
+const CALLS = readFileSync(new URL("programs/calls.mjs", import.meta.url), "utf8");
+
+const load = createRequire(join(project, "package.json"));
+const save = (name: string, code: string) => writeFileSync(join(project, name), code);
+
+before(() => install([BUN, ...WORKERD], LIBRARIES));
+after(extendDeadlines());
+after(() => rmSync(project, { recursive: true }));
+
+interface Setup {
+  readonly runtime: "node" | "bun" | "workerd";
+  /** Code that imports `redisStore`, and creates `store`. */
+  readonly store: string;
+  readonly behind?: "cluster" | "rest";
+}
+
+const PATIENT_GLIDE = GLIDE_STORE.replace("requestTimeout: 1000", "requestTimeout: 30000");
+const SETUPS: Record<string, Setup> = {
+  "Bun's client": { runtime: "bun", store: BUN_STORE },
+  GLIDE: { runtime: "node", store: PATIENT_GLIDE },
+  "GLIDE on a Cluster": {
+    runtime: "node",
+    store: PATIENT_GLIDE.replaceAll("GlideClient", "GlideClusterClient"),
+    behind: "cluster",
+  },
+  "@upstash/redis in Node": { runtime: "node", store: UPSTASH_STORE, behind: "rest" },
+  "@upstash/redis in workerd": { runtime: "workerd", store: UPSTASH_STORE, behind: "rest" },
+};
+
+/** Starts Redis, with a fault proxy in front of each server. */
+async function startServers(t: TestContext, behind: Setup["behind"]) {
+  const servers = behind === "cluster" ? (await startRedisCluster()).nodes : [await startRedis()];
+  const proxyOf = async (server: RedisServer) => {
+    const front = behind === "rest" ? await startRestFront(server) : undefined;
+    const proxy = await startFaultProxy({ target: (front ?? server).port });
+    t.after(() => Promise.all([proxy.stop(), front?.stop(), server.stop()]));
+    await server.client.config("SET", "cluster-announce-port", proxy.port);
+    return proxy;
+  };
+  const proxies = await Promise.all(servers.map(proxyOf));
+  for (const { client } of behind === "cluster" ? servers : []) {
+    await eventually(async () => {
+      const nodes = String(await client.cluster("NODES"));
+      assert.ok(proxies.every(({ port }) => nodes.includes(`:${port}@`)));
+    });
+  }
+  const { port } = proxies[0]!;
+  env.UPSTASH_REDIS_REST_URL = `http://127.0.0.1:${port}`;
+  env.UPSTASH_REDIS_REST_TOKEN = TOKEN;
+  return {
+    port,
+    turn: (kind: string) => Promise.all(proxies.map((proxy) => proxy.turn({ kind } as Weather))),
+    onAll: (command: string, ...args: string[]) =>
+      Promise.all(servers.map(({ client }) => client.call(command, args))),
+  };
+}
+
+/** Starts programs/calls.mjs. Each `call` is a request of its own. */
+async function start(t: TestContext, { runtime, store, behind }: Setup) {
+  const servers = await startServers(t, behind);
+  save("server.mjs", store.replace("6379", `${servers.port}`) + CALLS);
+  const get = await {
+    node: () => serve(t, process.execPath, (port) => ["server.mjs", `${port}`]),
+    bun: () => serve(t, bin("bun"), (port) => ["run", `--port=${port}`, "server.mjs"]),
+    workerd: () => serveWorker(t, "server.mjs"),
+  }[runtime]();
+  const call = async <Result = Decision>(...args: unknown[]): Promise<Result> => {
+    const response = await get(`/?call=${encodeURIComponent(JSON.stringify(args))}`, "192.0.2.1");
+    const { result, error } = (await response.json()) as { result: Result; error?: string };
+    if (error !== undefined) throw new Error(error);
+    return result;
+  };
+  const check = (key: string, policy = "bucket") => call("check", { policy, key });
+  const healed = () =>
+    eventually(async () => {
+      for (const key of "abcdef")
+        assert.equal((await call("peek", { policy: "bucket", key })).source, "store");
+    });
+  const warned = (pattern: RegExp) =>
+    eventually(async () => assert.match((await call<string[]>("warnings")).join(), pattern));
+  return { ...servers, call, check, healed, warned };
+}
+
+type Running = Awaited<ReturnType<typeof start>>;
+
+/** Sends 30 concurrent requests for each of four keys. */
+async function assertExact({ check }: Running, policy: string): Promise<void> {
+  const keys = Array.from({ length: 120 }, (_, index) => `${120 + (index % 4)}`);
+  const decisions = await Promise.all(keys.map((key) => check(key, policy)));
+  for (const { source } of decisions) assert.match(source, /^(store|cache|lease)$/);
+  assert.equal(decisions.filter(({ allowed }) => allowed).length, 40);
+}
+
+async function testCalls(t: TestContext, running: Running, { behind }: Setup): Promise<void> {
+  const { call, check, onAll } = running;
+  await t.test("is exact under concurrent requests, from the first one", async () => {
+    await assertExact(running, "bucket");
+    await assertExact(running, "log");
+    await assertExact(running, "local");
+  });
+  await t.test(behind === "rest" ? "refuses hybrid" : "is exact with leases", async () => {
+    if (behind === "rest") return assert.rejects(call("addHybrid"), /needs timers between/);
+    await call("addHybrid");
+    await assertExact(running, "leased");
+  });
+  await t.test("settles a reservation of several keys in a later request", async () => {
+    const jobs = { policy: "jobs", key: "held", cost: 2 };
+    const reservation = await call("reserve", [{ policy: "log", key: "held", cost: 9 }, jobs]);
+    assert.equal((await call("reserve", jobs)).allowed, false);
+    assert.partialDeepStrictEqual(await call("settle", reservation), { settled: true });
+    assert.equal((await call("reserve", jobs)).allowed, true);
+    assert.equal((await check("held", "log")).remaining, 0);
+  });
+  await t.test("sends a lost script again", async () => {
+    await onAll("SCRIPT", "FLUSH");
+    assert.partialDeepStrictEqual(await check("flushed"), { source: "store", remaining: 9 });
+    assert.deepEqual(await call("warnings"), []);
+  });
+}
+
+async function testFaults(t: TestContext, running: Running): Promise<void> {
+  const { call, check, onAll, turn, healed, warned } = running;
+  await call("stretchTimers", 1);
+  await t.test("reports an error of Redis with its remedy, and without the key", async () => {
+    await onAll("ACL", "SETUSER", "default", "-evalsha");
+    await assert.rejects(
+      call("reset", { policy: "bucket", key: "secret" }),
+      ({ message }) => /lacks a permission/.test(message) && !message.includes("secret"),
+    );
+    await warned(/lacks a permission/);
+    await onAll("ACL", "SETUSER", "default", "+evalsha");
+    await healed();
+  });
+  await t.test("trap 4: does not repeat a check whose reply was lost", async () => {
+    await check("lost");
+    await turn("cut");
+    assert.equal((await check("lost")).source, "fail-open");
+    await turn("pass");
+    await healed();
+    const { remaining } = await call("peek", { policy: "bucket", key: "lost" });
+    assert.ok(remaining >= 8, `${remaining} of 10 units are left after two checks`);
+  });
+  for (const fault of ["mute", "refuse"]) {
+    await t.test(`falls back during an outage (${fault}), and returns to Redis`, async () => {
+      await turn(fault);
+      const decisions = await Promise.all([..."abcdefgh"].map((key) => check(`${fault} ${key}`)));
+      for (let times = 0; times < (fault === "mute" ? 1 : 6); times += 1)
+        decisions.push(await check(fault));
+      for (const { source } of decisions) assert.equal(source, "fail-open");
+      // Also ends the connections that were opened meanwhile.
+      await turn("refuse");
+      await turn("pass");
+      await healed();
+    });
+  }
+}
+
+for (const [name, setup] of Object.entries(SETUPS)) {
+  test(name, async (t) => {
+    const running = await start(t, setup);
+    await testCalls(t, running, setup);
+    await testFaults(t, running);
+  });
+}
+
+test("workerd: calls that end with their request do not block later ones", async (t) => {
+  const running = await start(t, SETUPS["@upstash/redis in workerd"]!);
+  await running.turn("mute");
+  // More than may be in flight in a process.
+  for (let times = 0; times < 11; times += 1) await running.call("abandon", 10_000);
+  await running.turn("refuse");
+  await running.turn("pass");
+  await running.call("ping");
+  await assertExact(running, "log");
+  await assert.rejects(
+    running.call("redisStore", { url: "redis://127.0.0.1" }),
+    /url needs a socket.*pass a client of @upstash\/redis/,
+  );
+});
+
+test("workerd: send works over many requests", async (t) => {
+  const store = UPSTASH_STORE.replace(
+    /client: .*\)/,
+    "send: (command, args) => Redis.fromEnv().exec([command, ...args]) })",
+  );
+  const setup = { runtime: "workerd", store, behind: "rest" } as const;
+  await testCalls(t, await start(t, setup), setup);
+});
+
+test("workerd runs the documented Worker", async (t) => {
+  await startServers(t, "rest");
+  save("documented.ts", UPSTASH);
+  const get = await serveWorker(t, "documented.ts");
+  await eventually(async () => assert.equal((await get("/", "192.0.2.2")).status, 429));
+  assert.equal((await get("/", "192.0.2.3")).status, 200);
+});
+
+test("Bun's client on a Cluster fails, and the warning names the remedy", async (t) => {
+  const { call, check, warned } = await start(t, { ...SETUPS["Bun's client"]!, behind: "cluster" });
+  await call("stretchTimers", 1);
+  await Promise.all([..."abcdefgh"].map((key) => check(key)));
+  await warned(/it is a node of a Cluster/);
+});
+
+test("the code of the page has the right types", async () => {
+  const files = [UPSTASH, BUN_STORE, GLIDE_STORE].map((code, index) => {
+    save(`page-${index}.ts`, code);
+    return `page-${index}.ts`;
+  });
+  const options = "--noEmit --strict --skipLibCheck --module nodenext --types bun".split(" ");
+  await run("tsc", ...options, ...files);
+});
+
+test("@upstash/redis keeps its settings, and no text becomes a number", async (t) => {
+  const { port, onAll } = await startServers(t, "rest");
+  const { Redis } = load("@upstash/redis");
+  for (const responseEncoding of [false, "base64"]) {
+    const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN, responseEncoding });
+    const policies = patient({ 123: { limits: [tokenBucket({ capacity: 2, refill: "1/d" })] } });
+    const limiter = createLimiter({ store: redisStore({ client }), policies });
+    t.after(() => limiter.close());
+    const request = { policy: "123", key: "123" };
+    await onAll("FLUSHALL");
+    const first = await limiter.check(request, { id: "123" });
+    assert.partialDeepStrictEqual(await limiter.check(request, { id: "123" }), {
+      source: first.source,
+      remaining: 1,
+    });
+    await limiter.block(request, "1h");
+    assert.equal((await limiter.check(request)).limitName, "blocked");
+    assert.equal(await client.exec(["ECHO", "123"]), 123);
+    assert.equal(client.client.retry.attempts, 5);
+  }
+});
+
+test("the timeout of GLIDE, and that of a request to Upstash, are reported as the reason", async (t) => {
+  const glideServers = await startServers(t, undefined);
+  const addresses = [{ host: "127.0.0.1", port: glideServers.port }];
+  const { GlideClient } = load("@valkey/valkey-glide");
+  const glide = await GlideClient.createClient({
+    addresses,
+    advancedConfiguration: { connectionTimeout: 30_000 },
+  });
+  t.after(() => glide.close());
+  await glideServers.turn("mute");
+  const store = redisStore({ send: (name, args) => glide.customCommand([name, ...args]) });
+  await eventually(() =>
+    assert.rejects(async () => store.ping(), /Redis gave no answer: timed out/),
+  );
+
+  const { port, turn } = await startServers(t, "rest");
+  await turn("mute");
+  t.mock.method(systemTimer, "after", (_ms: number, work: () => void) => {
+    setImmediate(work);
+    return () => {};
+  });
+  const client = new (load("@upstash/redis").Redis)({
+    url: `http://127.0.0.1:${port}`,
+    token: TOKEN,
+  });
+  await assert.rejects(async () => redisStore({ client }).ping(), /no answer within 1000 ms/);
+});
+
+storeContract(
+  "Valkey GLIDE",
+  async () => {
+    const { port, stop } = await startRedis();
+    const options = { addresses: [{ host: "127.0.0.1", port }], requestTimeout: 30_000 };
+    const glide = await load("@valkey/valkey-glide").GlideClient.createClient(options);
+    return {
+      createStore: () => redisStore({ send: (name, args) => glide.customCommand([name, ...args]) }),
+      close: async () => glide.close() ?? stop(),
+    };
+  },
+  { skip: false },
+);
+
+storeContract(
+  "@upstash/redis",
+  async () => {
+    const redis = await startRedis();
+    const { port, stop } = await startRestFront(redis);
+    const { Redis } = load("@upstash/redis");
+    const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN });
+    return { createStore: () => redisStore({ client }), close: async () => stop() ?? redis.stop() };
+  },
+  { skip: false },
+);

@@ -1,0 +1,88 @@
+// A temporary project with the packed packages and the files of programs/, and the servers that run in it.
+
+import { execFile, spawn } from "node:child_process";
+import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { promisify } from "node:util";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { packPackages, userEnvironment } from "../../support/packed.ts";
+
+export const BUN = "bun@1.5.0";
+export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
+
+export const project = mkdtempSync(join(tmpdir(), "tidegate-runtimes-"));
+export const env: NodeJS.ProcessEnv = {
+  ...userEnvironment,
+  DENO_DIR: join(project, ".deno"),
+  DENO_NO_UPDATE_CHECK: "1",
+};
+export const bin = (name: string) => join(project, "node_modules", ".bin", name);
+export const run = async (file: string, ...args: string[]) =>
+  (await promisify(execFile)(file, args, { cwd: project, env })).stdout;
+
+/** Installs the library, the client and packages of npm. Only `programs` may run install scripts. */
+export async function install(programs: string[], libraries: string[]): Promise<void> {
+  cpSync(new URL("programs", import.meta.url), project, { recursive: true });
+  const allowScripts = Object.fromEntries(programs.map((name) => [name, true]));
+  writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", allowScripts }));
+  const tarballs = (await packPackages(project, ["tidegate", "client"])).values();
+  await run(
+    "npm",
+    "install",
+    "--prefer-offline",
+    "--no-audit",
+    ...tarballs,
+    ...programs,
+    ...libraries,
+  );
+}
+
+/** Starts a server. Returns a function that sends it a request from an address. */
+export async function serve(t: TestContext, program: string, args: (port: number) => string[]) {
+  const port = await freePort();
+  const child = spawn(program, args(port), {
+    cwd: project,
+    env,
+    stdio: ["ignore", "ignore", "inherit"],
+  });
+  t.after(() => child.kill("SIGKILL"));
+  const get = (path: string, address: string) =>
+    fetch(`http://127.0.0.1:${port}${path}`, { headers: { "cf-connecting-ip": address } });
+  await eventually(() => get("/source", "192.0.2.0"));
+  return get;
+}
+
+/** Bundles a Worker and serves it. Its bindings are the variables of Upstash in `env`. */
+export async function serveWorker(t: TestContext, file: string, url = "", flags = "") {
+  await run(
+    bin("esbuild"),
+    file,
+    "--bundle",
+    "--format=esm",
+    "--external:node:*",
+    `--define:SERVICE_URL="${url}"`,
+    "--outfile=bundle.js",
+  );
+  const bindings = Object.keys(env)
+    .filter((name) => name.startsWith("UPSTASH_"))
+    .map((name) => `(name = "${name}", fromEnvironment = "${name}")`);
+  writeFileSync(
+    join(project, "config.capnp"),
+    `using Workerd = import "/workerd/workerd.capnp";
+    const config :Workerd.Config = (
+      services = [
+        (name = "main", worker = (
+          modules = [(name = "main", esModule = embed "bundle.js")], bindings = [${bindings}],
+          compatibilityDate = "2026-12-01", compatibilityFlags = [${flags}])),
+        (name = "internet", network = (allow = ["local"]))],
+      sockets = [(name = "http", http = (), service = "main")]);`,
+  );
+  return serve(t, bin("workerd"), (port) => [
+    "serve",
+    "config.capnp",
+    `--socket-addr=http=127.0.0.1:${port}`,
+  ]);
+}
