@@ -20,8 +20,8 @@ export async function askFor<Answer extends { readonly allowed: boolean }>(
     taking.unanswered();
     throw error;
   }
-  if (answer.allowed) taking.admitted();
-  else taking.denied();
+  if (answer.allowed) taking.admitted(answer);
+  else taking.denied(answer);
   return answer;
 }
 

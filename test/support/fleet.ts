@@ -5,7 +5,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { after, before } from "node:test";
 import { fileURLToPath } from "node:url";
-import { type RedisServer, startRedis } from "./redis-server.ts";
+import { type RedisCluster, type RedisServer, startRedis } from "./redis-server.ts";
 import type { Answer, Ask, Method, WorkerCalls } from "./worker-calls.ts";
 
 const WORKER = fileURLToPath(new URL("../behaviour/races/worker.ts", import.meta.url));
@@ -37,6 +37,11 @@ export interface Fleet {
   kill(place: number, amidUs?: number): Promise<number>;
   /** Resolves when all places have a worker that is ready. */
   ready(): Promise<void>;
+  /**
+   * Empties Redis, and gives each worker a new limiter. The old one would answer from its cached denials for up to a
+   * second, although the keys have room again.
+   */
+  clear(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -62,7 +67,7 @@ export function useFleet(receive: (started: { redis: RedisServer; fleet: Fleet }
   let fleet: Fleet;
   before(async () => {
     redis = await startRedis();
-    fleet = await startFleet(redis.url);
+    fleet = await startFleet(redis);
     receive({ redis, fleet });
   });
   after(async () => {
@@ -71,8 +76,9 @@ export function useFleet(receive: (started: { redis: RedisServer; fleet: Fleet }
   });
 }
 
-/** Starts a fleet on the Redis at this URL. */
-export async function startFleet(url: string): Promise<Fleet> {
+/** Starts a fleet on one Redis or a Cluster. */
+export async function startFleet(redis: RedisServer | RedisCluster): Promise<Fleet> {
+  const { url } = redis;
   const workers = Array.from({ length: FLEET_SIZE }, () => startWorker(url));
   let asked = 0;
   const fleet: Fleet = {
@@ -93,6 +99,10 @@ export async function startFleet(url: string): Promise<Fleet> {
     },
     async ready() {
       await Promise.all(workers.map(({ ready }) => ready));
+    },
+    async clear() {
+      await Promise.all(workers.map((_worker, place) => fleet.call(place, "renew")));
+      for (const { client } of "nodes" in redis ? redis.nodes : [redis]) await client.flushall();
     },
     async stop() {
       await Promise.all(

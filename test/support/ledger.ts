@@ -12,10 +12,10 @@ export interface Entry {
 
 /** A request in flight. */
 export interface Taking {
-  /** Records an admission. Throws if there cannot have been room. */
-  admitted(): void;
-  /** Records a denial. Throws if there was room for all entries all the time. */
-  denied(): void;
+  /** Records an admission. Throws, showing the decision, if there cannot have been room. */
+  admitted(decision: object): void;
+  /** Records a denial. Throws, showing the decision, if there was room for all entries all the time. */
+  denied(decision: object): void;
   /** Records that the request has no answer: it may or may not have been carried out. */
   unanswered(): void;
 }
@@ -71,22 +71,22 @@ export class Ledger {
       for (const flight of flights) flight.account.flights.delete(flight);
     };
     return {
-      admitted() {
+      admitted(decision) {
         end();
         for (const { account, cost, least } of flights) {
           const { policy, key, limit } = account;
           const said = `${cost} of ${policy}:${key}, where at least ${least} of ${limit} were in use`;
-          assert.ok(cost === 0 || least + cost <= limit, `admitted ${said}`);
+          if (cost > 0 && least + cost > limit) fail(`admitted ${said}`, decision);
           change(account, cost, 0);
         }
       },
-      denied() {
+      denied(decision) {
         end();
         const bound = flights.some(({ account, cost, most }) => cost > 0 && most > account.limit);
         const said = flights.map(({ account, cost, most }) => {
           return `${cost} of ${account.policy}:${account.key} (at most ${most} of ${account.limit} with it)`;
         });
-        assert.ok(bound, `denied ${said.join(", ")}`);
+        if (!bound) fail(`denied ${said.join(", ")}`, decision);
         for (const { account, cost } of flights) change(account, 0, -cost);
       },
       unanswered: end,
@@ -132,6 +132,10 @@ export class Ledger {
     }
     return account;
   }
+}
+
+function fail(problem: string, decision: object): never {
+  assert.fail(`${problem}. The decision: ${JSON.stringify(decision)}`);
 }
 
 function change(account: OpenAccount, low: number, high: number): void {

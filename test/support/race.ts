@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { FLEET_SIZE, type Fleet, insist, Unanswered } from "./fleet.ts";
-import type { RedisServer } from "./redis-server.ts";
 import { SEED } from "./seed.ts";
 import { createSeededRandom, type SeededRandom } from "./seeded-random.ts";
 
@@ -21,10 +20,10 @@ const LATER_US = 300;
 
 /**
  * Runs the rounds that `npm run races` asks for; by default one round of `calls` calls. Each round has its own seed and
- * begins with empty servers. Prints the seed of a failed round.
+ * begins with empty servers and new limiters. Prints the seed of a failed round.
  */
 export async function runRounds(
-  servers: readonly RedisServer[],
+  fleet: Fleet,
   calls: number,
   race: (round: Round) => Promise<void>,
 ): Promise<void> {
@@ -33,7 +32,7 @@ export async function runRounds(
   const size = Number(TIDEGATE_RACES_CALLS ?? calls);
   let seed = SEED;
   do {
-    for (const { client } of servers) await client.flushall();
+    await fleet.clear();
     try {
       await race({ seed, calls: size, kills: KILLS });
     } catch (error) {

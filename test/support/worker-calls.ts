@@ -27,6 +27,8 @@ export interface WorkerCalls extends Pick<Limiter, "peek" | "settle" | "extend">
   /** Returns whether work of this name is running. */
   isWorking(name: string): Promise<boolean>;
   endWork(name: string): Promise<void>;
+  /** Closes the limiter, and connects a new one. */
+  renew(): Promise<void>;
 }
 
 export type Method = keyof WorkerCalls;

@@ -63,9 +63,9 @@ for (const place of ["one Redis", "a Cluster"]) {
     skip: onlyLong || withoutRedis,
   }, async (t) => {
     const redis = place === "a Cluster" ? await startRedisCluster() : await startRedis();
-    const fleet = await startFleet(redis.url);
+    const fleet = await startFleet(redis);
     t.after(() => fleet.stop().then(() => redis.stop()));
-    await runRounds("nodes" in redis ? redis.nodes : [redis], 5_000, async (round) => {
+    await runRounds(fleet, 5_000, async (round) => {
       const { sums, denied } = await raceBudgets(fleet, round);
       assert.ok(denied > 0 && sums.size > 0, `${denied} denials, ${sums.size} keys`);
       for (const [name, sum] of sums) {

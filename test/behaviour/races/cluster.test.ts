@@ -27,7 +27,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
     cluster = await startRedisCluster();
     client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
     await once(client, "ready");
-    fleet = await startFleet(cluster.url);
+    fleet = await startFleet(cluster);
   });
   after(async () => {
     await fleet.stop();
@@ -66,7 +66,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   }
 
   test("traps 2, 3: no limit is ever exceeded, and denied groups are refunded exactly", async () => {
-    await runRounds(cluster.nodes, 4_000, async (round) => {
+    await runRounds(fleet, 4_000, async (round) => {
       const { ledger } = await raceGroups({ ...round, kills: 0 }, { repeated: false });
       const { exact } = await checkAccounts(ledger, fleet, client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
@@ -74,7 +74,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   });
 
   test("trap 2: processes killed before a refund leave no limit exceeded", async () => {
-    await runRounds(cluster.nodes, 4_000, async (round) => {
+    await runRounds(fleet, 4_000, async (round) => {
       const { ledger, unanswered } = await raceGroups(round, { repeated: false });
       await checkAccounts(ledger, fleet, client);
       assert.ok(unanswered > 0, "the killed processes had calls in flight");
@@ -82,7 +82,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   });
 
   test("trap 4: a group retried under its id, also after a kill, is charged once or refunded in full", async () => {
-    await runRounds(cluster.nodes, 4_000, async (round) => {
+    await runRounds(fleet, 4_000, async (round) => {
       const twice = { ...round, calls: 2 * round.calls };
       const { ledger, unanswered } = await raceGroups(twice, { repeated: true });
       const { exact } = await checkAccounts(ledger, fleet, client);

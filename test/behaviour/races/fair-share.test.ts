@@ -16,9 +16,9 @@ for (const place of ["one Redis", "a Cluster"]) {
     skip: onlyLong || withoutRedis,
   }, async (t) => {
     const redis = place === "a Cluster" ? await startRedisCluster() : await startRedis();
-    const fleet = await startFleet(redis.url);
+    const fleet = await startFleet(redis);
     t.after(() => fleet.stop().then(() => redis.stop()));
-    await runRounds("nodes" in redis ? redis.nodes : [redis], 1_500, async (round) => {
+    await runRounds(fleet, 1_500, async (round) => {
       let count = 0;
       let units = 0;
       await race(fleet, round, async (random, first) => {

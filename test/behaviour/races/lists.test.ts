@@ -39,7 +39,7 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   }
 
   test("traps 2, 3: check and add are atomic, and a denied group takes nothing", async () => {
-    await runRounds([redis], 6_000, async (round) => {
+    await runRounds(fleet, 6_000, async (round) => {
       const { ledger, admitted, denied } = await raceGroups({ ...round, kills: 0 });
       const { units, exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
@@ -51,7 +51,7 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   test("traps 2, 12: killed processes leave no limit exceeded and no key without expiry", {
     skip: onlyLong,
   }, async () => {
-    await runRounds([redis], 6_000, async (round) => {
+    await runRounds(fleet, 6_000, async (round) => {
       const { ledger, unanswered } = await raceGroups(round);
       await checkAccounts(ledger, fleet, redis.client);
       for (const { policy, key, limit, low } of ledger.accounts) {
@@ -65,6 +65,15 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
         [],
       );
     });
+  });
+
+  test("a round gets no cached denial of the round before", async () => {
+    const all = { policy: "user", key: "same", cost: LIMITS.user };
+    for (let rounds = 0; rounds < 2; rounds += 1) {
+      await fleet.clear();
+      assert.equal((await fleet.call(0, "check", all)).allowed, true);
+      assert.equal((await fleet.call(0, "check", all)).allowed, false);
+    }
   });
 });
 

@@ -62,7 +62,7 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
   }
 
   test("trap 2: both scripts share one exact count", async () => {
-    await runRounds([redis], 10_000, async (round) => {
+    await runRounds(fleet, 10_000, async (round) => {
       const { ledger } = await raceAll({ ...round, kills: 0 });
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
@@ -70,7 +70,7 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
   });
 
   test("trap 2: killed processes leave no limit exceeded", async () => {
-    await runRounds([redis], 10_000, async (round) => {
+    await runRounds(fleet, 10_000, async (round) => {
       const { ledger, unanswered } = await raceAll(round);
       await checkAccounts(ledger, fleet, redis.client);
       assert.ok(unanswered > 0, "the killed processes had calls in flight");

@@ -30,7 +30,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
 
   test("trap 10: held permits never exceed the limit, and those of killed processes return", async () => {
     const limit = LIMITS.expiring;
-    await runRounds([redis], 5_000, async (round) => {
+    await runRounds(fleet, 5_000, async (round) => {
       const holds = new Map(KEYS.map((key) => [key, new Holds(limit, TTL_MS)]));
       let held = 0;
       const unanswered = await race(fleet, round, async (random, place) => {
@@ -76,7 +76,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
   });
 
   test("trap 4: a permit acquired or released again by another process after a kill counts once", async () => {
-    await runRounds([redis], 5_000, async (round) => {
+    await runRounds(fleet, 5_000, async (round) => {
       const ledger = new Ledger(() => LIMITS.held);
       const left: { readonly policy: string; readonly key: string; readonly id: string }[] = [];
       let count = 0;

@@ -29,7 +29,7 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
   }
 
   test("trap 4: an id sent by several processes at once is charged once, with the same decision for all", async () => {
-    await runRounds([redis], 8_000, async (round) => {
+    await runRounds(fleet, 8_000, async (round) => {
       const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
       const seen = { allowed: 0, denied: 0 };
       let count = 0;
@@ -65,7 +65,7 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
   });
 
   test("trap 4: if different requests use one id at once, one is decided and the others are refused", async () => {
-    await runRounds([redis], 1_500, async (round) => {
+    await runRounds(fleet, 1_500, async (round) => {
       let count = 0;
       await race(fleet, { ...round, kills: 0 }, async () => {
         count += 1;

@@ -81,7 +81,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${kind.name}`, {
       skip: onlyLong,
     }, async () => {
-      await runRounds([redis], 5_000, async (round) => {
+      await runRounds(fleet, 5_000, async (round) => {
         const { ledger } = await raceReservations({ ...round, kills: 0 }, kind);
         const { exact, units } = await checkAccounts(ledger, fleet, redis.client);
         assert.equal(exact, ledger.accounts.length, "all sums are exact");
@@ -93,7 +93,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   test("trap 2: processes killed between reserve and settle leave only their reservations", {
     skip: onlyLong,
   }, async () => {
-    await runRounds([redis], 5_000, async (round) => {
+    await runRounds(fleet, 5_000, async (round) => {
       const { ledger, unanswered } = await raceReservations(round, FEW_KEYS);
       await checkAccounts(ledger, fleet, redis.client);
       assert.ok(unanswered > 0, "the killed processes had calls in flight");
@@ -101,7 +101,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   });
 
   test("trap 4: a reservation settled by several processes at once is settled once", async () => {
-    await runRounds([redis], 3_000, async (round) => {
+    await runRounds(fleet, 3_000, async (round) => {
       const contests: { readonly key: string; readonly possible: readonly number[] }[] = [];
       await race(fleet, round, async (random, place) => {
         const key = `${round.seed}-${contests.length}`;

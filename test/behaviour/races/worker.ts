@@ -3,25 +3,40 @@
 
 import assert from "node:assert/strict";
 import { flushCompileCache } from "node:module";
-import { createLimiter, type ReserveOptions, TidegateError } from "tidegate";
+import { createLimiter, type Limiter, type ReserveOptions, TidegateError } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
 import type { Answer, Ask, WorkerCalls } from "../../support/worker-calls.ts";
 import { BUDGETS, policies, SHARED } from "./policies.ts";
 
+process.on("disconnect", () => process.exit());
 extendDeadlines();
-const limiter = createLimiter({
-  store: redisStore({ url: process.argv[2]! }),
-  policies: patient({ ...policies, ...BUDGETS, shared: SHARED }),
-});
+let limiter = await connect();
 /** Functions that end the running work, by its name. */
 const endings = new Map<string, () => void>();
 
+/** Returns a limiter that is connected, so that all calls of a race are in flight at once. */
+async function connect(): Promise<Limiter> {
+  const opened = createLimiter({
+    store: redisStore({ url: process.argv[2]! }),
+    policies: patient({ ...policies, ...BUDGETS, shared: SHARED }),
+  });
+  // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the
+  // keys are on all masters.
+  const policy = Object.keys(policies)[0]!;
+  const requests = Array.from({ length: 30 }, (_, index) => ({ policy, key: `connect:${index}` }));
+  await eventually(async () => {
+    const decisions = await Promise.all(requests.map((request) => opened.peek(request)));
+    for (const { source } of decisions) assert.equal(source, "store");
+  });
+  return opened;
+}
+
 /** Moves the options out of a request. */
 function split<Name extends "check" | "reserve" | "refund">(name: Name): WorkerCalls[Name] {
-  const call = limiter[name] as (asked: unknown, options: unknown) => never;
   return (asked: object, options?: object) => {
+    const call = limiter[name] as (asked: unknown, options: unknown) => never;
     if (Array.isArray(asked)) return call(asked, options);
     const { id, ttl, ...request } = asked as ReserveOptions;
     return call(request, name === "reserve" ? { id, ttl, ...options } : { id, ...options });
@@ -35,7 +50,8 @@ const settle: WorkerCalls["settle"] = async (...args) => {
 };
 
 const calls: WorkerCalls = {
-  ...limiter,
+  peek: (...args) => limiter.peek(...args),
+  extend: (...args) => limiter.extend(...args),
   check: split("check"),
   reserve: split("reserve"),
   refund: split("refund"),
@@ -52,6 +68,10 @@ const calls: WorkerCalls = {
   },
   isWorking: async (name) => endings.has(name),
   endWork: async (name) => endings.get(name)?.(),
+  async renew() {
+    await limiter.close();
+    limiter = await connect();
+  },
 };
 
 let answers: Answer[] = [];
@@ -77,15 +97,6 @@ function describe(error: unknown): NonNullable<Answer["error"]> {
 process.on("message", (asks: Ask[]) => {
   // All calls start in one turn, so that they share a batch, as in a busy process.
   for (const ask of asks) void answer(ask);
-});
-process.on("disconnect", () => process.exit());
-// Connect before the first race, so that all its calls are in flight at once. Eight processes that start together keep
-// a busy machine so busy that a connection may be late. In a Cluster, the keys are on all masters.
-const policy = Object.keys(policies)[0]!;
-await eventually(async () => {
-  const requests = Array.from({ length: 30 }, (_, index) => ({ policy, key: `connect:${index}` }));
-  const decisions = await Promise.all(requests.map((request) => limiter.peek(request)));
-  for (const { source } of decisions) assert.equal(source, "store");
 });
 process.send!([]);
 // Write the cache now, since a killed process cannot.
