@@ -31,16 +31,18 @@ export function openManualRedis(
   });
 }
 
+const MANUAL_CLOCK = [
+  [/time\[1\] \* 1000000 \+ time\[2\]/g, `tonumber(redis.call('GET', '${CLOCK_KEY}'))`],
+  [/call\('PEXPIREAT', key, \w+\)/g, "call('PEXPIRE', key, '3600000')"],
+  [/'PX', string\.format.*/g, "'PX', '3600000')"],
+] as const;
+
 /** Returns the script with the manual clock. Its keys expire by the real clock, but later than any test ends. */
 export function onManualClock(script: string): Script {
-  const time = "local now = time[1] * 1000000 + time[2]";
-  assert.equal(script.split(time).length, 2, "the script reads the clock once");
-  const text = script
-    .replace(time, `local now = time[1] * 0 + tonumber(redis.call('GET', '${CLOCK_KEY}'))`)
-    .replaceAll(
-      /call\('PEXPIREAT', ([\w.]+), (?:\w+|expiryText\([^)]*\))\)/g,
-      "call('PEXPIRE', $1, '3600000')",
-    )
-    .replaceAll(/'PX', ttlOf\([^)]+\)/g, "'PX', '3600000'");
+  let text = script;
+  for (const [pattern, replacement] of MANUAL_CLOCK) {
+    assert.notEqual(text.search(pattern), -1, `the script has ${pattern}`);
+    text = text.replaceAll(pattern, replacement);
+  }
   return { text, sha: createHash("sha1").update(text).digest("hex") };
 }

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 function selene(path: string, input = "") {
-  const cwd = join(ROOT, "scripts", "lua-linter");
+  const cwd = join(ROOT, "scripts", "lua");
   return spawnSync("selene", ["--display-style", "quiet", path], { cwd, input, encoding: "utf8" });
 }
 

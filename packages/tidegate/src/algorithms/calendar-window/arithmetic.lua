@@ -1,12 +1,18 @@
 -- The calendar window in Redis. Twin of arithmetic.ts.
 
-local now, NEVER, MAKE, chargeCount, giveCount, takeCount, countOf = ...
+local now, NEVER, chargeCount, giveCount, takeCount, countOf = ...
 
--- limit.start and limit.finish: the window that contains now.
-
-function MAKE.cw()
+local function calendarWindow()
   return {
     width = 3,
+    arity = 4,
+    isPlain = true,
+    -- The arguments are the boundaries of two windows, one of which contains now, in seconds.
+    create = function(capacity, start, middle, finish)
+      if now < middle * 1e6 then finish = middle else start = middle end
+      start, finish = start * 1e6, finish * 1e6
+      return { kind = 'cw', capacity = capacity, start = start, finish = finish }
+    end,
     advance = function(limit, s, at)
       local start = limit.start
       if s[at] == start then return end
@@ -23,9 +29,8 @@ function MAKE.cw()
     charge = chargeCount,
     give = giveCount,
     consumed = countOf,
-    reset = function(_, s, at)
-      if s[at + 1] > 0 then return s[at + 2] - now end
-      return 0
-    end,
+    unusedFrom = function(_, s, at) return s[at + 1] > 0 and s[at + 2] or 0 end,
   }
 end
+
+return calendarWindow

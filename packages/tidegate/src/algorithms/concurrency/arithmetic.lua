@@ -1,7 +1,7 @@
 -- Permits in Redis: a sorted set of "units:id", with the end of the permit as score; a permit of several units has a
 -- second member "0:id". Twin of arithmetic.ts.
 
-local max, min, call, now, NEVER, MAKE, CHUNK = ...
+local max, min, call, now, NEVER, CHUNK = ...
 
 -- The last score as text. The permits of a call end at the same instant.
 local scored, scoreText
@@ -49,9 +49,13 @@ local function addMember(key, ends, member, id)
   if string.sub(member, 1, 2) ~= '1:' then call('ZADD', key, score(ends), '0:' .. id) end
 end
 
-function MAKE.cc()
+local function concurrency()
   return {
     width = 4,
+    arity = 3,
+    create = function(capacity, ttl, suffix)
+      return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
+    end,
     advance = function(limit, s, at)
       if s[at] == 0 then return end
       local key = limit.entries
@@ -97,10 +101,7 @@ function MAKE.cc()
     charge = function() end,
     give = function() end,
     consumed = function(_, s, at) return s[at] end,
-    reset = function(_, s, at)
-      if s[at] > 0 then return s[at + 2] - now end
-      return 0
-    end,
+    unusedFrom = function(_, s, at) return s[at] > 0 and s[at + 2] or 0 end,
     find = function(limit, s, at, id)
       local member = memberOf(limit, s, at, id)
       if not member then return nil end
@@ -129,3 +130,5 @@ function MAKE.cc()
     end,
   }
 end
+
+return concurrency

@@ -2,9 +2,9 @@
 -- so its numbers begin at s[1]: taken, returned, filled at, clock, reserved until; tag, size, spent, changed at,
 -- expires at. The first five are copies of limit.common, see lua/common-buckets.lua.
 
-local ceil, floor, max, min, now, NEVER, MAKE = ...
+local ceil, floor, max, min, now, NEVER = ...
 
-function MAKE.fs()
+local function fairShare()
   local SCALE, DAY_US = 65536, 86400000000
 
   local function leftAfter(rate, amount, us)
@@ -59,6 +59,13 @@ function MAKE.fs()
 
   return {
     width = 10,
+    arity = 6,
+    create = function(capacity, units, period, weight, ownUnits, ownPeriod)
+      return {
+        kind = 'fs', capacity = capacity, units = units, period = period, weight = weight,
+        guaranteed = ownUnits > 0 and { units = ownUnits, period = ownPeriod },
+      }
+    end,
     advance = function(limit, s)
       if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
       if now < s[9] then s[9] = now end
@@ -102,6 +109,8 @@ function MAKE.fs()
       local after = max(lead - ceil(amount / limit.weight), 0)
       write(limit, s, used - amount, after, max(spent - max(amount - owed, 0), 0))
     end,
-    reset = function(_, s) return s[10] - now end,
+    unusedFrom = function(_, s) return s[10] end,
   }
 end
+
+return fairShare

@@ -1,14 +1,21 @@
 -- The fixed window in Redis. Twin of arithmetic.ts.
 
-local now, NEVER, MAKE, chargeCount, giveCount, takeCount, countOf = ...
+local now, NEVER, chargeCount, giveCount, takeCount, countOf = ...
 
-function MAKE.fw()
+local function fixedWindow()
   return {
     width = 2,
+    arity = 3,
+    isPlain = true,
+    -- `grid` is 1 if a key's first request starts its window.
+    create = function(capacity, window, grid)
+      if not grid then grid = window end
+      return { kind = 'fw', capacity = capacity, window = window, grid = grid }
+    end,
     advance = function(limit, s, at)
       local start, window = s[at], limit.window
       if now - start >= window then s[at + 1] = 0 end
-      if s[at + 1] == 0 or start - now > window then s[at] = now - now % (limit.grid or window) end
+      if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
     end,
     wait = function(limit, s, at, cost)
       if cost > limit.capacity then return NEVER end
@@ -19,9 +26,8 @@ function MAKE.fw()
     charge = chargeCount,
     give = giveCount,
     consumed = countOf,
-    reset = function(limit, s, at)
-      if s[at + 1] > 0 then return s[at] + limit.window - now end
-      return 0
-    end,
+    unusedFrom = function(limit, s, at) return s[at + 1] > 0 and s[at] + limit.window or 0 end,
   }
 end
+
+return fixedWindow

@@ -1,10 +1,9 @@
 -- The sliding log in Redis: a list of entries, oldest first, each of two little-endian doubles (instant, units). Twin
 -- of arithmetic.ts.
 
-local max, min, pack, unpackNumbers, call, now, NEVER, MAKE, drop, CHUNK, SKIP_ALL = ...
+local max, min, pack, unpackNumbers, call, now, NEVER, drop, CHUNK, SKIP_ALL = ...
 
-local function readEntry(text) return unpackNumbers('<dd', text) end
-local function writeEntry(instant, units) return pack('<dd', instant, units) end
+local ENTRY = '<dd'
 
 -- Calls work(instant, units) for each entry, from the oldest on, until it returns true.
 local function eachOldest(limit, work)
@@ -12,7 +11,7 @@ local function eachOldest(limit, work)
   while true do
     local list = call('LRANGE', key, from, from + CHUNK - 1)
     for i = 1, #list do
-      local instant, units = readEntry(list[i])
+      local instant, units = unpackNumbers(ENTRY, list[i])
       if work(instant, units) then return end
     end
     if #list < CHUNK then return end
@@ -28,7 +27,7 @@ local function clearLog(limit, s, at, instant, units)
   end
   drop(limit.entries)
   if units == 0 then return end
-  call('RPUSH', limit.entries, writeEntry(instant, units))
+  call('RPUSH', limit.entries, pack(ENTRY, instant, units))
   limit.renewed = true
 end
 
@@ -39,17 +38,21 @@ local function pushEntry(limit, s, at, units)
   s[at], s[at + 1] = s[at] + units, instant
   if limit.skip then return end
   if newest then
-    local _, there = readEntry(newest)
-    call('LSET', key, -1, writeEntry(instant, there + units))
+    local _, there = unpackNumbers(ENTRY, newest)
+    call('LSET', key, -1, pack(ENTRY, instant, there + units))
   else
-    call('RPUSH', key, writeEntry(instant, units))
+    call('RPUSH', key, pack(ENTRY, instant, units))
     limit.renewed = true
   end
 end
 
-function MAKE.sl()
+local function slidingLog()
   return {
     width = 3,
+    arity = 3,
+    create = function(capacity, window, suffix)
+      return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
+    end,
     mark = 1,
     advance = function(limit, s, at)
       if s[at] == 0 then return end
@@ -97,9 +100,9 @@ function MAKE.sl()
       if charged <= 0 then return end
       local key = limit.entries
       if call('LLEN', key) > limit.capacity then
-        local instant, there = readEntry(call('LINDEX', key, -1))
+        local instant, there = unpackNumbers(ENTRY, call('LINDEX', key, -1))
         local later = max(now, instant)
-        call('LSET', key, -1, writeEntry(later, there))
+        call('LSET', key, -1, pack(ENTRY, later, there))
         s[at + 1] = later
       end
       pushEntry(limit, s, at, charged)
@@ -109,12 +112,12 @@ function MAKE.sl()
       while left > 0 and s[at] > 0 do
         local text = call('LINDEX', key, index)
         if not text then break end
-        local instant, there = readEntry(text)
+        local instant, there = unpackNumbers(ENTRY, text)
         if takenAt == NEVER or instant == takenAt then
           local given = min(left, there)
           left, s[at] = left - given, s[at] - given
           if given < there then
-            call('LSET', key, index, writeEntry(instant, there - given))
+            call('LSET', key, index, pack(ENTRY, instant, there - given))
           elseif index == -1 then
             call('RPOP', key)
           else
@@ -129,13 +132,12 @@ function MAKE.sl()
         end
       end
       local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
-      s[at + 1] = newest and readEntry(newest) or 0
-      s[at + 2] = oldest and readEntry(oldest) or 0
+      s[at + 1] = newest and unpackNumbers(ENTRY, newest) or 0
+      s[at + 2] = oldest and unpackNumbers(ENTRY, oldest) or 0
     end,
     consumed = function(_, s, at) return s[at] end,
-    reset = function(limit, s, at)
-      if s[at] > 0 then return s[at + 1] + limit.window - now end
-      return 0
-    end,
+    unusedFrom = function(limit, s, at) return s[at] > 0 and s[at + 1] + limit.window or 0 end,
   }
 end
+
+return slidingLog

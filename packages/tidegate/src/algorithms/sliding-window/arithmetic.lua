@@ -1,24 +1,18 @@
 -- The sliding window counter in Redis. Twin of arithmetic.ts.
 
-local ceil, floor, max, min, now, NEVER, MAKE, takeCount = ...
+local ceil, max, min, now, NEVER, takeCount = ...
 
-local function weigh(limit, before, left) return min(ceil((before * left) / limit.window), before) end
-
-local function leftFor(limit, before, spare)
-  if before <= spare then return limit.window end
-  local left = floor((spare / before) * limit.window)
-  while weigh(limit, before, left) > spare do left = left - 1 end
-  while weigh(limit, before, left + 1) <= spare do left = left + 1 end
-  return left
-end
-
+-- Returns the units of the window before that still count.
 local function weighed(limit, s, at)
-  return weigh(limit, s[at + 2], s[at] + limit.window - now)
+  return min(ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
 end
 
-function MAKE.sw()
+local function slidingWindow()
   return {
     width = 3,
+    arity = 2,
+    isPlain = true,
+    create = function(capacity, window) return { kind = 'sw', capacity = capacity, window = window } end,
     advance = function(limit, s, at)
       local window = limit.window
       local passed = now - s[at]
@@ -34,11 +28,18 @@ function MAKE.sw()
       local capacity = limit.capacity
       if cost > capacity then return NEVER end
       if cost == 0 then return 0 end
-      local finish = s[at] + limit.window
-      local spare = capacity - cost - s[at + 1]
-      if spare < 0 then return finish + limit.window - leftFor(limit, s[at + 1], capacity - cost) - now end
-      if weighed(limit, s, at) <= spare then return 0 end
-      return finish - leftFor(limit, s[at + 2], spare) - now
+      local window = limit.window
+      local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
+      if spare < 0 then
+        finish, before, spare = finish + window, s[at + 1], capacity - cost
+      elseif before <= spare or before * (finish - now) / window <= spare then
+        return 0
+      end
+      -- The longest rest of the window at which `before` weighs at most `spare`.
+      local left = math.floor((spare / before) * window)
+      while before * left / window > spare do left = left - 1 end
+      while before * (left + 1) / window <= spare do left = left + 1 end
+      return finish - left - now
     end,
     take = takeCount,
     charge = function(limit, s, at, units)
@@ -57,10 +58,11 @@ function MAKE.sw()
       s[at + 2] = max(s[at + 2] - left, 0)
     end,
     consumed = function(limit, s, at) return s[at + 1] + weighed(limit, s, at) end,
-    reset = function(limit, s, at)
-      if s[at + 1] > 0 then return s[at] + 2 * limit.window - now end
-      if s[at + 2] > 0 then return s[at] + limit.window - now end
-      return 0
+    unusedFrom = function(limit, s, at)
+      if s[at + 1] > 0 then return s[at] + 2 * limit.window end
+      return s[at + 2] > 0 and s[at] + limit.window or 0
     end,
   }
 end
+
+return slidingWindow

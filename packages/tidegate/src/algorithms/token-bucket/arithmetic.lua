@@ -1,18 +1,13 @@
--- The token bucket in Redis, and with limit.queues the leaky bucket. Twin of arithmetic.ts.
+-- The token bucket in Redis, and without limit.isBucket the leaky bucket. Twin of arithmetic.ts.
 
-local ceil, floor, max, min, now, NEVER, MAKE, KINDS = ...
+local ceil, floor, max, min, now, NEVER = ...
 
 local MAX_EXACT = 2 ^ 52
 local MAX_FILL_US = 36500 * 86400000000
 
-local function tokenBucket(capacity, period, units)
-  local part = period % units
-  local whole = (period - part) / units
-  local exact = min(floor(MAX_EXACT / units), floor(MAX_FILL_US / (period / units)))
-  return {
-    kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part,
-    unitsMax = max(capacity, exact),
-  }
+-- Returns the most units in use that a state can hold.
+local function unitsMax(limit)
+  return max(limit.capacity, min(floor(MAX_EXACT / limit.units), floor(MAX_FILL_US / (limit.period / limit.units))))
 end
 
 local function covers(limit, used, untilFullUs, part)
@@ -22,22 +17,45 @@ local function covers(limit, used, untilFullUs, part)
   return usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= part)
 end
 
-local function pushBucket(limit, s, at, units, ceiling)
-  local a, b = s[at], s[at + 1]
-  if a < now then a, b = now, 0 end
-  local per = limit.units
-  local product = units * limit.part + b % per
-  local part = product % per
-  s[at], s[at + 1] = a + units * limit.whole + (product - part) / per, ceiling * per + part
+local function consumedOfBucket(limit, s, at)
+  local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
+  if untilFullUs < 0 then return 0 end
+  if limit.part == 0 then return ceil(untilFullUs / limit.whole) end
+  local used = ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units))
+  while not covers(limit, used, untilFullUs, rest) do used = used + 1 end
+  while used > 0 and covers(limit, used - 1, untilFullUs, rest) do used = used - 1 end
+  return used
 end
 
-function MAKE.tb()
+local function takeBucket(limit, s, at, units)
+  if s[at] < now then s[at], s[at + 1] = now, 0 end
+  local product = units * limit.part + s[at + 1] % limit.units
+  local part = product % limit.units
+  s[at] = s[at] + units * limit.whole + (product - part) / limit.units
+  s[at + 1] = limit.capacity * limit.units + part
+end
+
+-- Takes units, even beyond the capacity. `used` is the number of units in use after that.
+local function overdraw(limit, s, at, units, used)
+  takeBucket(limit, s, at, units)
+  s[at + 1] = s[at + 1] + max(used - limit.capacity, 0) * limit.units
+end
+
+local function tokenBucket()
   return {
     width = 2,
+    arity = 3,
+    isPlain = true,
+    create = function(capacity, period, units)
+      local part = period % units
+      local whole = (period - part) / units
+      return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
+    end,
     advance = function(limit, s, at)
       local untilFullUs = s[at] - now
-      if untilFullUs < 0 then return end
       local b, units = s[at + 1], limit.units
+      -- As in `wait`, the first test spares most calls the exact one.
+      if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then return end
       local rest = b % units
       local ceiling = (b - rest) / units
       local product = ceiling * limit.part
@@ -48,11 +66,9 @@ function MAKE.tb()
       end
     end,
     wait = function(limit, s, at, cost)
-      local spare = limit.capacity - cost
+      local spare, untilFullUs = limit.capacity - cost, s[at] - now
       if spare < 0 then return NEVER end
-      if cost == 0 then return 0 end
-      local untilFullUs = s[at] - now
-      if untilFullUs < 0 then return 0 end
+      if untilFullUs < spare * limit.whole or cost == 0 then return 0 end
       local product = spare * limit.part
       local sparePart = product % limit.units
       local spareUs = spare * limit.whole + (product - sparePart) / limit.units
@@ -61,15 +77,16 @@ function MAKE.tb()
       local wait = untilFullUs - spareUs + more
       return wait > 0 and wait or 0
     end,
-    take = function(limit, s, at, units) pushBucket(limit, s, at, units, limit.capacity) end,
+    take = takeBucket,
     charge = function(limit, s, at, units)
-      local used = KINDS.tb.consumed(limit, s, at)
-      local charged = min(units, min(2 * limit.capacity, limit.unitsMax) - used)
-      if charged > 0 then pushBucket(limit, s, at, charged, max(limit.capacity, used + charged)) end
+      local used = consumedOfBucket(limit, s, at)
+      local charged = min(units, min(2 * limit.capacity, unitsMax(limit)) - used)
+      if charged > 0 then overdraw(limit, s, at, charged, used + charged) end
     end,
     give = function(limit, s, at, units, mark)
-      if limit.queues then return end
-      local given, per, before, b = units < limit.unitsMax and units or limit.unitsMax, limit.units, s[at], s[at + 1]
+      if not limit.isBucket then return end
+      local given = units <= limit.capacity and units or min(units, unitsMax(limit))
+      local per, before, b = limit.units, s[at], s[at + 1]
       local product = given * limit.part
       local part = product % per
       local whole = given * limit.whole + (product - part) / per
@@ -83,21 +100,9 @@ function MAKE.tb()
       s[at], s[at + 1] = tat, b + borrowed * per - part
       return before - tat + (part > 0 and 1 or 0)
     end,
-    consumed = function(limit, s, at)
-      local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
-      if untilFullUs < 0 then return 0 end
-      if limit.part == 0 then return ceil(untilFullUs / limit.whole) end
-      local used = ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units))
-      while not covers(limit, used, untilFullUs, rest) do used = used + 1 end
-      while used > 0 and covers(limit, used - 1, untilFullUs, rest) do used = used - 1 end
-      return used
-    end,
-    reset = function(limit, s, at)
-      local untilFullUs = s[at] - now
-      if untilFullUs >= 0 and s[at + 1] % limit.units > 0 then return untilFullUs + 1 end
-      return untilFullUs
-    end,
+    consumed = consumedOfBucket,
+    unusedFrom = function(limit, s, at) return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at] end,
   }
 end
 
-return tokenBucket, pushBucket
+return tokenBucket, unitsMax, overdraw

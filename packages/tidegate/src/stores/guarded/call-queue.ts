@@ -82,7 +82,8 @@ export class CallQueue implements Load {
 
   /** Whether a call would have to wait. */
   get isFull(): boolean {
-    return this.#waiting.length > 0 || this.#inFlight >= this.#maxInFlight;
+    if (this.#waiting.length > 0) return true;
+    return this.#inFlight >= IN_FLIGHT && this.#inFlight >= this.#maxInFlight;
   }
 
   /**

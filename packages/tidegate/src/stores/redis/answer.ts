@@ -17,17 +17,7 @@ const RECORDED_DENIAL = 6;
 /** The kind of a command; "peek" for a check that takes nothing. */
 export type AnswerKind = Command["kind"] | "peek";
 
-/** @throws if the reply is not a list of numbers that starts with the time. */
-export function readReply(reply: unknown): readonly number[] {
-  if (!Array.isArray(reply)) throw new Error(`the script returned ${typeof reply}, not a list`);
-  // Some clients are configured to return numbers as strings.
-  const numbers: readonly number[] =
-    typeof reply[0] === "number" ? reply : reply.map((one) => (one[0] === "!" ? one : Number(one)));
-  if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
-  return numbers;
-}
-
-const NO_NOTE = { blockedUs: 0, chosen: "" };
+export const NO_NOTE = { blockedUs: 0, chosen: "" };
 
 /** Reads the note before an answer, if it has one: the rest of the key's block, and the choice of its last charge. */
 export function readNote(reply: NumberReader): typeof NO_NOTE {

@@ -2,17 +2,14 @@
 // lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are written and read here.
 
 import { longestWait } from "../../algorithms/decide.ts";
-import { hasEntries } from "../../algorithms/dispatch.ts";
-import { idsOf } from "../../algorithms/limit-base.ts";
 import { createState } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
-import { memoize } from "../../policy/memoize.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { ownerOf, partsOf } from "../../ports/parts.ts";
-import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
+import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
-import { readAnswer, readNote } from "./answer.ts";
+import { NO_NOTE, readAnswer, readNote } from "./answer.ts";
 import {
   idOf,
   isShortLease,
@@ -23,6 +20,7 @@ import {
   writeCommand,
 } from "./command.ts";
 import { type KeyNames, recordKey } from "./key.ts";
+import { HOUR_US, type PolicyText, writePolicy } from "./policy-text.ts";
 import type { Shards } from "./shards.ts";
 
 /** A key of the call. */
@@ -46,15 +44,16 @@ interface PolicyGroup {
   readonly keys: Map<string, KeyCommands>;
 }
 
+const texts = new WeakMap<Policy, PolicyText>();
+
 export class ScriptBatch {
   /** Number of commands. A command counts each of its keys. */
   size = 0;
   /** Longest deadline of its policies, in milliseconds. The call is not sent later than that. */
   deadlineMs = 0;
   readonly #nameOf: KeyNames;
+  /** A policy has several if overrides give its keys different limits. */
   readonly #groups: PolicyGroup[] = [];
-  /** By policy name. Overrides give its keys different limits. */
-  readonly #byName = new Map<string, PolicyGroup[]>();
   /** All commands, in the order in which they were made. */
   readonly #all: Pending[] = [];
   /** The commands that need the general form. */
@@ -115,8 +114,10 @@ export class ScriptBatch {
   /** Returns the commands of a key; undefined if the call has some for this key under other limits. */
   #find(policy: Policy, key: string): KeyCommands | undefined {
     let own: PolicyGroup | undefined;
-    const named = this.#byName.get(policy.name) ?? [];
-    for (const group of named) {
+    let isFirst = true;
+    for (const group of this.#groups) {
+      if (group.policy.name !== policy.name) continue;
+      isFirst = false;
       if (group.policy === policy || group.policy.identity === policy.identity) own = group;
       else if (group.keys.has(key)) return undefined;
     }
@@ -127,10 +128,9 @@ export class ScriptBatch {
       if (own === undefined) {
         own = { policy, keys: new Map() };
         // The common bucket comes first, because a proxy chooses the server by the first key.
-        if (policy.fairShare && named.length === 0)
+        if (policy.fairShare && isFirst)
           own.keys.set("", { ...commands, name: this.#nameOf(policy.name, ""), isListed: true });
         this.#groups.push(own);
-        this.#byName.set(policy.name, [...named, own]);
         this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
       }
       own.keys.set(key, commands);
@@ -148,21 +148,27 @@ export class ScriptBatch {
       for (const commands of group.keys.values()) commands.position = keys.push(commands.name);
     }
     const list = this.#listed.length === 0 ? undefined : this.#writeList(keys);
-    const args = [String(this.#groups.length)];
+    const hour = Math.floor(nowUs / HOUR_US);
+    let policies = "";
+    let expected = "";
     for (const { policy, keys: own } of this.#groups) {
-      const texts: string[] = [];
-      let isListed = true;
-      for (const commands of own.values()) {
-        texts.push(textOf(commands.own));
-        if (commands.isListed) pushEntries(policy, commands.name, keys);
-        else isListed = false;
+      let text = texts.get(policy);
+      if (text?.hour !== hour) {
+        text = writePolicy(policy, hour);
+        texts.set(policy, text);
       }
-      args.push(headerOf(policy), capacitiesOf(policy, nowUs));
-      if (isListed) args.push(String(-own.size));
-      else args.push(String(own.size), ...texts);
+      if (text.hasCalendar) expected = String(Math.floor(nowUs / 1e6));
+      policies += `${policies === "" ? "[" : ","}${text.before}${own.size}${text.after}`;
+      for (const commands of own.values()) {
+        policies += `,${textOf(commands.own)}`;
+        if (commands.isListed)
+          for (const suffix of text.suffixes) keys.push(commands.name + suffix);
+      }
     }
+    const args = ["EVALSHA", sha, String(keys.length), ...keys, `${policies}]`];
+    if (expected !== "" || list !== undefined) args.push(expected);
     if (list !== undefined) args.push(list);
-    return ["EVALSHA", sha, String(keys.length), ...keys, ...args];
+    return args;
   }
 
   /** Returns the list of commands as JSON, and appends the Redis keys of their records to `keys`. */
@@ -170,13 +176,12 @@ export class ScriptBatch {
     const records = new Map<string, number>();
     const recordOf = (part: Part, id: string) => {
       const name = recordKey(this.#ownerOf(part), id);
-      if (!records.has(name)) records.set(name, records.size + 1);
+      if (!records.has(name)) records.set(name, keys.push(name));
       return records.get(name)!;
     };
     const list: unknown[] = [0];
     for (const command of this.#listed) writeCommand(list, command, recordOf);
-    list[0] = records.size;
-    keys.push(...records.keys());
+    list[0] = keys.length;
     return JSON.stringify(list);
   }
 
@@ -257,53 +262,16 @@ function partsFor(policy: Policy, key: string, pending: Pending): readonly Part[
 
 /** Returns the plain checks or the lease request of a key as the script reads them. */
 function textOf(own: readonly Pending[]): string {
-  const command = own[0]?.command;
-  if (command?.kind === "lease") return leaseText(command);
-  let text = "";
-  for (const { cost, consume } of own as PendingCheck[]) {
-    if (text !== "") text += ",";
-    text += consume ? cost : `?${cost}`;
+  let costs = "";
+  for (const pending of own) {
+    if (pending.command !== undefined) return `"${leaseText(pending.command as LeaseCommand)}"`;
+    costs += `${costs === "" ? "" : ","}${pending.consume ? pending.cost : -1}`;
   }
-  return text;
+  return own.length > 1 ? `[${costs}]` : costs || "false";
 }
-
-/** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */
-function headerOf({ choice, rules }: Policy): string {
-  if (choice === "") return rules;
-  return `${choice.replace(/[^\w"{}[\]:./-]/g, percentOf)}@${rules}`;
-}
-
-function percentOf(character: string): string {
-  return `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
-}
-
-/** Returns the capacities of a policy as the script reads them, and its `blockFor`. */
-function capacitiesOf({ limits, blockUs }: Policy, nowUs: number): string {
-  let text = "";
-  for (const limit of limits) {
-    const { algorithm } = limit;
-    text += `${text === "" ? "" : ";"}${limit.limit}${limit.soft ? "s" : ""}`;
-    if (algorithm === "fair-share") {
-      const { units, periodUs, weight, guaranteed } = limit;
-      text += `:${[units, periodUs, weight, guaranteed.units, guaranteed.periodUs]}`;
-    }
-    if (algorithm === "concurrency") text += `:${limit.windowUs}`;
-    if (algorithm === "calendar-window") text += `:${limit.calendar.boundariesAround(nowUs)}`;
-  }
-  return blockUs === 0 ? text : `${text}!${blockUs}`;
-}
-
-/** Appends the Redis keys of a key's logs and permits. */
-function pushEntries(policy: Policy, name: string, keys: string[]): void {
-  for (const id of entryIdsOf(policy)) keys.push(`${name}:${id}`);
-}
-
-const entryIdsOf = memoize(({ limits }: Policy) => {
-  return idsOf(limits).filter((_id, index) => hasEntries(limits[index]!));
-});
 
 /** Receives the numbers of each checked key. */
-const scratch = new Float64Array(MAX_WIDTH);
+const state = { ...createState(new Float64Array(MAX_WIDTH), 0) };
 
 function readCheck(
   policy: Policy,
@@ -312,8 +280,10 @@ function readCheck(
   reply: NumberReader,
 ): Decision {
   const { numbers } = reply;
+  const { numbers: scratch } = state;
   const now = numbers[0]!;
-  const { blockedUs, chosen } = readNote(reply);
+  const hasNote = typeof numbers[reply.position] === "string";
+  const { blockedUs, chosen } = hasNote ? readNote(reply) : NO_NOTE;
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;
@@ -331,7 +301,7 @@ function readCheck(
     }
     offset += limit.width;
   }
-  const state = createState(scratch, now);
+  state.now = now;
   const { cost, consume } = check;
   const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
   if (!taken && wait === 0 && consume)

@@ -67,6 +67,8 @@ export interface RedisCommands {
    *   own settings instead.
    */
   send(key: string, args: string[], waitMs: number): Promise<unknown>;
+  /** Runs `work`, and writes the commands that it sends with one system call for each connection. */
+  together?(work: () => void): void;
   /** Closes the connection. Left out if the application owns the client. */
   close?(): void;
   /**
@@ -150,11 +152,13 @@ function adapt(client: RedisClient): RedisCommands {
   if (typeof seen?.evalsha === "function" && typeof seen.call === "function") {
     const ioredis = client as IoredisLike;
     const send: RedisCommands["send"] = (_key, args) => ioredis.call(args[0]!, ...args.slice(1));
-    if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send };
+    const together = (work: () => void) => writeTogether(ioredis, work);
+    if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, together };
     return {
       cluster: true,
       ordered: false,
       send,
+      together,
       nodeOf: (slot) => ioredis.slots?.[slot]?.[0] ?? "",
     };
   }
@@ -181,6 +185,24 @@ function adapt(client: RedisClient): RedisCommands {
   const expected = "a client of the package ioredis, redis or @upstash/redis";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
+}
+
+/** What ioredis shows of its connections. */
+interface Links {
+  readonly stream?: { cork(): void; uncork(): void };
+  nodes?(role: "master"): readonly Links[];
+}
+
+/** ioredis writes each command at once. The client `redis` collects those of a turn by itself. */
+export function writeTogether(ioredis: object, work: () => void): void {
+  const links = (ioredis as Links).nodes?.("master") ?? [ioredis as Links];
+  const streams = links.map(({ stream }) => stream);
+  for (const stream of streams) stream?.cork();
+  try {
+    work();
+  } finally {
+    for (const stream of streams) stream?.uncork();
+  }
 }
 
 /** Describes a value by its type alone: its content may be a password. */

@@ -88,7 +88,8 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
     case "take": {
       const { permit = "", freshPermit = false, receiptUs = 0 } = command;
       if (command.chargeDenied) return ["c"];
-      if (isPlainTake(command)) return ["t"];
+      if (isPlainTake(command))
+        return [command.parts.every(({ policy, cost }) => policy.plain && cost > 0) ? "T" : "t"];
       const record = writeRecord(command, recordOf);
       return ["t", escapeText(permit), freshPermit, receiptUs > 0 && receiptUs, ...record];
     }

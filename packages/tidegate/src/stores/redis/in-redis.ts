@@ -177,7 +177,9 @@ export class InRedis implements Store {
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
     this.#batches = new Map();
-    for (const batch of batches.values()) this.#send(batch);
+    const send = () => batches.forEach((batch) => void this.#send(batch));
+    if (batches.size > 1 && this.#commands.together !== undefined) this.#commands.together(send);
+    else send();
   };
 
   /** Calls the script, and repeats the call only if Redis has done nothing. */

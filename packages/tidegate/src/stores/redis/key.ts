@@ -32,9 +32,10 @@ export type HashTag = (request: { readonly policy: string; readonly key: string 
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
   const start = `${prefix}:${KEY_VERSION}`;
   return (withUnit, key) => {
+    const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? nameOf(key) : key;
+    if (hashTag === undefined && !withUnit.includes("/")) return `${start}:{${withUnit}:${name}}`;
     const policy = withoutUnit(withUnit);
     const unit = withUnit.slice(policy.length);
-    const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? nameOf(key) : key;
     if (unit.endsWith(SHARE))
       return key === ""
         ? `${start}:{${withUnit}}`
@@ -79,7 +80,7 @@ const CRC16 = new Uint16Array(256).map((_, byte) => {
   return crc;
 });
 
-const encoder = new TextEncoder();
+const NOT_ASCII = /[^\0-\x7f]/;
 
 /** Returns the hash tag of a Redis key, or the whole key if it has none. */
 export function tagOf(name: string): string {
@@ -97,8 +98,13 @@ export function routeOf(name: string): string {
  * Source: Redis Cluster specification, "Key distribution model".
  */
 export function slotOf(name: string): number {
-  const tag = encoder.encode(tagOf(name));
+  const tag = tagOf(name);
+  // Encoding takes longer than all the rest.
+  const bytes = NOT_ASCII.test(tag) ? new TextEncoder().encode(tag) : undefined;
   let crc = 0;
-  for (const byte of tag) crc = ((crc << 8) ^ CRC16[((crc >> 8) ^ byte) & 0xff]!) & 0xffff;
+  for (let at = 0; at < (bytes ?? tag).length; at += 1) {
+    const byte = bytes?.[at] ?? tag.charCodeAt(at);
+    crc = ((crc << 8) ^ CRC16[((crc >> 8) ^ byte) & 0xff]!) & 0xffff;
+  }
   return crc & 0x3fff;
 }

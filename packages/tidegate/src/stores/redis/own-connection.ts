@@ -6,7 +6,7 @@ import { messageOf } from "../../errors.ts";
 import { parseRedisUrl } from "../../options/redis-url.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import type { ConnectionEvents, RedisCommands } from "./client.ts";
+import { type ConnectionEvents, type RedisCommands, writeTogether } from "./client.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
@@ -110,6 +110,10 @@ export class OwnConnection implements RedisCommands {
     const call = new this.#Call(args[0]!, args.slice(1), { replyEncoding: "utf8" });
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
+    if (this.#isOpen) this.#client.sendCommand(call);
+    else this.#waiting.add(call);
+    call.atOnce = false;
+    // Redis works meanwhile.
     let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), () => {
       // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
       // cost the connection. The second timer also lets data be read that arrived while this process was busy.
@@ -120,9 +124,6 @@ export class OwnConnection implements RedisCommands {
         });
       }
     });
-    if (this.#isOpen) this.#client.sendCommand(call);
-    else this.#waiting.add(call);
-    call.atOnce = false;
     try {
       const reply = await call.promise;
       this.#attempts = 0;
@@ -136,6 +137,10 @@ export class OwnConnection implements RedisCommands {
     } finally {
       cancel();
     }
+  }
+
+  together(work: () => void): void {
+    writeTogether(this.#client, work);
   }
 
   close(): void {

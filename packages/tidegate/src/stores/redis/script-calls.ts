@@ -2,7 +2,6 @@ import { messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import { readReply } from "./answer.ts";
 import type { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import { findEviction } from "./eviction.ts";
@@ -127,4 +126,14 @@ export class ScriptCalls {
       throw storeUnavailable(error, this.#commands.cluster);
     }
   }
+}
+
+/** @throws if the reply is not a list of numbers that starts with the time. */
+function readReply(reply: unknown): readonly number[] {
+  if (!Array.isArray(reply)) throw new Error(`the script returned ${typeof reply}, not a list`);
+  // Some clients are configured to return numbers as strings.
+  const numbers: readonly number[] =
+    typeof reply[0] === "number" ? reply : reply.map((one) => (one[0] === "!" ? one : Number(one)));
+  if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
+  return numbers;
 }

@@ -1,6 +1,7 @@
 -- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
 
-local ceil, max, min, call, LARGEST, now, KINDS, pushBucket, drop, SKIP_ALL, countId, readCounts, absentOf = ...
+local ceil, max, min, call, LARGEST, now, kindOf, unitsMax, overdraw, drop, SKIP_ALL, countId, nameLimits,
+  readCounts, absentOf = ...
 
 -- Maximum number of absent counts of a key. Further ones are merged.
 local MAX_ABSENT = 16
@@ -8,7 +9,7 @@ local MAX_ABSENT = 16
 -- Returns the instant from which a count is as if never used. The kinds of later versions are dropped.
 local function endOf(count)
   local limit = count.limit
-  return now + (limit.kind and KINDS[limit.kind].reset(limit, count.s, 1) or 0)
+  return limit.kind and max(kindOf(limit.kind).unusedFrom(limit, count.s, 1), now) or now
 end
 
 -- Returns the units in use that another limit can take over. Of logs and permits it reads the numbers alone.
@@ -17,8 +18,8 @@ local function usedOf(count)
   if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
   if limit.kind == 'cc' or not limit.kind then return 0 end
   if limit.kind == 'cw' then return now < s[3] and s[2] or 0 end
-  KINDS[limit.kind].advance(limit, s, 1)
-  return KINDS[limit.kind].consumed(limit, s, 1)
+  kindOf(limit.kind).advance(limit, s, 1)
+  return kindOf(limit.kind).consumed(limit, s, 1)
 end
 
 local function mergedUnits(merged)
@@ -30,32 +31,29 @@ end
 -- Takes units until at least `used` are in use, even beyond the capacity.
 local function raise(limit, s, at, used)
   if used == 0 or limit.kind == 'cc' then return end
-  local kind = KINDS[limit.kind]
+  local kind = kindOf(limit.kind)
   kind.advance(limit, s, at)
   local missing = used - kind.consumed(limit, s, at)
   if missing <= 0 then return end
   if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
-  used, s[at] = min(used, limit.unitsMax), 0
-  pushBucket(limit, s, at, used, max(limit.capacity, used))
+  used, s[at] = min(used, unitsMax(limit)), 0
+  overdraw(limit, s, at, used, used)
 end
 
-local function isSameRule(limit, old) return not limit.name and not old.name and limit.rule == old.rule end
-
--- The ways in which a limit can continue an earlier one, the best first. Twin of algorithms/limit-base.ts.
-local CONTINUES = {
-  function(limit, old) return limit.name and limit.name == old.name end,
-  function(limit, old, isSamePlace) return isSamePlace and isSameRule(limit, old) end,
-  isSameRule,
-  function(limit, old, isSamePlace) return isSamePlace and not (limit.name and old.name) end,
-}
+-- The four ways in which a limit can continue an earlier one, the best first. Twin of algorithms/limit-base.ts.
+local function continues(way, limit, old, isSamePlace)
+  if way == 1 then return limit.name and limit.name == old.name end
+  if way == 4 then return isSamePlace and not (limit.name and old.name) end
+  return (way == 3 or isSamePlace) and not limit.name and not old.name and limit.rule == old.rule
+end
 
 -- Returns, for each limit, the present count that it continues; nil if there is none.
 local function continuedCounts(present, limits)
   local from, isUsed = {}, {}
-  for _, continues in ipairs(CONTINUES) do
+  for way = 1, 4 do
     for i = 1, #limits do
       for n = 1, from[i] and 0 or #present do
-        if not isUsed[n] and continues(limits[i], present[n].limit, i == n) then
+        if not isUsed[n] and continues(way, limits[i], present[n].limit, i == n) then
           from[i], isUsed[n] = present[n], true
           break
         end
@@ -105,6 +103,7 @@ end
 local function carryOver(state, position)
   local counts, after = readCounts(state.value, position, state.key)
   if not counts or #counts == 0 then return nil end
+  nameLimits(state.policy)
   local limits, s, isInForce, present = state.limits, {}, {}, #counts
   local continued = continuedCounts(counts, limits)
   local absent, merged = absentOf(state)
@@ -121,7 +120,7 @@ local function carryOver(state, position)
     local isRenamed = placed and placed.limit.rule == limit.rule
       and (not own or (limit.kind == 'cc' and placed.s[1] > own.s[1]))
     local copied, used = isRenamed and placed or own, own and 0 or mergedUnits(merged)
-    for n = 1, limit.width do s[at + n - 1] = copied and copied.s[n] or 0 end
+    for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
     if limit.entries then copyEntries(limit, copied and copied.limit.entries) end
     if placed and placed ~= copied then used = max(used, usedOf(placed)) end
     if named and named ~= copied then used = max(used, usedOf(named)) end
@@ -143,14 +142,16 @@ local function layoutOf(rules)
   for i, count in ipairs(counts or {}) do
     local limit = count.limit
     count.index, layout.limits[i] = i, limit
-    layout.marks[i] = layout.width + 1 + (limit.kind and KINDS[limit.kind].mark or 0)
+    layout.marks[i] = layout.width + 1 + (limit.kind and kindOf(limit.kind).mark or 0)
     layout.width = layout.width + limit.width
   end
   return counts and layout
 end
 
--- Converts a receipt of an earlier layout to other limits, as giveBack() takes it.
-local function carryReceipt(layout, limits, cost, marks, lacking)
+-- Converts a receipt of an earlier layout to the limits of a policy, as giveBack() takes it.
+local function carryReceipt(layout, policy, cost, marks, lacking)
+  nameLimits(policy)
+  local limits = policy.limits
   local continued, newMarks, newLacking = continuedCounts(layout.counts, limits), {}, {}
   for i, limit in ipairs(limits) do
     local from = continued[i]
@@ -168,8 +169,8 @@ local function releaseAbsent(state, permit)
     -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
     local _, isReleased = pcall(function()
       if count.limit.kind ~= 'cc' then return false end
-      KINDS.cc.advance(count.limit, count.s, 1)
-      return KINDS.cc.release(count.limit, count.s, 1, permit)
+      kindOf('cc').advance(count.limit, count.s, 1)
+      return kindOf('cc').release(count.limit, count.s, 1, permit)
     end)
     found = found or isReleased == true
   end

@@ -1,13 +1,32 @@
--- The last level: all commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps
--- the two equal, so change both sides.
+-- All commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps the two equal,
+-- so change both sides.
 
-local now, filled, max, min, sub, call, list, listAt, keyCount, index, runKeys, readLeaseRequest, noteDemand, grantOf,
-  historyEnd, NEVER, drop, NO_EXTRAS, blockedFor, block, noteOf, placeTaken, historyOf, writeAll, states, stateOf,
-  lookAt, answerNote, runChecks, isBucket, takeFrom, charge, giveBack, loadRecords, readRecord, partText, writeRecord,
-  changeRecord, push, answerStanding, repeatAnswer, take, takeOrCharge, settle, extend = ...
+local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, noteDemand,
+  grantOf, historyEnd, NEVER, drop, NO_EXTRAS, blockedFor, block, noteOf, placeTaken, historyOf, states, stateOf,
+  writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord, partText,
+  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeOrCharge, settle, extend = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
+
+local function pushNote(note)
+  if note then push(note) end
+end
+
+-- Like checkKey(), for a key with a block, another choice or other limits.
+local function checkAny(position, costs)
+  for _, cost in ipairs(type(costs) == 'table' and costs or { costs }) do
+    local state = (cost > 0 and stateOf or lookAt)(position)
+    local s, ats = state.s, state.policy.ats
+    pushNote(noteOf(state, cost < 0))
+    local isTaken = peek(state, cost) == 0 and cost >= 0
+    if isTaken then takeFrom(state, cost) end
+    for i, limit in ipairs(state.limits) do
+      push(2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0))
+      for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do push(s[at]) end
+    end
+  end
+end
 
 -- Gives units back, once under the id of its record. `undone` is the record of their take, which then answers a denial.
 local function give(i, _, takenAt, marks, lacking, undone, deniedUs, number, ttlUs, asked, hash)
@@ -39,7 +58,7 @@ local function lease(state, text, owed, returned)
   history.demands, history.ends = demands, historyEnd(history.ends, request, granted)
   local refunds = granted > 0 and history.refunds
   if granted > 0 then takeFrom(state, granted) end
-  answerNote(noteOf(state))
+  pushNote(noteOf(state))
   push(2 * granted + (refunds and 1 or 0))
   for i = 1, #limits do
     push(state.s[ats[i]] - now)
@@ -47,7 +66,7 @@ local function lease(state, text, owed, returned)
   end
   for i = 1, refunds and #limits or 0 do
     local first = state.s[ats[i]]
-    push(isBucket(limits[i]) and placeTaken(refunds[i], first) - first or 0)
+    push(limits[i].isBucket and placeTaken(refunds[i], first) - first or 0)
   end
 end
 
@@ -66,45 +85,44 @@ local function reset(i)
   answerStanding(1, i, i)
 end
 
--- By their letter. main.lua documents them.
-local COMMANDS = {
-  t = take,
-  c = takeOrCharge,
-  p = function(i)
-    answerNote(noteOf(lookAt(list[i]), true))
-    answerStanding(0, i, i, true)
-  end,
-  b = function(i, _, us)
-    block(stateOf(list[i]), us)
-    answerStanding(1, i, i)
-  end,
-  g = give,
-  s = settle,
-  e = extend,
-  l = function(i, _, ...) lease(stateOf(list[i]), ...) end,
-  z = reset,
-}
+local function leaseListed(i, _, ...) lease(stateOf(list[i]), ...) end
 
--- Checks and leases that the earlier levels have left.
-runKeys(function(_, _, _, text)
-  if sub(text, 1, 1) == 'l' then lease(stateOf(index), text) else runChecks(index, text) end
-  return true
-end)
-
--- The commands of the list. Each has its letter and two counts, then its parts, then its arguments.
-loadRecords(list[1])
-local at = listAt
-while list[at] do
-  local last = at + 3 * list[at + 1]
-  local after = last + 3 + list[at + 2]
-  COMMANDS[list[at]](at + 3, last, unpack(list, last + 3, after - 1))
-  at = after
+local function blockKey(i, _, us)
+  block(stateOf(list[i]), us)
+  answerStanding(1, i, i)
 end
 
-for position = 1, keyCount do
-  local state = states[position]
-  -- A key does not store its copy of the common numbers, so a denial writes nothing.
-  local s = state and state.policy.common and state.s
-  if s then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
-  if state then writeAll(state) end
+local function look(i)
+  pushNote(noteOf(lookAt(list[i]), true))
+  answerStanding(0, i, i, true)
 end
+
+-- Runs the commands that plain-checks.lua has left, then those of the list, and writes the keys.
+local function runCommands()
+  local from = 1
+  while given[from] do
+    local first, policy = #policyOf + 1, readPolicy(from)
+    if policy.limits[1].kind == 'fs' then readCommon(policy, first) end
+    from = from + given[from + 2] + given[from + 1]
+  end
+  for position = nextKey or 1, nextKey and #policyOf or 0 do
+    local own = given[position + policyOf[position].shift]
+    if type(own) == 'string' then lease(stateOf(position), own) elseif own then checkAny(position, own) end
+  end
+  -- Each command has its letter and two counts, then its parts, then its arguments. main.lua documents them.
+  local at = nextCommand
+  while list and list[at] do
+    local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
+    at = last + 3 + list[at + 2]
+    local run = (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
+      or letter == 'e' and extend or letter == 'g' and give or letter == 'l' and leaseListed or letter == 'z' and reset
+      or letter == 'b' and blockKey or look
+    run(first, last, unpack(list, last + 3, at - 1))
+  end
+  for position = 1, #policyOf do
+    if states[position] then writeState(states[position]) end
+  end
+  if commons then writeCommons() end
+end
+
+return runCommands

@@ -1,7 +1,7 @@
 -- The common numbers of fair shares. Each has a Redis key, which is the first one of the first policy with that bucket.
 -- Twin of memory/common-buckets.ts.
 
-local max, pack, match, now, write, values, readNumbers, policies = ...
+local max, pack, match, now, write, values, readNumbers = ...
 
 -- Returns the instant until which a common key is kept: a day after even a debt has returned. Receipts last that long.
 local function commonEnd(common) return common[3] + common.fillUs * 2 + 86400000000 end
@@ -9,21 +9,18 @@ local function commonEnd(common) return common[3] + common.fillUs * 2 + 86400000
 -- By hash tag. `ahead` has the units of the earlier parts of a take, while its parts are peeked at.
 local commons
 
-for i, named in ipairs(policies) do
-  local limit = named.general.limits[1]
-  if limit.kind == 'fs' then
-    local position = i > 1 and policies[i - 1].last + 1 or 1
-    local tag, value = match(KEYS[position], '^[^}]*'), values[position]
-    commons = commons or {}
-    if not commons[tag] then
-      local common = value and #value == 40 and readNumbers(5, value, 1, '<ddddd')
-      common, value = common or { 0, 0, 0, 0, 0 }, common and value or string.rep('\0', 40)
-      common.key, common.value, common.ahead = KEYS[position], value, 0
-      common.fillUs = limit.capacity * limit.period / limit.units
-      common.before, commons[tag] = common[3] > 0 and commonEnd(common) or 0, common
-    end
-    limit.common, named.general.common = commons[tag], commons[tag]
+-- Gives a fair share its common numbers. `position` is that of the policy's first key.
+local function readCommon(policy, position)
+  local limit, tag, value = policy.limits[1], match(KEYS[position], '^[^}]*'), values[position]
+  commons = commons or {}
+  if not commons[tag] then
+    local common = value and #value == 40 and readNumbers(5, value, 1, '<ddddd')
+    common, value = common or { 0, 0, 0, 0, 0 }, common and value or string.rep('\0', 40)
+    common.key, common.value, common.ahead = KEYS[position], value, 0
+    common.fillUs = limit.capacity * limit.period / limit.units
+    common.before, commons[tag] = common[3] > 0 and commonEnd(common) or 0, common
   end
+  limit.common, policy.common = commons[tag], commons[tag]
 end
 
 -- Copies the common numbers back from the state of a key.
@@ -38,4 +35,4 @@ local function writeCommons()
   end
 end
 
-return commons, publish, writeCommons
+return commons, readCommon, publish, writeCommons

@@ -1,25 +1,23 @@
 -- The extras of a key: the choice of its last charge, its block, and the counts of limits that are not in force. Twin
 -- of algorithms/extras.ts.
 --
--- A value with a block or absent counts begins with "!", so no fast path reads it. Then follow doubles: the end of the
--- block, its whole length, the end of all absent counts, and the length of their text. That text has the three numbers
--- of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers. It is read only if
--- the limits change. The choice and "@" come last, before the rules.
+-- A value with a block or absent counts begins with "!", so plain-checks.lua does not read it. Then follow doubles: the
+-- end of the block, its whole length, the end of all absent counts, and the length of their text. That text has the
+-- three numbers of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers. It is
+-- read only if the limits change. The choice and "@" come last, before the rules.
 
-local min, pack, match, sub, now, limitOf, readNumbers = ...
+local min, pack, match, sub, now, limitOf, countId, readNumbers = ...
 
 -- Bytes before the text of the absent counts.
-local HEAD_SIZE = 33
-
-local function createExtras(choice, isShared)
-  return { choice = choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '', isShared = isShared }
-end
+local EXTRAS_SIZE = 33
 
 -- Keys without extras share these, and keys with a choice alone those of their policy. Change none but ownExtras().
-local NO_EXTRAS = createExtras('', true)
+local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
 
 local function ownExtras(state)
-  if state.extras.isShared then state.extras = createExtras(state.extras.choice) end
+  if state.extras.isShared then
+    state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
+  end
   return state.extras
 end
 
@@ -27,26 +25,16 @@ end
 local function readExtras(state)
   local value, position = state.value, 1
   if sub(value, 1, 1) == '!' then
-    local head = #value > HEAD_SIZE and readNumbers(4, value, 2)
+    local head = #value > EXTRAS_SIZE and readNumbers(4, value, 2)
     if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
     local extras = ownExtras(state)
-    position = HEAD_SIZE + 1 + head[4]
+    position = EXTRAS_SIZE + 1 + head[4]
     if head[1] > now then extras.blockedUntil, extras.blockUs = min(head[1], now + head[2]), head[2] end
-    if head[3] > now then extras.absentUntil, extras.text = head[3], sub(value, HEAD_SIZE + 1, position - 1) end
+    if head[3] > now then extras.absentUntil, extras.text = head[3], sub(value, EXTRAS_SIZE + 1, position - 1) end
   end
   local choice, after = match(value, '^([^@|]+)@()', position)
   if choice then ownExtras(state).choice = choice end
   return after or position
-end
-
--- Returns the id of the count of limit i: its name and its rule, with a number if limits before it have the same.
-local function countId(limits, i)
-  local limit, same = limits[i], 1
-  if limit.name then return limit.name .. '=' .. limit.rule end
-  for n = 1, i - 1 do
-    if not limits[n].name and limits[n].rule == limit.rule then same = same + 1 end
-  end
-  return same > 1 and limit.rule .. '#' .. same or limit.rule
 end
 
 -- Reads limits and their numbers as counts: { id, limit, s }. Also returns the position after them. Returns nil if the
@@ -57,7 +45,7 @@ local function readCounts(text, position, key)
   local counts, limits = {}, {}
   for id in string.gmatch(ids, '[^;]+') do
     local rule = match(id, '^(.*)#%d$')
-    local limit, i = limitOf(rule or id, 0), #counts + 1
+    local limit, i = limitOf(rule or id), #counts + 1
     local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
     if not s then return nil end
     limits[i], at = limit, at + 8 * limit.width
@@ -77,11 +65,11 @@ local function absentOf(state)
   return extras.absent, extras.merged
 end
 
--- Returns the text before the numbers of a state, and its end; nil if it is the header of its policy.
+-- Returns the text before the numbers of a state, and the instant from which it is of no use.
 local function headOf(state)
   local extras, policy = state.extras, state.policy
   local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
-  if ends == 0 and extras.choice == policy.choice then return end
+  if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
   local head, text = (extras.choice == '' and '' or extras.choice .. '@') .. policy.rules .. '|', extras.text
   if extras.absent and extras.absentUntil > 0 then
     local ids, numbers = {}, ''
@@ -120,4 +108,4 @@ local function noteOf(state, isPeek)
   return string.format('!%.0f ', blockedFor(state)) .. chosen
 end
 
-return NO_EXTRAS, createExtras, readExtras, countId, readCounts, absentOf, headOf, blockedFor, block, choose, noteOf
+return NO_EXTRAS, readExtras, readCounts, absentOf, headOf, blockedFor, block, choose, noteOf

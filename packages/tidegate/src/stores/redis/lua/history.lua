@@ -5,38 +5,53 @@
 -- its instant, its units and the node's id of eight characters, the latest last. Then, if there are refunds, the id of
 -- the rules that they belong to and the refunds of all limits.
 
-local pack, unpackNumbers, sub, LARGEST = ...
+local unpackNumbers, sub, LARGEST, now, createRefunds, readRefunds = ...
 
 -- Bytes of one demand.
 local NODE_SIZE = 24
 
--- Reads a history that begins at `position`. Returns its end, the last reset, and the positions of the demands and of
--- the refunds. Returns nil if it is malformed. A history that has ended must be ignored.
-local function readHistory(value, position)
-  local size = #value - position + 1
-  if size < 24 or size % 8 ~= 0 then return nil end
+-- Reads the history that follows the numbers of a state at `position`, unless it has ended. Returns its end; 0 if it is
+-- malformed.
+local function loadHistory(state, position)
+  local value, from = state.value, position + 24
+  if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
   local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
-  if not (ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST) then return nil end
-  local from = position + 24
   local to = from + NODE_SIZE * nodes
-  if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return nil end
-  return ends, resetAt, from, to
+  if not (ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST) then return 0 end
+  if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
+  if ends <= now then
+    -- It stays as it is, as in plain-checks.lua: the clock may step back.
+    state.ended = sub(value, position)
+    return ends
+  end
+  local demands = from < to and sub(value, from, to - 1) or ''
+  -- The refunds stay a text until historyOf() is called.
+  state.history = { ends = ends, resetAt = resetAt, demands = demands, refunds = to <= #value and sub(value, to) }
+  return ends
 end
 
--- Returns the end and the text of a history that stays as it is; 0 and '' if it is malformed.
-local function copyHistory(value, position)
-  local ends = readHistory(value, position)
-  return ends or 0, ends and sub(value, position) or ''
+-- Returns the history of a key, to change it. If there is none, creates one, or returns nil if `isOptional`.
+local function historyOf(state, isOptional)
+  local history = state.history
+  if history then
+    if history.refunds and type(history.refunds) == 'string' then
+      history.refunds = readRefunds(state, history.refunds)
+    end
+  elseif not isOptional then
+    history = { ends = 0, resetAt = 0, demands = '', refunds = false }
+    state.history = history
+  end
+  return history
 end
 
--- Returns an id of eight characters for the rules of a policy.
-local function idOf(policy)
-  policy.id = policy.id or sub(redis.sha1hex(policy.rules), 1, 8)
-  return policy.id
+-- Returns the refunds of a key by limit, to change them.
+local function refundsOf(state)
+  local history = historyOf(state)
+  if not history.refunds then
+    history.refunds = {}
+    for i = 1, #state.limits do history.refunds[i] = createRefunds() end
+  end
+  return history.refunds
 end
 
-local function historyText(ends, resetAt, demands, refunds)
-  return pack('<ddd', ends, resetAt, #demands / NODE_SIZE) .. demands .. refunds
-end
-
-return NODE_SIZE, readHistory, copyHistory, idOf, historyText
+return NODE_SIZE, loadHistory, historyOf, refundsOf

@@ -6,8 +6,6 @@ local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTak
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HOLDS = 1, 2, 4
 
-local function isBucket(limit) return limit.kind == 'tb' and not limit.queues end
-
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
 local function peek(state, cost)
@@ -68,7 +66,7 @@ local function giveBack(state, units, takenAt, marks, lacking)
     local limit, kind, at = limits[i], kinds[i], ats[i]
     local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
     kind.advance(limit, s, at)
-    if own > 0 and history and isBucket(limit) then
+    if own > 0 and history and limit.isBucket then
       local refunds, full = history.refunds and history.refunds[i], s[at] > now and s[at] or now
       local last = refunds and placeOf(refunds, full) or full
       local size = kind.give(limit, s, at, own, mark and (refunds and instantOf(refunds, mark) or mark) or takenAt)
@@ -131,7 +129,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   filled = filled + 2
   for i, limit in ipairs(state.limits) do
     local mark = units and s[policy.marks[i]] or 0
-    if refunds and isBucket(limit) then mark = placeTaken(refunds[i], mark) end
+    if refunds and limit.isBucket then mark = placeTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)
     reply[filled + 2] = units and units[i] or 0
     reply[filled + 3] = mark
@@ -139,4 +137,4 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   end
 end
 
-return TAKEN, DETAILS, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append
+return TAKEN, DETAILS, HOLDS, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append

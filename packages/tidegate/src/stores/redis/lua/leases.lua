@@ -9,12 +9,13 @@ local DEMAND_US = 1000000
 local MAX_NODES = 128
 
 -- Parsed requests by their text: most requests of a call are alike.
-local requests = {}
+local requests
 
 -- Reads a lease request: "l", the node's id of eight characters, then with commas the units that it can use soon, the
 -- smallest useful grant, the largest useful grant (-1: no maximum), the fraction of unclaimed units that is granted on
 -- top, and the time in which granted units may be given back, in microseconds. Returns nil for other texts.
 local function readLeaseRequest(text)
+  requests = requests or {}
   local request = requests[text]
   if not request then
     local node, want, least, most, spare, keepUs = match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+)$')

@@ -2,32 +2,39 @@
 --
 -- KEYS  policy keys in the order of ARGV, then the keys of records, then those of logs and permits; all in one slot.
 --       The common bucket of a fair share is a policy key without commands, see common-buckets.lua.
--- ARGV  number of policies, then for each policy:
---         its choice and "@", if it has one, and its rules (the format of the stored numbers), with ";" between them;
---         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, or the five boundaries of
---         calendar windows in us, or the refill, the weight and the guarantee of a fair share; then
---         "!" and its `blockFor` in us, if it has one;
---         the number of its keys, then for each key:
---           "5", "1,5,?2"  checks of plain limits by their costs; with "?" they only peek;
---           "l…"           a lease request, see leases.lua;
---           ""             its commands are in the list.
---         If that holds for all of its keys, their number is negative, and nothing follows.
---       Then optionally the list, in JSON: the number of records, then the commands. A command is its letter, the
---       number of its parts and of its arguments, three values for each part, and the arguments. A part has the
---       position of its key in KEYS and its cost. Its third value is true in shadow mode; for "s" and "e" it is the
---       number of a record to look at. Else it is false. Optional arguments are left out or false:
+-- ARGV  1. The policies, as one JSON array. For each policy:
+--         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
+--         the number of its keys;
+--         the number of its values, from the header up to those of its keys;
+--         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
+--           tb, lb  period in us, units           fw  window in us; 1 if a key's first request starts it, else false
+--           sw      window in us                  cw  three boundaries of windows, in seconds
+--           sl, cc  window or ttl in us, suffix   fs  units and period in us, weight, units and period of the guarantee
+--           The suffix turns a policy key into the key of its log or permits.
+--         "block" and its `blockFor` in us, if it has one;
+--         for each key:
+--           5, [1,5,-1]  checks of plain limits by their costs; -1 only peeks;
+--           "l…"         a lease request, see leases.lua;
+--           false        its commands are in the list.
+--       2. With calendar windows: the time for which their boundaries were chosen, in seconds. Else "" or nothing.
+--       3. Optionally the list, in JSON: the number of policy keys and records, then the commands.
+--       A command is its letter, the number of its parts and of its arguments, three values for each part, and the
+--       arguments. A part has the position of its key in KEYS, and its cost. Its third value is true in shadow mode;
+--       for "s" and "e" it is the position of a record to look at. Else it is false. Optional arguments are left out
+--       or false:
 --         t  permit id or "", whether it is new, us in which the units may be given back, record       takes units
+--         T                                                      like "t", for plain limits and costs above 0 only
 --         c                                                                 takes units, or charges them if denied
 --         p                                                                                                  looks
---         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, number of a record that
---            answers a denial from then on, for how many us, record                                     gives back
+--         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, position of a record
+--            that answers a denial from then on, for how many us, record                                     gives back
 --         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
 --         l  lease request, units owed, returned leases                                                     leases
 --         b  us                                                                                               blocks
 --         z                                                                                                 resets
---       A record is four arguments: its number, its ttl in us, the request, the hash of the limits. Numbers and
---       positions start at 1.
+--       A record is four arguments: its position in KEYS, its ttl in us, the request, the hash of the limits.
+--       Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order, those of the list last.
 --       A check of plain limits, a lease request and a look may begin with a note, which is a text: "!", the rest of
 --         the key's block in us, a space, and the choice of its last charge.
@@ -41,62 +48,21 @@
 --         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.
 --         From 3 on, three numbers follow the status: the instant of the answer (for 3 the end of the record), and the
 --         units and the remaining us of the permit, or 0.
---       If now is outside of a calendar window's boundaries, the script returns only now and changes nothing.
+--       If now is more than an hour from the second argument, the script returns only now and changes nothing.
 --
--- Each file names its inputs in its first statement, `local a, b = ...`, and its outputs in its last one. `npm run lua`
--- replaces each call of `link` by a file without these two statements, so the files share the variables themselves.
--- `linkAlgorithms` stands for all files in algorithms/ whose inputs are defined by then.
---
--- Defining functions takes a good part of a short call. So the script has levels: each runs the commands that it can,
--- and the next one is defined only if some are left. Most calls end with the first.
+-- Redis runs a script from its first line in each call, and defining a function takes as long as running it several
+-- times. So the script has two stages. Most calls end with the first, whose functions are all pasted in. The second has
+-- the other files, and defines each function on first use. `npm run lua` links them, as scripts/lua.mjs describes.
 
-local now, reply = link('prelude')
-link('short')
-local policy, isShort, list, listAt = link('arguments')
-
-if policy and isShort then
-  link('history')
-  link('leases')
-  link('short-lease')
+local now, reply, list = link('prelude')
+local expected = ARGV[2]
+if expected and expected ~= '' then
+  local ahead = expected - now / 1e6
+  if ahead > 3600 or ahead < -3600 then return { now } end
 end
-
-if list[listAt] and isShort and not policy then
-  link('short-lists')
+local nextKey, nextCommand = link('plain-checks')
+if nextKey or list and list[nextCommand] then
+  local runCommands = linkOthers()
+  runCommands()
 end
-
--- Functions, because each may have only 200 local variables.
-local function runGeneral()
-  link('algorithms')
-  linkAlgorithms()
-  link('policies')
-  local isInCalendar = link('plain-checks')
-  if not isInCalendar then return { now } end
-  if not (policy or list[listAt]) then return reply end
-  -- selene: allow(unused_variable)
-  local commons, publish, writeCommons = link('common-buckets')
-  if commons and not policy then
-    link('short-shares')
-  end
-
-  local function runCommands()
-    link('history')
-    link('leases')
-    link('entries')
-    linkAlgorithms()
-    link('extras')
-    link('changed-limits')
-    link('refunds')
-    link('any-state')
-    link('key-state')
-    link('records')
-    link('answers')
-    link('take')
-    link('reservations')
-    link('commands')
-  end
-  if policy or list[listAt] then runCommands() end
-  if commons then writeCommons() end
-  return reply
-end
-
-return (policy or list[listAt]) and runGeneral() or reply
+return reply

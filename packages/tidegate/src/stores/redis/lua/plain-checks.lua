@@ -1,118 +1,138 @@
--- The third level: plain checks of any policy. A state is { policy, key, limits, s, value, before }: s has the numbers
--- of all limits, those of limit i from policy.ats[i] on; `value` is the value in Redis, if there is any; `before` is an
--- instant that its expiry covers, or 0. The last level adds `extras` and `history`.
+-- The first stage: checks and takes of plain limits, as long as the values of their keys are missing or of the same
+-- limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
-local pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies,
-  runKeys, readPolicy = ...
+local pack, unpackNumbers, find, LARGEST, now, given, list, values, reply, filled, write = ...
 
--- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
-local MAX_NUMBERS = 7000
-
--- Reads the numbers of a state; nil if one of them is out of range.
-local function readNumbers(width, value, position, format)
-  if width > MAX_NUMBERS then return nil end
-  local numbers = { unpackNumbers(format or '<' .. string.rep('d', width), value, position) }
-  numbers[width + 1] = nil
-  for i = 1, width do
-    local number = numbers[i]
-    if not (number >= 0 and number < LARGEST) then return nil end
+-- Brings the limits of the policy at given[from] to now, and takes the cost from each that admits it, if `isTaking`.
+-- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
+-- admit; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
+-- a block, another choice or other limits, or if it is malformed.
+local function decideKey(from, value, cost, isTaking, isCheck)
+  local header, at, last = given[from], from + 3, from + given[from + 2]
+  local size, offset = value and #value, #header + 1
+  local new, isAdmitted, old, later = (not value or find(value, header, 1, true) == 1) and header, true, 0, now
+  while new and at < last do
+    forPlainKind(given[at], function(kind)
+      local limit = kind.create(unpack(given, at + 1))
+      local s = { 0, 0, 0 }
+      if value then
+        if size < offset + (8 * kind.width - 1) then new = nil return end
+        s[1], s[2], s[3] = unpackNumbers(kind.width == 2 and '<dd' or '<ddd', value, offset)
+        offset = offset + 8 * kind.width
+        if not (s[1] >= 0 and s[1] < LARGEST and s[2] >= 0 and s[2] < LARGEST) then new = nil return end
+        if kind.width == 3 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil return end
+        local ends = kind.unusedFrom(limit, s, 1)
+        if ends > old then old = ends end
+      end
+      kind.advance(limit, s, 1)
+      local us = kind.wait(limit, s, 1, cost)
+      if us > 0 then isAdmitted = false elseif isTaking then
+        kind.take(limit, s, 1, cost)
+      end
+      local ends = kind.unusedFrom(limit, s, 1)
+      if ends > later then later = ends end
+      new = pack(kind.width == 2 and '<c0dd' or '<c0ddd', new, s[1], s[2], s[3])
+      filled, at = filled + 1, at + (1 + kind.arity)
+      reply[filled] = isCheck and 2 * (s[1] - now) or s[1]
+      if not (isCheck and limit.part == 0) then
+        reply[filled + 1], filled = s[2], filled + (kind.width - 1)
+        if kind.width == 3 then reply[filled] = s[3] end
+      end
+    end)
   end
-  return numbers
-end
-
--- Reads the numbers of a value that begins with the header of its policy; else returns false.
-local function readUsual(policy, value)
-  return #value >= policy.length and find(value, policy.header, 1, true) == 1
-    and readNumbers(policy.width, value, policy.offset, policy.numbersFormat)
-end
-
-local function freshNumbers(policy) return { unpack(policy.zeros) } end
-
--- Returns the instant from which the numbers of a key are as if never used; 0 if no limit has one.
-local function unusedFrom(policy, s)
-  local longest, limits, kinds, ats = -now, policy.limits, policy.kinds, policy.ats
-  for i = 1, #limits do
-    local us = kinds[i].reset(limits[i], s, ats[i])
-    if us > longest and us ~= 0 then longest = us end
+  if new and value and size >= offset then
+    -- A history stays as it is. It begins with its end, see history.lua.
+    local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
+    new = ends and ends >= 0 and ends < LARGEST and new .. string.sub(value, offset)
+    if new and ends > old then old = ends end
+    if new and ends > later then later = ends end
   end
-  return now + longest
+  return new, isAdmitted, old, later
 end
 
--- Writes a key if it has changed. A new key that is still unused is not written, and a vacant one is deleted.
--- `head` replaces the header, `tail` follows the numbers, and both are of no use from `ends` on.
-local function writeState(state, head, tail, ends)
-  local policy, s, old = state.policy, state.s, state.value
-  local value, unused = pack(policy.format, policy.header, unpack(s)), unusedFrom(policy, s)
-  if head then value = head .. sub(value, policy.offset) end
-  if tail then value = value .. tail end
-  if unused < now then unused = now end
-  if ends < unused then ends = unused end
-  if ends == now and not old then return end
-  if value == policy.vacant then return call('DEL', state.key) end
-  if value ~= old then write(state.key, value, ends, state.before) end
-  for i = 1, policy.hasEntries and #state.limits or 0 do
-    local limit = state.limits[i]
-    -- A log or a set of permits without units is gone.
-    if s[policy.ats[i]] > 0 and limit.entries and (value ~= old or limit.renewed) then
-      call('PEXPIREAT', limit.entries, expiryText(unused))
+-- Runs the checks of one key, and writes it once. Returns false, and does nothing, for a lease request, or if
+-- decideKey() cannot read the value.
+local function checkKey(from, position, costs)
+  local stored, n, cost = values[position], 1, costs
+  local value, isWhole, isList, before, unused = stored, true, false, nil, nil
+  if costs ~= 1 then
+    local form = type(costs)
+    if form == 'string' then return false end
+    if form == 'table' then isList, cost = true, costs[1] end
+  end
+  while cost do
+    local start, isTaking = filled, cost > 0 and isWhole
+    local new, isAdmitted, old, later = decideKey(from, value, cost, isTaking, true)
+    if not new then
+      filled, value = start, nil
+      break
+    elseif isTaking and not isAdmitted and new ~= value then
+      -- One limit denies, and another one may have given its units: decide again, and take nothing.
+      filled, isWhole = start, false
+    else
+      if isAdmitted and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
+      if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
+      n, isWhole = n + 1, true
+      cost = isList and costs[n]
     end
   end
+  if value and value ~= stored then
+    write(KEYS[position], value, unused, before)
+  end
+  return value ~= nil
 end
 
--- Decides one check against all limits of a plain policy, all or nothing, and appends its answer to the reply.
--- Returns whether it was admitted.
-local function check(policy, s, cost, consume)
-  local limits, kinds, ats = policy.limits, policy.kinds, policy.ats
-  local admitted = true
-  for i = 1, #limits do
-    local limit, kind, at = limits[i], kinds[i], ats[i]
-    kind.advance(limit, s, at)
-    if admitted and kind.wait(limit, s, at, cost) > 0 then admitted = false end
-  end
-  admitted = admitted and consume
-  local taken = admitted and 1 or 0
-  for i = 1, #limits do
-    local limit, kind, at = limits[i], kinds[i], ats[i]
-    if admitted and cost > 0 then kind.take(limit, s, at, cost) end
+-- Takes the costs of the parts from index `first` to `last` of the list, if all are admitted. Returns whether they are.
+local function takeParts(first, last, starts)
+  local start, writes = filled, { nil, nil, nil, nil, nil, nil }
+  filled = filled + 1
+  reply[filled] = 1
+  for i = first, last, 3 do
     filled = filled + 1
-    reply[filled] = 2 * (s[at] - now) + taken
-    taken = 0
-    if limit.part ~= 0 then
-      for n = at + 1, at + kind.width - 1 do
-        filled = filled + 1
-        reply[filled] = s[n]
+    reply[filled] = 1
+    local new, isAdmitted, old, later = decideKey(starts[list[i]], values[list[i]], list[i + 1], true, false)
+    if not (new and isAdmitted) then
+      filled = start
+      break
+    end
+    writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, later, old
+  end
+  for i = first, filled > start and last or 0, 3 do
+    values[list[i]] = writes[i - first + 1]
+    write(KEYS[list[i]], writes[i - first + 1], writes[i - first + 2], writes[i - first + 3])
+  end
+  return filled > start
+end
+
+-- The position in KEYS of the first key whose commands have not run, or nil; and the index of the next command in
+-- the list.
+local nextKey, nextCommand = nil, 2
+do
+  -- By position in KEYS: the index of the key's policy in `given`.
+  local starts, from, position = list and list[2] == 'T' and {}, 1, 0
+  while given[from] and not nextKey do
+    local first = from + given[from + 2]
+    local last = first + given[from + 1] - 1
+    for at = first, last do
+      local costs = given[at]
+      position = position + 1
+      if starts then starts[position] = from end
+      if costs then
+        local isDone = checkKey(from, position, costs)
+        if not isDone then
+          nextKey = position
+          break
+        end
       end
     end
+    from = last + 1
   end
-  return admitted
+  while starts and not nextKey and list[nextCommand] == 'T' do
+    local last = nextCommand + 3 * list[nextCommand + 1]
+    local isTaken = takeParts(nextCommand + 3, last, starts)
+    if not isTaken then break end
+    nextCommand = last + 3
+  end
 end
 
--- Reads all policies before the first write, so that a call outside of a calendar window changes nothing. It returns
--- only now.
-local isInCalendar = true
-for i = 1, #policies do
-  policies[i].general = readPolicy(policies[i].rules, policies[i].capacities)
-  if not policies[i].general then isInCalendar = false end
-end
-
-if isInCalendar then
-  runKeys(function(policy, key, value, text)
-    policy = policy.general
-    local s = value and #value == policy.length and readUsual(policy, value)
-    if find(text, '^l') or value and not s then return false end
-    local before = s and unusedFrom(policy, s) or 0
-    s = s or freshNumbers(policy)
-    local state = { policy = policy, key = key, limits = policy.limits, s = s, value = value, before = before }
-    local isWritten = false
-    for peek, digits in string.gmatch(text, '(%??)(%d+)') do
-      local cost = tonumber(digits)
-      local isLook = peek ~= '' or cost == 0
-      check(policy, isLook and { unpack(s) } or s, cost, peek == '')
-      isWritten = isWritten or not isLook
-    end
-    if isWritten then writeState(state, nil, nil, 0) end
-    return true
-  end)
-end
-
-return isInCalendar, readNumbers, readUsual, freshNumbers, unusedFrom, writeState, check
+return nextKey, nextCommand

@@ -1,96 +1,50 @@
--- Reads policies of any limits.
+-- Reads the policies of a call, as the second stage needs them.
 
-local find, match, LARGEST, now, MAKE, KINDS, tokenBucket = ...
+local find, sub, given, kindOf, NO_EXTRAS = ...
 
-local WIDTHS = { tb = 2, fw = 2, cw = 3, sw = 3, sl = 3, cc = 4 }
+-- The format of the widest state: eight limits of four numbers.
+local DOUBLES = '<dddddddddddddddddddddddddddddddd'
 
-local function isRuleNumber(number) return number > 0 and number < LARGEST end
+-- By position in KEYS: the policy of each key.
+local policyOf = {}
 
--- Reads a limit from its rule, such as "tb,period,units" or "burst=fw,window". Returns nil for any other text: values
--- of other programs must not be misread. The kinds of later versions begin with their count of numbers: "3xy,…".
--- Such a kind needs no line here: it gets the first number of its rule as limit.window, and reads others from
--- limit.rule.
-local function limitOf(text, capacity)
-  local name, rule = nil, text
-  if find(text, '=', 1, true) then name, rule = match(text, '^([^=]*)=(.*)$') end
-  local limit
-  local kind, period, units = match(rule, '^([tl]b),(%d+),(%d+)$')
-  local window
-  if kind then
-    period, units = tonumber(period), tonumber(units)
-    if not (isRuleNumber(period) and isRuleNumber(units)) then return nil end
-    limit = tokenBucket(capacity, period, units)
-    limit.queues = kind == 'lb'
-  else
-    kind, window = match(rule, '^([fs][wl]),(%d+)$')
-    local grid
-    if not kind then kind, window, grid = match(rule, '^(fw),(%d+),(1)$') end
-    window = tonumber(window)
-    if kind and kind ~= 'fl' and isRuleNumber(window) then limit = { kind = kind, window = window, grid = grid and 1 }
-    elseif find(rule, '^cw,%l+,[%w/_+-]+$') then limit = { kind = 'cw' }
-    elseif rule == 'cc' then limit = { kind = rule }
-    else
-      local width
-      width, kind, window = match(rule, '^(%d%d?)(%l+),?(%d*)')
-      if not width then return nil end
-      limit = { width = tonumber(width), kind = MAKE[kind] and kind, window = tonumber(window) }
-    end
-  end
-  limit.capacity, limit.name, limit.rule = capacity, name, rule
-  limit.width = limit.width or WIDTHS[limit.kind]
-  return limit
-end
-
--- Sets the calendar window that contains now, from five instants that limit four windows. Returns false if there is
--- none.
-local function setWindow(limit, boundaries)
-  local start
-  for boundary in string.gmatch(boundaries, '%d+') do
-    local instant = tonumber(boundary)
-    if start and now >= start and now < instant then
-      limit.start, limit.finish = start, instant
-      return true
-    end
-    start = instant
-  end
-  return false
-end
-
--- Sets the refill, the weight and the guarantee of a fair share.
-local function setShare(limit, text)
-  local numbers = cjson.decode('[' .. text .. ']')
-  limit.units, limit.period, limit.weight = unpack(numbers)
-  limit.guaranteed = numbers[4] > 0 and { units = numbers[4], period = numbers[5] }
-end
-
--- Reads a policy from its texts in ARGV; nil if now is outside of its calendar windows.
-local function readPolicy(rules, capacities)
+-- Reads the policy at given[from], whose keys follow those of the policies before it. Its values begin with `header`,
+-- then follow `width` numbers in `format`: `length` bytes in all. `kinds`, `ats` and `marks` have, by limit, its kind
+-- and the indexes of its first number and of its mark. `shift` leads from a key's position to its checks in `given`.
+local function readPolicy(from)
+  local header, at, last, width = given[from], from + 3, from + given[from + 2], 0
+  local chosen, limits, kinds, ats, marks = find(header, '@', 1, true) or 0, { nil }, { nil }, { nil }, { nil }
+  local choice, rules = chosen > 0 and sub(header, 1, chosen - 1) or '', sub(header, chosen + 1, -2)
   local policy = {
-    rules = rules, header = rules .. '|', choice = '', blockUs = 0, limits = {}, kinds = {}, ats = {}, width = 0,
-    zeros = {},
+    header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks,
+    extras = choice == '' and NO_EXTRAS or { choice = choice, blockedUntil = 0, absentUntil = 0, isShared = true },
+    shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '',
   }
-  if find(rules, '@', 1, true) then policy.choice, policy.rules = match(rules, '^(.*)@(.*)$') end
-  if find(capacities, '!', 1, true) then
-    local own, blockUs = match(capacities, '^(.*)!(%d+)$')
-    capacities, policy.blockUs = own, tonumber(blockUs)
+  local i = 0
+  while at < last do
+    if given[at] == 'soft' then
+      limits[i].soft, at = true, at + 1
+    elseif given[at] == 'block' then
+      policy.blockUs, at = given[at + 1], at + 2
+    else
+      local kind = kindOf(given[at])
+      local limit = kind.create(unpack(given, at + 1, at + kind.arity))
+      if limit.kind == 'tb' then limit.isBucket = given[at] == 'tb' end
+      i, at = i + 1, at + 1 + kind.arity
+      limits[i], kinds[i], ats[i], marks[i] = limit, kind, width + 1, width + 1 + (kind.mark or 0)
+      width = width + kind.width
+      if limit.isBucket then policy.hasBucket = true end
+      if limit.kind == 'cc' then policy.hasPermits = true else policy.hasCounts = true end
+      if limit.suffix then policy.hasEntries, limit.__index = true, limit end
+    end
   end
-  local nextRule = string.gmatch(policy.rules, '[^;]+')
-  for text in string.gmatch(capacities, '[^;]+') do
-    local capacity, soft, rest = match(text, '^(%d+)(s?):?(.*)$')
-    local limit, i = limitOf(nextRule(), tonumber(capacity)), #policy.limits + 1
-    limit.soft = soft == 's'
-    if limit.kind == 'cw' and not setWindow(limit, rest) then return nil end
-    if limit.kind == 'cc' then limit.window = tonumber(rest) end
-    if limit.kind == 'fs' then setShare(limit, rest) end
-    policy.hasEntries = policy.hasEntries or limit.kind == 'sl' or limit.kind == 'cc'
-    policy.limits[i], policy.kinds[i], policy.ats[i] = limit, MAKE[limit.kind] and KINDS[limit.kind], policy.width + 1
-    policy.width = policy.width + limit.width
+  policy.width, policy.length, policy.format = width, #header + 8 * width, sub(DOUBLES, 1, width + 1)
+  if policy.hasPermits and choice == '' then
+    -- The value of a key after its last permit. A missing key is the same, and takes less time.
+    policy.vacant = header .. string.rep('\0', 8 * width)
   end
-  policy.offset, policy.length = #policy.header + 1, #policy.header + 8 * policy.width
-  local doubles = string.rep('d', policy.width)
-  policy.format, policy.numbersFormat = '<c' .. #policy.header .. doubles, '<' .. doubles
-  for i = 1, policy.width do policy.zeros[i] = 0 end
+  for _ = 1, given[from + 1] do policyOf[#policyOf + 1] = policy end
   return policy
 end
 
-return limitOf, readPolicy
+return policyOf, readPolicy

@@ -4,33 +4,19 @@
 -- instant of the answer, and the length of the parts. The request, and the hash of its limits. Then for each part: its
 -- Redis key, its rules, its cost, the count of the numbers of its answer, and these numbers.
 
-local now, reply, filled, pack, unpackNumbers, sub, call, ceil, LARGEST, EXPIRY_SLACK_MS, keyCount, DETAILS = ...
+local now, reply, filled, pack, unpackNumbers, sub, call, LARGEST, EXPIRY_SLACK_MS, values, DETAILS = ...
 
 local HEAD, PART, FLAGGED_PART = '<c1ddddss', '<Hc0sdH', '<Hc0sdHd'
 -- Bytes of a head without its texts.
 local HEAD_SIZE = 35
 
--- Formats of a part, by the count of its numbers.
-local PARTS = setmetatable({}, {
-  __index = function(formats, count)
-    formats[count] = PART .. string.rep('d', count)
-    return formats[count]
-  end,
-})
-
--- The values of records. They follow the policy keys in KEYS.
-local stored = {}
 -- The letters that this call has changed, by the number of their record. To copy a value would take longer.
 local changed = {}
 
-local function loadRecords(count)
-  if count > 0 then stored = call('MGET', unpack(KEYS, keyCount + 1, keyCount + count)) end
-end
-
--- Reads a record by its number. Returns its letter, its end, its ttl, its instant, the positions of its parts and after
--- them, its request and its hash; nil if it has expired or is malformed.
+-- Reads a record by its number, which is its position in KEYS. Returns its letter, its end, its ttl, its instant, the
+-- positions of its parts and after them, its request and its hash; nil if it has expired or is malformed.
 local function readRecord(number)
-  local value = stored[number]
+  local value = values[number]
   if not value or #value < HEAD_SIZE then return nil end
   local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, HEAD, value)
   if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
@@ -46,36 +32,28 @@ end
 -- Returns the stored form of a part whose answer is in the reply from `first` on.
 local function partText(state, cost, first)
   local key, count = state.key, filled - first + 1
-  return pack(PARTS[count], #key, key, state.policy.rules, cost, count, unpack(reply, first, filled))
-end
-
--- Times to live as text, by their microseconds. Most records of a call have the same.
-local ttls = {}
-
-local function ttlOf(us)
-  if not ttls[us] then ttls[us] = string.format('%.0f', ceil(us / 1000) + EXPIRY_SLACK_MS) end
-  return ttls[us]
+  return pack(PART .. string.rep('d', count), #key, key, state.policy.rules, cost, count, unpack(reply, first, filled))
 end
 
 local function writeRecord(number, status, ttlUs, asked, hash, parts)
   local value = pack(HEAD, status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-  stored[number], changed[number] = value, nil
-  call('SET', KEYS[keyCount + number], value, 'PX', ttlOf(ttlUs))
+  values[number], changed[number] = value, nil
+  call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + EXPIRY_SLACK_MS))
 end
 
 -- Changes the status of a record, and its end if there is one.
 local function changeRecord(number, status, ends)
-  local key = KEYS[keyCount + number]
+  local key = KEYS[number]
   changed[number] = status
   if not ends then return call('SETRANGE', key, '0', status) end
-  stored[number] = status .. pack('<d', ends) .. sub(stored[number], 10)
-  call('SET', key, stored[number], 'PX', ttlOf(ends - now))
+  values[number] = status .. pack('<d', ends) .. sub(values[number], 10)
+  call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + EXPIRY_SLACK_MS))
 end
 
 -- Reads the part of a record at a position. Returns the position of the next part, the Redis key, the rules, the cost,
 -- the flags of the answer, and the position of its numbers, which begin with the flags.
 local function readPart(number, position)
-  local key, rules, cost, count, flags, after = unpackNumbers(FLAGGED_PART, stored[number], position)
+  local key, rules, cost, count, flags, after = unpackNumbers(FLAGGED_PART, values[number], position)
   return after + 8 * count - 8, key, rules, cost, flags, after - 8
 end
 
@@ -83,13 +61,13 @@ end
 local function repeatNumbers(number, from, to)
   for position = from, to - 8, 8 do
     filled = filled + 1
-    reply[filled] = unpackNumbers('<d', stored[number], position)
+    reply[filled] = unpackNumbers('<d', values[number], position)
   end
 end
 
 -- Returns the receipt in the answer for a part of the same rules, as giveBack() takes it.
 local function receiptOf(policy, cost, number, flags, from)
-  local value, marks, lacking = stored[number], { 0 }, flags % (2 * DETAILS) >= DETAILS and {}
+  local value, marks, lacking = values[number], { 0 }, flags % (2 * DETAILS) >= DETAILS and {}
   for i = 1, #policy.limits do
     if lacking then
       local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
@@ -101,4 +79,4 @@ local function receiptOf(policy, cost, number, flags, from)
   return marks, lacking
 end
 
-return loadRecords, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf
+return readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf

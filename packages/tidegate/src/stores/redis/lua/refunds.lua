@@ -1,7 +1,7 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
 
-local max, pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState, headOf = ...
+local max, pack, sub, now, readNumbers = ...
 
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
@@ -55,6 +55,12 @@ local function addRefund(refunds, place, size)
   table.remove(sizes, nearest)
 end
 
+-- Returns an id of eight characters for the rules of a policy.
+local function idOf(policy)
+  policy.id = policy.id or sub(redis.sha1hex(policy.rules), 1, 8)
+  return policy.id
+end
+
 -- Reads the refunds of a key by limit. Stored are the id of the rules, then for each limit the sum of old refunds, the
 -- number of separate ones, and the place and size of each. A limit without readable refunds gets none. Under other
 -- rules each limit gets the largest sum; carry() in memory/key-histories.ts says why.
@@ -89,58 +95,4 @@ local function refundsText(list, policy)
   return isAny and pack('<c8' .. string.rep('d', #numbers), idOf(policy), unpack(numbers)) or ''
 end
 
--- Reads the history that follows the numbers of a state at `position`, unless it has ended. Returns its end, or 0.
-local function loadHistory(state, position)
-  local ends, resetAt, from, to = readHistory(state.value, position)
-  if not ends then return 0 end
-  if ends <= now then
-    -- It stays as it is, as on the short paths: the clock may step back.
-    state.ended = sub(state.value, position)
-    return ends
-  end
-  local demands = from < to and sub(state.value, from, to - 1) or ''
-  -- The refunds stay a text until historyOf() is called.
-  local refunds = to <= #state.value and sub(state.value, to)
-  state.history = { ends = ends, resetAt = resetAt, demands = demands, refunds = refunds }
-  return ends
-end
-
--- Returns the history of a key, to change it. If there is none, creates one, or returns nil if `isOptional`.
-local function historyOf(state, isOptional)
-  local history = state.history
-  if history then
-    if history.refunds and type(history.refunds) == 'string' then
-      history.refunds = readRefunds(state, history.refunds)
-    end
-  elseif not isOptional then
-    history = { ends = 0, resetAt = 0, demands = '', refunds = false }
-    state.history = history
-  end
-  return history
-end
-
--- Returns the refunds of a key by limit, to change them.
-local function refundsOf(state)
-  local history = historyOf(state)
-  if not history.refunds then
-    history.refunds = {}
-    for i = 1, #state.limits do history.refunds[i] = createRefunds() end
-  end
-  return history.refunds
-end
-
--- Writes a key, with the changes to its history.
-local function writeAll(state)
-  local history, ends = state.history, 0
-  local tail = not history and state.ended
-  if history and now < history.ends then
-    local refunds = history.refunds or ''
-    if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, state.policy) end
-    tail, ends = historyText(history.ends, history.resetAt, history.demands, refunds), history.ends
-  end
-  if state.extras == state.policy.extras then return writeState(state, nil, tail, ends) end
-  local head, headEnds = headOf(state)
-  writeState(state, head, tail, head and max(ends, headEnds) or ends)
-end
-
-return placeOf, placeTaken, instantOf, addRefund, loadHistory, historyOf, refundsOf, writeAll
+return createRefunds, placeOf, placeTaken, instantOf, addRefund, readRefunds, refundsText

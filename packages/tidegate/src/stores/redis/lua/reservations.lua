@@ -1,6 +1,6 @@
 -- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
 
-local now, list, KINDS, absentOf, releaseAbsent, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN,
+local now, list, kindOf, absentOf, releaseAbsent, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN,
   HOLDS, charge, giveBack, keepRefunds, findPermit, changePermit, readRecord, changeRecord, readPart, receiptOf,
   answerStanding = ...
 
@@ -36,7 +36,7 @@ local function settlePart(i, number, at, _, rules, cost, flags, from)
   local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
   if not layout then return end
   local marks, lacking = receiptOf(layout, cost, number, flags, from)
-  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, marks, lacking) end
+  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.policy, cost, marks, lacking) end
   giveBack(state, cost - actual, at, marks, lacking)
 end
 
@@ -47,7 +47,7 @@ local function holds(state, permit)
   for _, count in ipairs((absentOf(state))) do
     if count.limit.kind == 'cc' then
       -- Kvrocks may refuse this Redis key, see releaseAbsent().
-      local isRead, units, ends = pcall(KINDS.cc.find, count.limit, count.s, 1, permit)
+      local isRead, units, ends = pcall(kindOf('cc').find, count.limit, count.s, 1, permit)
       if isRead and units and ends > now then return true end
     end
   end

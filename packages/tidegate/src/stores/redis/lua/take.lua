@@ -62,9 +62,6 @@ local function peekAll(first, last)
   return longest, delays
 end
 
--- The stored forms of the parts of a take.
-local texts = {}
-
 -- Takes the costs of all parts, or none. The arguments from `number` on are those of its record. Without a record,
 -- returns the longest wait.
 local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
@@ -72,7 +69,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
   permit = permit ~= '' and permit
   if permit and not isFresh and answerHeld(first, last, permit) then return end
   local longest, delays = peekAll(first, last)
-  local count = 0
+  local count, texts, parts = 0, number and first < last and {}, nil
   push(longest == 0 and 1 or 0)
   for i = first, last, 3 do
     count = count + 1
@@ -88,12 +85,12 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     else
       append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs)
     end
-    if number then texts[count] = partText(state, cost, from) end
+    if number then parts = partText(state, cost, from) end
+    if texts then texts[count] = parts end
   end
   if not number then return longest end
   if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), DENIAL_US) end
-  local parts = count == 1 and texts[1] or table.concat(texts, '', 1, count)
-  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, parts)
+  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, texts and table.concat(texts) or parts)
 end
 
 -- Like take(). If that denies, drops its answer, and charges the costs as a debt.

@@ -1,0 +1,77 @@
+// Writes a policy in the form that lua/main.lua documents. Each number is a value of JSON, which Redis reads in C.
+// To parse the rules in Lua would take longer than the check.
+
+import { type CompiledLimit, hasEntries } from "../../algorithms/dispatch.ts";
+import { idsOf } from "../../algorithms/limit-base.ts";
+import type { Policy } from "../../policy/policy.ts";
+
+/** The boundaries of calendar windows are chosen for a whole hour. */
+export const HOUR_US = 3_600_000_000;
+
+export interface PolicyText {
+  /** The hour since the epoch for which it was written. */
+  readonly hour: number;
+  /** The JSON before and after the number of its keys. */
+  readonly before: string;
+  readonly after: string;
+  /** What its logs and permits append to the Redis key of a policy key. */
+  readonly suffixes: readonly string[];
+  readonly hasCalendar: boolean;
+}
+
+export function writePolicy(policy: Policy, hour: number): PolicyText {
+  const { limits, blockUs } = policy;
+  const ids = idsOf(limits);
+  const values: unknown[] = [];
+  const suffixes: string[] = [];
+  for (const [index, limit] of limits.entries()) {
+    values.push(...valuesOf(limit, hour * HOUR_US));
+    if (hasEntries(limit)) {
+      suffixes.push(`:${ids[index]}`);
+      values.push(suffixes.at(-1));
+    }
+    if (limit.soft) values.push("soft");
+  }
+  if (blockUs > 0) values.push("block", blockUs);
+  return {
+    hour,
+    before: `${JSON.stringify(`${headerOf(policy)}|`)},`,
+    after: `,${JSON.stringify([3 + values.length, ...values]).slice(1, -1)}`,
+    suffixes,
+    hasCalendar: limits.some(({ algorithm }) => algorithm === "calendar-window"),
+  };
+}
+
+/** Returns the kind of a limit, its capacity, and the other arguments of the kind's `create`. */
+function valuesOf(limit: CompiledLimit, nowUs: number): unknown[] {
+  const kind = limit.rule.slice(0, 2);
+  switch (limit.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      return [kind, limit.limit, limit.periodUs, limit.units];
+    case "fixed-window":
+      return [kind, limit.limit, limit.windowUs, limit.gridUs === 1 && 1];
+    case "calendar-window": {
+      // The two windows that meet at the nearest boundary. They reach half a window beyond now, in both directions.
+      const boundaries = [...limit.calendar.boundariesAround(nowUs)];
+      const first = nowUs - boundaries[1]! < boundaries[2]! - nowUs ? 0 : 1;
+      return [kind, limit.limit, ...boundaries.slice(first, first + 3).map((us) => us / 1e6)];
+    }
+    case "fair-share": {
+      const { units, periodUs, weight, guaranteed } = limit;
+      return ["fs", limit.limit, units, periodUs, weight, guaranteed.units, guaranteed.periodUs];
+    }
+    default:
+      return [kind, limit.limit, limit.windowUs];
+  }
+}
+
+/** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */
+function headerOf({ choice, rules }: Policy): string {
+  if (choice === "") return rules;
+  return `${choice.replace(/[^\w"{}[\]:./-]/g, percentOf)}@${rules}`;
+}
+
+function percentOf(character: string): string {
+  return `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+}

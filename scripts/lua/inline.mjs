@@ -1,0 +1,127 @@
+// Links the first stage of the Redis script, which defines no function and next to no table: in Redis' Lua, each costs
+// as much as a tenth of a check. So each algorithm has one source, and is still as fast as code written for it alone.
+//
+// - A call that stands on a line of its own is replaced by the body of its function.
+// - `forPlainKind(name, function(kind) … end)` becomes a branch for each plain kind. In each, the calls of its members
+//   are replaced by their bodies, and the tables `limit` and `s` by a variable for each field.
+
+import { functionAt, functionsOf, namesIn, replaceNames } from "./module.mjs";
+
+const CALLS = /^ *(?:local ([\w, ]+) = )?([\w.]+)\((.*)\)$/gm;
+const FOR_KINDS = /^( *)forPlainKind\((.*), function\(kind\)\n([\s\S]*?)\n\1end\)$/m;
+/** The order of the branches: the most frequent kind first. */
+const ORDER = ["'tb'", "'sw'", "'fw'"];
+
+/** Returns `code` with the bodies of the functions of `modules` in place of their calls. */
+export function inlineCalls(code, modules) {
+  const functions = new Map(modules.flatMap(functionsOf).map((one) => [one.name, one]));
+  const kinds = modules
+    .filter(({ body }) => body.includes("isPlain = true"))
+    .map(({ body }) => readKind(body, functions))
+    .sort((a, b) => ORDER.toReversed().indexOf(b.name) - ORDER.toReversed().indexOf(a.name));
+  return inlineAll(code, functions).replaceAll(
+    new RegExp(FOR_KINDS, "gm"),
+    (_all, _indent, name, body) => {
+      const branches = kinds.map((kind) => `if ${testOf(kind)} then\n${branchOf(kind, body)}`);
+      return `local kind = ${name}\n${branches.join("\nelse")}\nelse error(kind) end`;
+    },
+  );
+}
+
+/** A leaky bucket has the arithmetic of a token bucket. */
+const testOf = ({ name }) => (name === "'tb'" ? "kind == 'tb' or kind == 'lb'" : `kind == ${name}`);
+
+function inlineAll(code, functions) {
+  return code.replaceAll(CALLS, (line, results, name, args) => {
+    const found = functions.get(name);
+    return found === undefined
+      ? line
+      : inlineAll(inline(found, args.split(", "), results), functions);
+  });
+}
+
+/** Returns the body of a function as a block. `repeat … until true` lets `break` take the place of `return`. */
+function inline({ parameters, body }, args, results) {
+  const own = body.replace(FOR_KINDS, "");
+  if (/^( *)(while|for) .*\bdo(\n\1 .*)*?(\n\1 )?.*\breturn\b/m.test(own))
+    throw new Error(`a function that returns from a loop cannot be inlined:\n${body}`);
+  const declared = [...body.matchAll(/\b(?:local|for) ([\w, ]+)/g)].flatMap(([, list]) =>
+    namesIn(list),
+  );
+  const names = namesIn(parameters).map((name, at) => [name, args[at]]);
+  // A variable or a literal takes the place of its parameter, unless the body has another variable of that name.
+  const isDirect = ([, arg]) =>
+    /^\w+$/.test(arg) && ![...declared, ...namesIn(parameters)].includes(arg);
+  const bound = names.filter((pair) => !isDirect(pair) && pair[0] !== "_" && pair[0] !== pair[1]);
+  const isHidden = namesIn(results).some((name) => [...declared, ...names.flat()].includes(name));
+  const targets = namesIn(results).map((name) => (isHidden ? `${name}_` : name));
+  const block = replaceNames(body, new Map(names.filter(isDirect))).replaceAll(
+    new RegExp(`${FOR_KINDS.source}|\\breturn\\b(.*?)(?= end$|$)`, "gm"),
+    (all, _indent, _name, _body, value, at, whole) => {
+      if (value === undefined) return all;
+      const isLast = at + all.length === whole.length;
+      return `${targets.length > 0 ? `${targets} =${value}` : ""}${isLast ? "" : " break"}`;
+    },
+  );
+  return [
+    targets.length > 0 && `local ${targets}`,
+    "repeat",
+    bound.length > 0 && `local ${bound.map(([name]) => name)} = ${bound.map(([, arg]) => arg)}`,
+    block,
+    "until true",
+    isHidden && `local ${results} = ${targets}`,
+  ]
+    .filter(Boolean)
+    .join("\n");
+}
+
+/** Reads the table of a kind: its name, its numbers and its functions. */
+function readKind(body, functions) {
+  const members = new Map();
+  const numbers = new Map();
+  for (const { index, 1: member, 2: value } of body.matchAll(/^ {4}(\w+) = (\w+)/gm)) {
+    if (/^\d/.test(value)) numbers.set(member, value);
+    else
+      members.set(
+        `kind.${member}`,
+        functions.get(value) ?? (value === "function" && functionAt(body, index)),
+      );
+  }
+  return { name: /kind = ('\w+')/.exec(body)[1], numbers, members };
+}
+
+/** Returns the body of forPlainKind() for one kind. */
+function branchOf({ numbers, members }, body) {
+  const create = members.get("kind.create");
+  const [, before, table] = /^([\s\S]*)return \{(.*)\}$/.exec(create.body);
+  const fields = [...table.matchAll(/(\w+) = \1\b/g)].map(([, name]) => name);
+  const variables = new Map(
+    [...namesIn(create.parameters), ...fields].map((name) => [name, `limit_${name}`]),
+  );
+  const args = namesIn(create.parameters).map((_, index) => `given[at + ${index + 1}]`);
+  const parameters = replaceNames(`local ${create.parameters}`, variables);
+  const created = `${parameters} = ${args}\n${replaceNames(before, variables)}`;
+  // The loop around the branch ends by itself after a `return`.
+  const block = body
+    .replaceAll(/\breturn\b/g, "break")
+    .replace(/^ *local limit = kind\.create.*/m, created)
+    .replaceAll(CALLS, (line, results, name, args) => {
+      if (!name.startsWith("kind.")) return line;
+      const { parameters, body } = members.get(name);
+      const fixed = body.replaceAll(
+        /s\[at(?: \+ (\d))?\]/g,
+        (_all, more = 0) => `s[${1 + Number(more)}]`,
+      );
+      return inline(
+        { parameters, body: fixed },
+        args.replace("s, 1", "s, at").split(", "),
+        results,
+      );
+    });
+  return block
+    .replace(/local s = \{(.*)\}/, "local s1, s2, s3 =$1")
+    .replaceAll(/\bs\[(\d)\]/g, "s$1")
+    .replaceAll(/\blimit\.(\w+)/g, (_all, name) => variables.get(name) ?? "nil")
+    .replaceAll(/\bkind\.(\w+)/g, (_all, name) => numbers.get(name))
+    .replaceAll(/\b(\d|nil) == (\d)\b/g, (_all, a, b) => a === b);
+}

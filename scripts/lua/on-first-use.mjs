@@ -1,0 +1,72 @@
+// Links files so that each of their functions is defined on first use. A call of the Redis script needs a quarter of
+// them, and to define all would take most of its time.
+//
+// The functions become the elements of a table `F`, whose metatable defines a missing one. That also spares Lua 5.1 a
+// search: a function that captures a variable of the running function looks through all variables captured before.
+
+import { functionsOf, namesIn, replaceNames, withoutFunctions } from "./module.mjs";
+
+/** Lua refuses a function that captures more variables. */
+const MAX_VARIABLES = 60;
+
+/**
+ * Returns the code of `modules`, with a variable for the function `entry`.
+ * @param earlier the modules that are linked already, without their functions.
+ */
+export function defineOnFirstUse(modules, earlier, entry) {
+  const exported = earlier
+    .flatMap(functionsOf)
+    .filter(({ module, name }) => module.outputs.includes(name));
+  const functions = [...exported, ...modules.flatMap(functionsOf)];
+  const elements = new Map(functions.map(({ name }, index) => [name, `F[${index + 1}]`]));
+  const visibleIn = ({ inputs, locals }) => {
+    return new Map(
+      [...elements].filter(([name]) => inputs.includes(name) || locals.includes(name)),
+    );
+  };
+  const definitions = functions.map(({ module, parameters, body }) => {
+    return replaceNames(`f = function(${parameters})\n${body}\nend`, visibleIn(module));
+  });
+  const variables = [];
+  const assignments = modules.flatMap((module) => {
+    return statementsOf(module).flatMap(([, names, value]) => {
+      variables.push(...namesIn(names));
+      return value === undefined ? [] : `${names} = ${replaceNames(value, visibleIn(module))}`;
+    });
+  });
+  const captured = new Set([...variables, ...modules.flatMap(({ inputs }) => inputs)]);
+  if (
+    [...captured].filter((name) => !elements.has(name) && /[a-z]/.test(name)).length >=
+    MAX_VARIABLES
+  )
+    throw new Error(`the Lua files share more than ${MAX_VARIABLES} variables`);
+  return [
+    `local ${variables.join(", ")}`,
+    `local F = { ${functions.map(() => "nil")} }`,
+    "setmetatable(F, { __index = function(_, n)\nlocal f",
+    search(definitions, 0, definitions.length),
+    "F[n] = f\nreturn f\nend })",
+    ...assignments,
+    `local ${entry} = ${elements.get(entry)}`,
+  ].join("\n");
+}
+
+/** Returns the declarations of a module's variables: [line, names, value]. */
+function statementsOf(module) {
+  return withoutFunctions(module)
+    .split("\n")
+    .filter((line) => line !== "")
+    .map((line) => {
+      const found = /^local ([\w, ]+?)(?: = (.+))?$/.exec(line);
+      if (found === null)
+        throw new Error(`${module.path}: neither a function nor a variable: ${line}`);
+      return found;
+    });
+}
+
+/** Returns a binary search for the definition of function `n`. */
+function search(definitions, from, to) {
+  if (to - from === 1) return definitions[from];
+  const middle = (from + to) >> 1;
+  return `if n <= ${middle} then ${search(definitions, from, middle)} else ${search(definitions, middle, to)} end`;
+}

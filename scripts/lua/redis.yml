@@ -1,0 +1,11 @@
+# The globals of a script in Redis, and the names that scripts/lua.mjs replaces.
+base: lua51
+globals:
+  ARGV: { any: true }
+  KEYS: { any: true }
+  cjson: { any: true }
+  redis: { any: true }
+  struct: { any: true }
+  link: { args: [{ type: string }] }
+  linkOthers: { args: [] }
+  forPlainKind: { args: [{ type: string }, { type: function }] }
