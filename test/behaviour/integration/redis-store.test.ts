@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { Cluster } from "ioredis";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
@@ -261,6 +262,22 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     await limiter.close();
   });
 
+  test("the calls of a turn reach each node in one write", async (t) => {
+    const client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
+    t.after(() => client.disconnect());
+    const limiter = createLimiter({ store: bareStore(redisStore({ client })), policies });
+    const requests = Array.from({ length: 60 }, (_, key) => ({ policy: "api", key: `w${key}` }));
+    // The first calls connect, and load the script.
+    await limiter.checkAll(requests);
+    const spies = client.nodes("master").map(({ stream }) => {
+      return [t.mock.method(stream, "_write"), t.mock.method(stream, "_writev" as "_write")];
+    });
+    await limiter.checkAll(requests);
+    const writes = spies.map(([one, many]) => one!.mock.callCount() + many!.mock.callCount());
+    assert.deepEqual(writes, [1, 1, 1]);
+    await limiter.close();
+  });
+
   test("an id used by another request in one slot is refused, and other slots are refunded", async () => {
     const limiter = createLimiter({ store: bareStore(redisStore({ url: cluster.url })), policies });
     const request = (key: string) => ({ policy: "api", key, cost: 40 });
@@ -335,7 +352,8 @@ test("rediss:// speaks TLS and checks the certificate", { skip: withoutRedis }, 
     args: ["--tls-port", String(tlsPort), ...tls, "--tls-auth-clients", "no"],
   });
   const source = `
-    import { createLimiter, fixedWindow } from "tidegate";
+    import { Cluster } from "ioredis";
+import { createLimiter, fixedWindow } from "tidegate";
     import { redisStore } from "tidegate/redis";
     const store = redisStore({ url: "rediss://localhost:${tlsPort}" });
     const policies = {

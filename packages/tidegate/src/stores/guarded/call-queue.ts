@@ -100,7 +100,8 @@ export class CallQueue implements Load {
     const line = kind.lineOf?.(request) ?? "check";
     if (names === undefined || this.#joinBurst(line, names)) {
       const answer = kind.send(request);
-      return this.#count(new PendingCall(deadline, kind, request, this), weight).wait(answer);
+      this.#inFlight += weight;
+      return new PendingCall(deadline, kind, request, this).wait(answer, weight);
     }
     const call = new PendingCall(deadline, kind, request, this);
     const count = this.#waiting.push({ call, kind, weight, line, names } as Waiting);
@@ -150,19 +151,17 @@ export class CallQueue implements Load {
       try {
         const known = kind.known?.(call.request);
         if (known !== undefined) call.answerAlone(known);
-        else this.#count(call, weight).wait(kind.send(call.request));
+        else {
+          const answer = kind.send(call.request);
+          this.#inFlight += weight;
+          call.wait(answer, weight);
+        }
       } catch (error) {
         call.reject(error);
       }
     }
     this.#waiting.splice(0, sent);
     this.#isBurstOver = this.isFull;
-  }
-
-  #count<Call extends { weight: number }>(call: Call, weight: number): Call {
-    call.weight = weight;
-    this.#inFlight += weight;
-    return call;
   }
 
   /**

@@ -80,6 +80,8 @@ export class Deadline {
   readonly #ms: number;
   readonly #timing: DeadlineOptions;
   #turn: TurnCalls | undefined;
+  /** Whether the first connection may still be under way. */
+  #isFirst = true;
 
   constructor(ms: number, timing: DeadlineOptions, counter?: ResultCounter) {
     this.#ms = ms;
@@ -97,7 +99,7 @@ export class Deadline {
   }
 
   #begin(): TurnCalls {
-    const { clock, scheduler, store } = this.#timing;
+    const { clock, scheduler } = this.#timing;
     const turn: TurnCalls = {
       startedAt: clock.now(),
       generation: this.counter === undefined ? 0 : this.counter.generation,
@@ -108,21 +110,22 @@ export class Deadline {
       age: 0,
     };
     this.#turn = turn;
-    const connect = () => {
-      return store
-        .connecting?.()
-        ?.catch((error: Error) => this.counter?.unreachable(error.message));
-    };
-    const first = connect();
+    // The first connection may fail before this turn has ended.
+    const first = this.#isFirst ? this.#connecting() : undefined;
     // The store receives the calls at the end of the turn, so their time begins then, however long the turn was.
     scheduler.afterTurn(async () => {
       this.#turn = undefined;
-      // The connection may have been closed in this turn.
-      const connected = first ?? connect();
-      if (connected !== undefined) await connected;
+      const connecting = first ?? this.#connecting();
+      if (connecting !== undefined) await connecting;
+      this.#isFirst = false;
       if (turn.pending > 0) this.#startTimer(turn);
     });
     return turn;
+  }
+
+  #connecting(): Promise<void> | undefined {
+    const pending = this.#timing.store.connecting?.();
+    return pending?.catch((error: Error) => this.counter?.unreachable(error.message));
   }
 
   #startTimer(turn: TurnCalls, passed = 1): void {
@@ -165,7 +168,7 @@ export class PendingCall<Request, Answer> {
   /** Whether the call has been answered or rejected. */
   isOver: boolean;
   /** Its part of the load; 0 until a queue sends it. */
-  weight = 0;
+  #weight = 0;
   readonly #kind: CallKind<Request, Answer>;
   readonly #deadline: Deadline;
   readonly #turn: TurnCalls;
@@ -196,7 +199,8 @@ export class PendingCall<Request, Answer> {
   }
 
   /** Passes on the result of the store, and returns `this.answer`. */
-  wait(answer: Answer | Thenable<Answer>): Promise<Answer> {
+  wait(answer: Answer | Thenable<Answer>, weight = 0): Promise<Answer> {
+    this.#weight = weight;
     const isLater = (answer as Partial<Thenable<Answer>>).then !== undefined;
     const later = isLater ? (answer as Thenable<Answer>) : Promise.resolve(answer);
     later.then(
@@ -214,7 +218,6 @@ export class PendingCall<Request, Answer> {
       return;
     }
     this.#end(true);
-    this.#count(undefined);
     this.#kind.arrived?.(this.request, answer, this.#turn.startedAt);
     this.#resolve(answer);
   }
@@ -226,7 +229,6 @@ export class PendingCall<Request, Answer> {
       this.giveUp(error);
     } else if (!this.isOver) {
       this.#end(true);
-      this.#count(undefined);
       this.#reject(error);
     }
   }
@@ -244,7 +246,7 @@ export class PendingCall<Request, Answer> {
   giveUp(error: Error, isShed = this.#load?.busyAnswers !== this.#busyAnswers): void {
     if (this.isOver) return;
     this.#end(false);
-    if (!isShed) this.#count(error);
+    if (!isShed) this.#countFailure(error);
     try {
       this.#resolve(this.#kind.fallback(this.request, isShed ? this.#load!.shed() : error));
     } catch (failure) {
@@ -252,6 +254,7 @@ export class PendingCall<Request, Answer> {
     }
   }
 
+  /** @param isAnswered whether the store answered, even with an error about the request. */
   #end(isAnswered: boolean): void {
     const turn = this.#turn;
     this.isOver = true;
@@ -261,18 +264,17 @@ export class PendingCall<Request, Answer> {
       turn.cancelTimer?.();
       turn.calls.length = 0;
     }
-    if (this.weight > 0) this.#load!.ended(this.weight, isAnswered);
+    if (this.#weight > 0) this.#load!.ended(this.#weight, isAnswered);
+    if (!isAnswered || turn.isCounted) return;
+    turn.isCounted = true;
+    this.#deadline.counter?.succeeded(turn.generation, turn.startedAt);
   }
 
-  /** @param error undefined if the store answered, even with an error about the request. */
-  #count(error: Error | undefined): void {
-    const turn = this.#turn;
-    const deadline = this.#deadline;
-    if (error !== undefined) deadline.counter?.report(error, false);
-    if (turn.isCounted) return;
-    turn.isCounted = true;
-    if (error === undefined) deadline.counter?.succeeded(turn.generation, turn.startedAt);
-    else deadline.counter?.failed(turn.generation, error.message);
+  #countFailure(error: Error): void {
+    const { counter } = this.#deadline;
+    counter?.report(error, false);
+    if (!this.#turn.isCounted) counter?.failed(this.#turn.generation, error.message);
+    this.#turn.isCounted = true;
   }
 }
 

@@ -108,7 +108,8 @@ export class GuardedStore implements Store {
   ): Decision | Promise<Decision> {
     const circuit = this.#circuits.of(policy, key);
     const check = { policy, key, cost, consume, circuit };
-    const known = this.#decideKnown(check, circuit.state !== "closed");
+    const away = circuit.state !== "closed";
+    const known = away || !this.#denials.isEmpty ? this.#decideKnown(check, away) : undefined;
     if (known !== undefined) return known;
     return circuit.queue.add(circuit.deadline, this.#checks, check, policy.plain ? 1 : HEAVY);
   }

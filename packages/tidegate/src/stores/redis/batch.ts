@@ -29,6 +29,8 @@ interface KeyCommands {
   readonly name: string;
   /** Its plain checks, or one short lease request. Empty if it is listed. */
   own: Pending[];
+  /** These as the script reads them, with commas between them. */
+  text: string;
   /** Position in KEYS. */
   position: number;
   /** Whether its commands are in the list of the call. */
@@ -84,6 +86,10 @@ export class ScriptBatch {
     // An empty list would reserve room for 17 commands with its first one.
     if (own.length === 0) commands.own = [pending];
     else own.push(pending);
+    if (pending.command !== undefined)
+      commands.text = `"${leaseText(pending.command as LeaseCommand)}"`;
+    else
+      commands.text += `${commands.text === "" ? "" : ","}${pending.consume ? pending.cost : -1}`;
     this.#all.push(pending);
     this.size += 1;
     return true;
@@ -124,7 +130,7 @@ export class ScriptBatch {
     let commands = own?.keys.get(key);
     if (commands === undefined) {
       const name = this.#nameOf(policy.name, key);
-      commands = { name, own: NONE, position: 0, isListed: false };
+      commands = { name, own: NONE, text: "", position: 0, isListed: false };
       if (own === undefined) {
         own = { policy, keys: new Map() };
         // The common bucket comes first, because a proxy chooses the server by the first key.
@@ -160,7 +166,9 @@ export class ScriptBatch {
       if (text.hasCalendar) expected = String(Math.floor(nowUs / 1e6));
       policies += `${policies === "" ? "[" : ","}${text.before}${own.size}${text.after}`;
       for (const commands of own.values()) {
-        policies += `,${textOf(commands.own)}`;
+        const count = commands.own.length;
+        policies +=
+          count === 0 ? ",false" : count === 1 ? `,${commands.text}` : `,[${commands.text}]`;
         if (commands.isListed)
           for (const suffix of text.suffixes) keys.push(commands.name + suffix);
       }
@@ -258,16 +266,6 @@ export class ScriptBatch {
 function partsFor(policy: Policy, key: string, pending: Pending): readonly Part[] {
   const { command } = pending;
   return command === undefined ? [{ policy, key, cost: pending.cost }] : partsOf(command);
-}
-
-/** Returns the plain checks or the lease request of a key as the script reads them. */
-function textOf(own: readonly Pending[]): string {
-  let costs = "";
-  for (const pending of own) {
-    if (pending.command !== undefined) return `"${leaseText(pending.command as LeaseCommand)}"`;
-    costs += `${costs === "" ? "" : ","}${pending.consume ? pending.cost : -1}`;
-  }
-  return own.length > 1 ? `[${costs}]` : costs || "false";
 }
 
 /** Receives the numbers of each checked key. */

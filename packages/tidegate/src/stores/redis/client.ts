@@ -67,8 +67,8 @@ export interface RedisCommands {
    *   own settings instead.
    */
   send(key: string, args: string[], waitMs: number): Promise<unknown>;
-  /** Runs `work`, and writes the commands that it sends with one system call for each connection. */
-  together?(work: () => void): void;
+  /** Holds back commands until the returned function is called. Each connection then writes its own at once. */
+  holdWrites?(): () => void;
   /** Closes the connection. Left out if the application owns the client. */
   close?(): void;
   /**
@@ -152,13 +152,13 @@ function adapt(client: RedisClient): RedisCommands {
   if (typeof seen?.evalsha === "function" && typeof seen.call === "function") {
     const ioredis = client as IoredisLike;
     const send: RedisCommands["send"] = (_key, args) => ioredis.call(args[0]!, ...args.slice(1));
-    const together = (work: () => void) => writeTogether(ioredis, work);
-    if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, together };
+    const holdWrites = () => corkAll(ioredis);
+    if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, holdWrites };
     return {
       cluster: true,
       ordered: false,
       send,
-      together,
+      holdWrites,
       nodeOf: (slot) => ioredis.slots?.[slot]?.[0] ?? "",
     };
   }
@@ -193,16 +193,14 @@ interface Links {
   nodes?(role: "master"): readonly Links[];
 }
 
-/** ioredis writes each command at once. The client `redis` collects those of a turn by itself. */
-export function writeTogether(ioredis: object, work: () => void): void {
+/** ioredis makes a system call for each command. The client `redis` collects those of a turn by itself. */
+export function corkAll(ioredis: object): () => void {
   const links = (ioredis as Links).nodes?.("master") ?? [ioredis as Links];
   const streams = links.map(({ stream }) => stream);
   for (const stream of streams) stream?.cork();
-  try {
-    work();
-  } finally {
+  return () => {
     for (const stream of streams) stream?.uncork();
-  }
+  };
 }
 
 /** Describes a value by its type alone: its content may be a password. */

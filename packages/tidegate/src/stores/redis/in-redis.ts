@@ -20,7 +20,7 @@ import {
 } from "../../ports/store.ts";
 import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
-import type { PauseWatch } from "../../runtime/pauses.ts";
+import type { PauseWatch } from "../../runtime/system-clock.ts";
 import { ANNOUNCE } from "./announce.ts";
 import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
@@ -32,7 +32,7 @@ import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
 import type { Script } from "./script.ts";
 import { ScriptCalls } from "./script-calls.ts";
-import { type ShardOptions, Shards } from "./shards.ts";
+import { REPEAT_US, type ShardOptions, Shards } from "./shards.ts";
 
 /** Group of all batches if Redis has no shards. */
 const ANY_GROUP = -1;
@@ -177,9 +177,9 @@ export class InRedis implements Store {
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
     this.#batches = new Map();
-    const send = () => batches.forEach((batch) => void this.#send(batch));
-    if (batches.size > 1 && this.#commands.together !== undefined) this.#commands.together(send);
-    else send();
+    const release = batches.size > 1 ? this.#commands.holdWrites?.() : undefined;
+    for (const batch of batches.values()) this.#send(batch);
+    release?.();
   };
 
   /** Calls the script, and repeats the call only if Redis has done nothing. */
@@ -195,7 +195,7 @@ export class InRedis implements Store {
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
       else {
         const reply = await this.#calls.sendBatch(call, batch);
-        this.#shards.refresh(askedAt);
+        if (Math.abs(askedAt - this.#shards.testedAt) >= REPEAT_US) this.#shards.refresh(askedAt);
         batch.resolve(reply);
       }
     } catch (error) {

@@ -6,7 +6,7 @@ import { messageOf } from "../../errors.ts";
 import { parseRedisUrl } from "../../options/redis-url.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type ConnectionEvents, type RedisCommands, writeTogether } from "./client.ts";
+import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
@@ -139,8 +139,8 @@ export class OwnConnection implements RedisCommands {
     }
   }
 
-  together(work: () => void): void {
-    writeTogether(this.#client, work);
+  holdWrites(): () => void {
+    return corkAll(this.#client);
   }
 
   close(): void {

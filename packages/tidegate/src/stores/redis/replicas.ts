@@ -25,6 +25,7 @@ export class ReplicatedCommands implements RedisCommands {
   readonly ordered = true;
   readonly nodeOf?: (slot: number) => string;
   readonly close?: () => void;
+  readonly holdWrites?: () => () => void;
   readonly whenReady?: NonNullable<RedisCommands["whenReady"]>;
   readonly watch?: NonNullable<RedisCommands["watch"]>;
   readonly #commands: RedisCommands;
@@ -41,6 +42,7 @@ export class ReplicatedCommands implements RedisCommands {
     if (commands.nodeOf !== undefined) this.nodeOf = commands.nodeOf.bind(commands);
     if (commands.whenReady !== undefined) this.whenReady = commands.whenReady;
     if (commands.watch !== undefined) this.watch = commands.watch.bind(commands);
+    if (commands.holdWrites !== undefined) this.holdWrites = commands.holdWrites.bind(commands);
     if (commands.close !== undefined) this.close = commands.close.bind(commands);
   }
 

@@ -52,14 +52,18 @@ export class ScriptCalls {
     this.#warn = warn;
   }
 
-  /** Calls the script for a batch, and returns its reply. */
+  /** Calls the script for a batch, and returns its reply: numbers, which begin with the time. */
   async sendBatch(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
     let reply: readonly number[] = [];
     // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
     for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
       if (tries > 0) this.requireTime(call);
       const args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs);
-      reply = readReply(await this.#call(call, args));
+      const got = await this.#call(call, args);
+      if (!Array.isArray(got)) throw new Error(`the script returned ${typeof got}, not a list`);
+      // Some clients are configured to return numbers as strings.
+      reply = typeof got[0] === "number" ? got : got.map((one) => (one[0] === "!" ? one : +one));
+      if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
       this.#aheadUs = reply[0]! - call.askedAt;
     }
     return reply;
@@ -126,14 +130,4 @@ export class ScriptCalls {
       throw storeUnavailable(error, this.#commands.cluster);
     }
   }
-}
-
-/** @throws if the reply is not a list of numbers that starts with the time. */
-function readReply(reply: unknown): readonly number[] {
-  if (!Array.isArray(reply)) throw new Error(`the script returned ${typeof reply}, not a list`);
-  // Some clients are configured to return numbers as strings.
-  const numbers: readonly number[] =
-    typeof reply[0] === "number" ? reply : reply.map((one) => (one[0] === "!" ? one : Number(one)));
-  if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
-  return numbers;
 }

@@ -12,7 +12,7 @@ import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 /** Calls of one test. A shard with a fifth of the keys gets none of them in one test of a thousand. */
 const CALLS = 32;
 /** Time between two tests. A proxy can get more servers while the connection to it stays open. */
-const REPEAT_US = 60_000_000;
+export const REPEAT_US = 60_000_000;
 
 /** Returns a name of the server that runs it: the first key of the first such call there. */
 const NAME_SERVER = `
@@ -32,11 +32,12 @@ export class Shards {
   groupOf: ((name: string) => string | number) | undefined;
   /** Whether `groupOf` is more than a guess. */
   isKnown: boolean;
+  /** When refresh() was last called, in microseconds. Call it again after REPEAT_US. */
+  testedAt = Number.NEGATIVE_INFINITY;
   readonly #commands: RedisCommands;
   readonly #options: ShardOptions | undefined;
   readonly #warn: (warning: Warning) => void;
   #test: Promise<unknown> | undefined;
-  #testedAt: number | undefined;
 
   /** @param options left out if there can be no proxy. */
   constructor(commands: RedisCommands, warn: (warning: Warning) => void, options?: ShardOptions) {
@@ -53,12 +54,11 @@ export class Shards {
     if (!this.isKnown) throw new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
   }
 
-  /** Repeats the test in the background, if it is due. */
+  /** Repeats the test in the background. The first call only starts the time, because find() has just tested. */
   refresh(now: number): void {
-    if (this.#options === undefined || this.groupOf !== undefined) return;
-    this.#testedAt ??= now;
-    if (Math.abs(now - this.#testedAt) < REPEAT_US) return;
-    this.#testedAt = now;
+    const isFirst = this.testedAt === Number.NEGATIVE_INFINITY;
+    this.testedAt = now;
+    if (isFirst || this.#options === undefined || this.groupOf !== undefined) return;
     this.#testOnce().catch(() => undefined);
   }
 

@@ -2,13 +2,19 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fixedWindow } from "tidegate";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import { InRedis } from "../../../src/stores/redis/in-redis.ts";
+import { createKeyNames } from "../../../src/stores/redis/key.ts";
+import { SCRIPT } from "../../../src/stores/redis/script.ts";
 import { Shards } from "../../../src/stores/redis/shards.ts";
 import { settled } from "../../support/manual-timer.ts";
+
+const timer = { after: () => () => {} };
 
 /** Creates the test over a proxy that answers each call by the server of its first key. */
 function behind(serverOf: (key: string) => string): Shards {
   const commands = { cluster: false, ordered: true, send: async (key: string) => serverOf(key) };
-  const timer = { after: () => () => {} };
   return new Shards(commands, assert.fail as never, { prefix: "p", sharesTags: false, timer });
 }
 
@@ -17,19 +23,34 @@ const isEven = (key: string) => /[02468ace]}$/.test(key);
 
 test("trap 35: a proxy that gets a second server is noticed after a minute", async () => {
   let servers = 1;
-  const shards = behind((key) => (servers > 1 && isEven(key) ? "second" : "first"));
-  await shards.find();
+  let nowUs = 0;
+  const send = async (key: string, [name]: string[]) => {
+    if (name === "EVALSHA") return [nowUs, 1, 1];
+    return servers > 1 && isEven(key) ? "second" : "first";
+  };
+  const store = new InRedis({ cluster: false, ordered: true, send }, SCRIPT, {
+    prefix: "p",
+    nameOf: createKeyNames("p", undefined),
+    maxBatch: 1,
+    scheduler: { afterTurn: (work) => queueMicrotask(work) },
+    timer,
+    clock: { now: () => nowUs },
+    proxy: { prefix: "p", sharesTags: false, timer },
+  });
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 5, window: "1s" })] });
+  const parts = ["a", "b"].map((key) => ({ policy, key, cost: 1 }));
+  await store.connecting();
   servers = 2;
-  for (const [nowUs, isApart] of [
-    [0, false],
-    [59_000_000, false],
-    [60_000_000, true],
+  for (const [atUs, groups] of [
+    [0, 1],
+    [59_000_000, 1],
+    [60_000_000, 2],
   ] as const) {
-    shards.refresh(nowUs);
+    nowUs = atUs;
+    await store.decide(policy, "a", 1, true);
     await settled();
-    assert.equal(shards.groupOf !== undefined, isApart);
+    assert.equal(store.split(parts).length, groups);
   }
-  assert.notEqual(shards.groupOf!("p:{api:a}"), shards.groupOf!("p:{api:b}"));
 });
 
 test("trap 35: a shard that is down does not make the other one look like the only one", async () => {
