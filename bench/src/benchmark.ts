@@ -44,6 +44,8 @@ export interface Comparison {
   readonly other: string;
   /** Tidegate ÷ the other. Above 1, Tidegate is better. */
   readonly ratio: number;
+  /** Whether most users have this workload. It then comes first, whatever its ratio. */
+  readonly leads?: boolean;
 }
 
 /** The results of a whole run: plain data that can be saved as JSON. */

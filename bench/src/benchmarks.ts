@@ -3,6 +3,7 @@
 import { adaptiveBenchmark } from "./adaptive/benchmark.ts";
 import { algorithmsBenchmark, callsBenchmark } from "./algorithms/benchmark.ts";
 import { sizeBenchmark } from "./algorithms/size.ts";
+import { batchingBenchmark } from "./batching/benchmark.ts";
 import type { Benchmark } from "./benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
@@ -12,6 +13,7 @@ import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
+import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { overridesBenchmark } from "./memory/overrides.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
@@ -24,9 +26,11 @@ import { startBenchmark } from "./start/benchmark.ts";
 
 /** The benchmarks of the run that writes docs/benchmarks.md, in the order of that page. */
 export const WHOLE_RUN: readonly Benchmark[] = [
+  centralBenchmark,
+  instructionsBenchmark,
+  batchingBenchmark,
   memoryBenchmark,
   middlewareBenchmark,
-  centralBenchmark,
   hybridBenchmark,
   exactnessBenchmark,
   partitionBenchmark,

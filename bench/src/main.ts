@@ -3,7 +3,7 @@
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { createAgainstBenchmark } from "./against/benchmark.ts";
+import { createAgainstBenchmark, PARTS } from "./against/benchmark.ts";
 import { describeCheckout, HERE } from "./against/checkout.ts";
 import type { Benchmark, Effort, Run } from "./benchmark.ts";
 import { LONG_SCENARIOS, WHOLE_RUN } from "./benchmarks.ts";
@@ -19,11 +19,14 @@ const QUICK: Effort = { rounds: 3, sliceMs: 100, quick: true };
 const RESULTS = `${HERE}bench/results.json`;
 const KNOWN = [...WHOLE_RUN, ...LONG_SCENARIOS];
 /** These take the path of another checkout, and only print. */
-const COMPARISONS = new Map<string | undefined, (other?: string) => Benchmark>([
+const COMPARISONS = new Map<
+  string | undefined,
+  (other: string | undefined, parts: string[]) => Benchmark
+>([
   [
     "against",
-    (other) =>
-      createAgainstBenchmark(other ?? refuse("against needs the path of another checkout")),
+    (other, parts) =>
+      createAgainstBenchmark(other ?? refuse("against needs the path of another checkout"), parts),
   ],
   ["doors", createDoorsBenchmark],
   ["proxies", createProxiesBenchmark],
@@ -100,10 +103,12 @@ function named(name: string): Benchmark {
   return KNOWN.find((one) => one.name === name) ?? refuse(`unknown benchmark "${name}"`);
 }
 
-function comparison([name, path, ...more]: readonly string[]): Benchmark {
-  if (more.length > 0) refuse(`${name} takes one path, of another checkout`);
+function comparison([name, path, ...parts]: readonly string[]): Benchmark {
+  if (name !== "against" && parts.length > 0) refuse(`${name} takes one path, of another checkout`);
+  if (!parts.every((part) => Object.hasOwn(PARTS, part)))
+    refuse(`the parts of against are ${Object.keys(PARTS).join(", ")}`);
   try {
-    return COMPARISONS.get(name)!(path && resolve(path));
+    return COMPARISONS.get(name)!(path && resolve(path), parts);
   } catch (error) {
     refuse(`${path} is no checkout of this repository: ${(error as Error).message}`);
   }
@@ -112,7 +117,8 @@ function comparison([name, path, ...more]: readonly string[]): Benchmark {
 function refuse(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
-    `${problem}.\nThe arguments are ${known}, against PATH, doors [PATH], proxies [PATH], --quick and --resume.`,
+    `${problem}.\nThe arguments are ${known}, against PATH [PARTS], doors [PATH], proxies [PATH], ` +
+      "--quick and --resume.",
   );
   process.exit(2);
 }

@@ -35,6 +35,8 @@ interface StartOptions {
   readonly args?: readonly string[];
   /** A configuration file, and the arguments that must follow it. */
   readonly first?: readonly string[];
+  /** A program that runs the server in its own process, such as valgrind, with its arguments. */
+  readonly under?: readonly string[];
   /** Default: a free port. */
   readonly port?: number;
 }
@@ -54,12 +56,13 @@ export async function startRedis(options: StartOptions = {}): Promise<RedisServe
 class NoProgram extends Error {}
 
 async function startOn(port: number, options: StartOptions): Promise<RedisServer> {
-  const { args = [], first = [] } = options;
+  const { args = [], first = [], under = [] } = options;
   const directory = mkdtempSync(join(tmpdir(), "tidegate-redis-"));
-  const command = process.env.TIDEGATE_REDIS_SERVER ?? "redis-server";
+  const [command, ...rest] = [...under, process.env.TIDEGATE_REDIS_SERVER ?? "redis-server"];
   const child = spawn(
     command,
     [
+      ...rest,
       ...first,
       "--port",
       String(port),

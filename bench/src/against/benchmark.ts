@@ -2,11 +2,14 @@
 // checkout takes part twice, so that the table also shows the difference between two processes of the same code.
 
 import { startRedis } from "../../../test/support/redis-server.ts";
+import { measureServers, SERVERS_METHOD } from "../batching/measure.ts";
+import { EXPRESS, GRPC_DOOR, type ServerKind } from "../batching/servers.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
-import { runWorkload } from "../hybrid/run-workload.ts";
+import { type RunResult, runWorkload } from "../hybrid/run-workload.ts";
 import { WORKLOADS } from "../hybrid/workloads.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
+import { median } from "../report/statistics.ts";
 import { describeCheckout, entryPointOf, HERE } from "./checkout.ts";
 import { type GrpcSubject, measureGrpc, measureStart } from "./grpc.ts";
 
@@ -19,36 +22,42 @@ const STARTS = 3;
 /** A ratio above this is not slower: runs of the same code differ by as much. */
 const NO_SLOWER = 0.95;
 const TITLE = "this checkout ÷ the other one";
+const NODE_CPU = "Node CPU per request";
 
 const ALGORITHMS = [
   { name: "token bucket", which: "token-bucket" },
   { name: "fixed window", which: "fixed-window" },
 ];
 
-/** Creates the benchmark "against". @throws if `path` is not a checkout of this repository. */
-export function createAgainstBenchmark(path: string): Benchmark {
+type Part = (path: string, names: Names, effort: Effort) => Promise<Section | Section[]>;
+
+/** The parts by their names on the command line. */
+export const PARTS: Readonly<Record<string, Part>> = {
+  memory: (path, names, effort) => runAlgorithms({ path, names, keys: 100_000 }, effort),
+  grpc: runGrpc,
+  start: runServiceStart,
+  async redis(path, names, effort) {
+    const { port, stop } = await startRedis();
+    return runAlgorithms({ path, names, keys: 10_000, port }, effort).finally(stop);
+  },
+  "grpc-redis": (path, names, effort) => runServer(GRPC_DOOR, path, names, effort),
+  "express-redis": (path, names, effort) => runServer(EXPRESS, path, names, effort),
+  hybrid: runHybrid,
+};
+
+/**
+ * Creates the benchmark "against".
+ * @param parts names of PARTS; all if empty.
+ * @throws if `path` is not a checkout of this repository.
+ */
+export function createAgainstBenchmark(path: string, parts: readonly string[]): Benchmark {
   entryPointOf(path, ".");
   return {
     name: "against",
-    async run(effort) {
+    async *run(effort) {
       const names = namesOf(path);
-      const sections: Section[] = [];
-      for (const algorithm of ALGORITHMS) {
-        sections.push(await runPlace({ ...algorithm, path, names, keys: 100_000 }, effort));
-      }
-      sections.push(await runGrpc(path, names, effort));
-      sections.push(await runServiceStart(path, names, effort));
-      const redis = await startRedis();
-      try {
-        for (const algorithm of ALGORITHMS) {
-          const { port } = redis;
-          sections.push(await runPlace({ ...algorithm, path, names, keys: 10_000, port }, effort));
-        }
-      } finally {
-        await redis.stop();
-      }
-      sections.push(await runHybrid(path, names, effort));
-      return sections;
+      for (const part of parts.length > 0 ? parts : Object.keys(PARTS))
+        yield* [await PARTS[part]!(path, names, effort)].flat();
     },
   };
 }
@@ -76,6 +85,13 @@ interface Scenario {
   readonly keys: number;
   /** Port of Redis. Default: measures in memory. */
   readonly port?: number;
+}
+
+async function runAlgorithms(place: Omit<Scenario, "name" | "which">, effort: Effort) {
+  const sections: Section[] = [];
+  for (const algorithm of ALGORITHMS)
+    sections.push(await runPlace({ ...algorithm, ...place }, effort));
+  return sections;
 }
 
 async function runPlace(scenario: Scenario, effort: Effort): Promise<Section> {
@@ -133,6 +149,24 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
   };
 }
 
+async function runServer(
+  server: ServerKind,
+  path: string,
+  names: Names,
+  effort: Effort,
+): Promise<Section> {
+  const subjects = [names.there, names.here, names.again].map((contender) => {
+    return { contender, server, checkout: contender === names.here ? HERE : path };
+  });
+  return {
+    title: `Against another checkout: ${server.name} on Redis`,
+    how: SERVERS_METHOD,
+    measurements: await measureServers(subjects, effort, effort.quick ? 1 : STARTS),
+    comparator: names.there,
+    goals: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+  };
+}
+
 async function runServiceStart(path: string, names: Names, { rounds }: Effort): Promise<Section> {
   const order = [names.there, names.here, names.again];
   const values = new Map(order.map((contender) => [contender, [] as number[]]));
@@ -155,17 +189,17 @@ async function runServiceStart(path: string, names: Names, { rounds }: Effort): 
 }
 
 /**
- * Compares the processor time of Redis for leases. The checkouts run one after another, each with a Redis of its own:
- * an idle node still renews its leases.
+ * Compares the processor time for leases. The checkouts run one after another, each with a Redis of its own: an idle
+ * node still renews its leases.
  */
 async function runHybrid(path: string, names: Names, effort: Effort): Promise<Section> {
   const workload = WORKLOADS.at(-1)!;
   const order = [names.there, names.here, names.again];
-  const values = new Map(order.map((contender) => [contender, [] as number[]]));
+  const results = new Map(order.map((contender) => [contender, [] as RunResult[]]));
   const times = effort.quick ? 1 : STARTS;
   for (let seed = 1; seed <= times; seed += 1) {
     for (const name of seed % 2 === 1 ? order : order.toReversed()) {
-      const { redis, requests } = await runWorkload({
+      const result = await runWorkload({
         contender: "hybrid",
         workload,
         nodes: 1,
@@ -176,19 +210,26 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
         durationMs: effort.quick ? 3_000 : 10_000,
         checkout: name === names.here ? HERE : path,
       });
-      values.get(name)!.push(redis.cpuUs / requests);
+      results.get(name)!.push(result);
     }
   }
+  const noSlower = { contender: names.here, against: names.there, atMost: 1 / NO_SLOWER };
   return {
-    title: "Against another checkout: hybrid, processor time of Redis for each request",
+    title: "Against another checkout: hybrid on Redis",
     how:
       `${workload.title}, as in the tables of hybrid, but 5,000 requests/s to one node. The checkouts run one after ` +
       "another, each with a Redis of its own.",
-    measurements: order.map((contender): Measurement => {
-      return { contender, unit: "µs", values: values.get(contender)! };
+    valuesTitle: "Redis CPU per request, median [min – max]",
+    measurements: Array.from(results, ([contender, own]): Measurement => {
+      const values = own.map(({ redis, requests }) => redis.cpuUs / requests);
+      const value = median(own.map(({ nodeCpuUs, requests }) => nodeCpuUs / requests));
+      return { contender, unit: "µs", values, columns: [{ title: NODE_CPU, unit: "µs", value }] };
     }),
     comparator: names.there,
-    goals: [{ title: TITLE, contender: names.here, against: names.there, atMost: 1 / NO_SLOWER }],
+    goals: [
+      { ...noSlower, title: `Redis CPU, ${TITLE}` },
+      { ...noSlower, title: `Node CPU, ${TITLE}`, column: NODE_CPU },
+    ],
   };
 }
 

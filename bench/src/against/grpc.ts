@@ -1,12 +1,11 @@
 // Compares the services of two checkouts: their start, and unary gRPC with and without a token.
 
 import { hash } from "node:crypto";
-import { fileURLToPath } from "node:url";
-import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import type { TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import type { Effort } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
+import { startServiceOf } from "./start-service.ts";
 
-const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
 const LOAD_FILE = new URL("./grpc-load.ts", import.meta.url);
 const TOKEN = `tg_${"x".repeat(32)}`;
 const POLICIES =
@@ -33,8 +32,7 @@ export async function measureGrpc(
   const turns: (() => Promise<void>)[] = [];
   try {
     for (const { contender, checkout, hasToken, values } of subjects) {
-      process.env.BENCH_CHECKOUT = checkout;
-      const service = await startTidegate(POLICIES + (hasToken ? ACCESS : ""), 20, COMMAND);
+      const service = await startServiceOf(checkout, POLICIES + (hasToken ? ACCESS : ""));
       open.push(service);
       const load = await startContender(contender, LOAD_FILE, [
         String(service.grpcPort),
@@ -75,8 +73,7 @@ export async function readTotals({ adminPort }: TidegateProcess) {
 
 /** Starts the service of a checkout, and returns the milliseconds until it was ready. */
 export async function measureStart(checkout: string): Promise<number> {
-  process.env.BENCH_CHECKOUT = checkout;
-  const service = await startTidegate(POLICIES, 2, COMMAND);
+  const service = await startServiceOf(checkout, POLICIES, 2);
   // Not stop(): a killed process writes no compile cache.
   await service.drain();
   return service.readyMs;

@@ -1,54 +1,86 @@
-// Decisions in one Redis: Tidegate's one script call per turn of the event loop, beside one call per request.
+// Checks a second in Redis, beside rate-limiter-flexible: from a quiet process to a busy one, and on a Cluster.
 
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis, startRedisCluster } from "../../../test/support/redis-server.ts";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
-import { barsOf, count, show } from "../report/figures.ts";
-import { type Goal, ratio, type Section } from "../report/section.ts";
+import { barsOf, count, ratioBar, show } from "../report/figures.ts";
+import { figure, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { FLEXIBLE, PING, TIDEGATE } from "./names.ts";
+import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
-const KEYS = 10_000;
-const IN_FLIGHT = 1_024;
+const KEYS = 1_000;
 /** A load that all contenders handle with ease. */
 const CALM_PER_SECOND = 5_000;
-const ONE_AT_A_TIME: Goal = {
-  title: "checks a second in Redis, one at a time ÷ rate-limiter-flexible",
-  contender: TIDEGATE,
-  against: FLEXIBLE,
-  atLeast: 0.85,
-};
+
+interface Load {
+  readonly inFlight: number;
+  readonly isCluster?: boolean;
+  /** The least ratio to rate-limiter-flexible, with one limit and with two. Only for loads that most users have. */
+  readonly goals?: { readonly one: number; readonly two: number };
+}
+
+const LOADS: readonly Load[] = [
+  { inFlight: 1, goals: { one: 0.85, two: 1.1 } },
+  { inFlight: 4, goals: { one: 0.9, two: 1.4 } },
+  { inFlight: 64, goals: { one: 2, two: 3.5 } },
+  { inFlight: 64, isCluster: true, goals: { one: 1, two: 1.6 } },
+  { inFlight: 1_024 },
+];
+
+const PAIRS = [
+  { ours: BUCKET, other: FLEXIBLE, limits: "one" },
+  { ours: SLIDING, other: FLEXIBLE, limits: "one" },
+  { ours: TWO_LIMITS, other: UNION, limits: "two" },
+] as const;
+
+/** The order of a round: each of Tidegate's contenders runs directly before or after its counterpart. */
+const CONTENDERS = [BUCKET, FLEXIBLE, SLIDING, TWO_LIMITS, UNION];
 
 export const centralBenchmark: Benchmark = {
   name: "central",
   async *run({ rounds, sliceMs }) {
-    const redis = await startRedis();
-    const measure = (names: readonly string[], request: Record<string, number>) => {
-      const args = [String(redis.port), String(KEYS)];
-      return measureInTurn({ file: FILE, names, args, rounds, request });
-    };
-    try {
-      for (const concurrency of [IN_FLIGHT, 1]) {
-        const request = { sliceMs: 2 * sliceMs, concurrency };
-        yield throughputSection(concurrency, await measure([TIDEGATE, FLEXIBLE], request));
-      }
-      const request = { sliceMs: 3 * sliceMs, perSecond: CALM_PER_SECOND };
-      yield latencySection(await measure([TIDEGATE, FLEXIBLE, PING], request));
-    } finally {
-      await redis.stop();
+    const rates: Section[] = [];
+    for (const load of LOADS) {
+      // Many short rounds, so that a slow moment of the machine affects both sides.
+      const request = { sliceMs, concurrency: load.inFlight };
+      const results = await measure({ ...load, names: CONTENDERS, rounds: 2 * rounds, request });
+      rates.push(throughputSection(load, results));
     }
+    yield ratiosSection(rates);
+    yield* rates;
+    const request = { sliceMs: 3 * sliceMs, perSecond: CALM_PER_SECOND };
+    yield latencySection(await measure({ names: [BUCKET, FLEXIBLE, PING], rounds, request }));
   },
-  answer: ([many, one, latency]) => [answerThroughput(many!, one!), answerLatency(latency!)],
+  answer: (sections) => [answerThroughput(sections[0]!), answerLatency(sections.at(-1)!)],
 };
 
-function throughputSection(concurrency: number, results: Record<string, number>[][]): Section {
+/** Measures contenders in turn, on a new Redis or Cluster. */
+async function measure(options: {
+  readonly isCluster?: boolean;
+  readonly names: readonly string[];
+  readonly rounds: number;
+  readonly request: Record<string, number>;
+}): Promise<Record<string, number>[][]> {
+  const redis = await (options.isCluster ? startRedisCluster() : startRedis());
+  const ports = ("nodes" in redis ? redis.nodes : [redis]).map(({ port }) => port);
+  const args = [KEYS, ...ports].map(String);
+  return measureInTurn({ ...options, file: FILE, args }).finally(redis.stop);
+}
+
+function nameOf({ inFlight, isCluster }: Load): string {
+  return `${isCluster ? "Redis Cluster" : "Redis"}, ${count(inFlight)} in flight`;
+}
+
+function labelOf(load: Load, ours: string): string {
+  return ours.replace("Tidegate,", `${nameOf(load)}:`);
+}
+
+function throughputSection(load: Load, results: Record<string, number>[][]): Section {
   return {
-    title: `One Redis, ${count(concurrency)} in flight`,
-    how:
-      `One process sends checks for ${count(KEYS)} keys through one ioredis client, ${count(concurrency)} at a time. ` +
-      "None is denied. Tidegate has a token bucket with `central`, and rate-limiter-flexible its fixed window.",
-    measurements: [TIDEGATE, FLEXIBLE].map((contender, index) => {
+    title: nameOf(load),
+    how: "The rates behind the ratios above, and the processor time of both sides.",
+    measurements: CONTENDERS.map((contender, index) => {
       const all = (field: string) => results[index]!.map((result) => result[field]!);
       const columns = [
         { title: "Redis CPU per check", unit: "µs", value: median(all("redisUs")) },
@@ -57,7 +89,33 @@ function throughputSection(concurrency: number, results: Record<string, number>[
       return { contender, unit: "per second", values: all("perSecond"), columns };
     }),
     comparator: FLEXIBLE,
-    goals: concurrency === 1 ? [ONE_AT_A_TIME] : [],
+  };
+}
+
+/** Returns one table of all loads. @param rates the table of each load. */
+function ratiosSection(rates: readonly Section[]): Section {
+  return {
+    title: "Checks a second in Redis",
+    how:
+      `Tidegate ÷ rate-limiter-flexible. One process sends checks for ${count(KEYS)} keys through one ioredis ` +
+      "client, to one Redis or to a Cluster of three. None is denied. Tidegate uses `central`, and the other its " +
+      "fixed window. For two limits it has a union of two limiters, which is not atomic.",
+    measurements: PAIRS.map(({ ours, other }) => ({
+      contender: ours,
+      unit: "ratio",
+      values: [],
+      columns: rates.map((section) => {
+        return { title: section.title, unit: "ratio", value: ratio(section, ours, other) };
+      }),
+    })),
+    goals: PAIRS.flatMap(({ ours, other, limits }) => {
+      return LOADS.filter(({ goals }) => goals !== undefined).map((load) => ({
+        title: `${labelOf(load, ours)} ÷ ${other}`,
+        contender: ours,
+        column: nameOf(load),
+        atLeast: load.goals![limits],
+      }));
+    }),
   };
 }
 
@@ -68,7 +126,7 @@ function latencySection(results: Record<string, number>[][]): Section {
       `${count(CALM_PER_SECOND)} requests/s, evenly spaced. Latency counts from the time at which a request was due, ` +
       "so it includes up to a millisecond of the load generator's timer.",
     valuesTitle: "p99, median [min – max]",
-    measurements: [TIDEGATE, FLEXIBLE, PING].map((contender, index) => ({
+    measurements: [BUCKET, FLEXIBLE, PING].map((contender, index) => ({
       contender,
       unit: "ms",
       values: results[index]!.map(({ p99 }) => p99!),
@@ -80,29 +138,33 @@ function latencySection(results: Record<string, number>[][]): Section {
   };
 }
 
-function answerThroughput(many: Section, one: Section): Answer {
-  const cases = [
-    { section: many, load: `${count(IN_FLIGHT)} at once` },
-    { section: one, load: "one at a time" },
-  ];
-  const comparisons = cases.map(({ section, load }) => {
-    return { work: `Redis, ${load}`, other: FLEXIBLE, ratio: ratio(section, TIDEGATE, FLEXIBLE) };
+function answerThroughput(section: Section): Answer {
+  const ratioAt = (load: Load, ours: string) => figure(section, ours, nameOf(load)).value;
+  const comparisons = LOADS.map((load) => {
+    const leads = load.goals !== undefined;
+    return { work: nameOf(load), other: FLEXIBLE, ratio: ratioAt(load, BUCKET), leads };
   });
-  const [busy, idle] = comparisons.map((comparison) => show(comparison.ratio, "ratio"));
+  const [one, few, many, cluster, most] = comparisons.map((each) => show(each.ratio, "ratio"));
   return {
     question: "How fast is a check in Redis?",
     text:
-      `Under load, one process decides **${busy}** as many checks as with rate-limiter-flexible. Tidegate sends ` +
-      `concurrent checks in one call. If checks come one at a time, that saves nothing, and the ratio is **${idle}**.`,
+      "Most applications have many processes, each with few checks in flight. With one at a time, a token bucket " +
+      `decides **${one}** as many checks as rate-limiter-flexible, and with four **${few}**. Tidegate sends ` +
+      `concurrent checks in one call, so the ratio is **${many}** with 64 in flight, and ${most} with 1,024. On a ` +
+      `Cluster each key needs a call of its own, and the ratio is **${cluster}**. Two limits are compared with a ` +
+      "union of two limiters.",
     name: "redis",
     chart: {
-      title: "Checks in one Redis",
-      hint: "more is better",
-      groups: cases.map(({ section, load }) => {
-        return barsOf(section).map((bar) => ({ ...bar, label: `${bar.label}, ${load}` }));
+      title: "Checks a second ÷ rate-limiter-flexible",
+      hint: "further right is better; logarithmic scale",
+      groups: LOADS.map((load) => {
+        return PAIRS.map(({ ours }) => {
+          return ratioBar(labelOf(load, ours), ratioAt(load, ours));
+        });
       }),
+      isRatios: true,
     },
-    section: many,
+    section,
     comparisons,
   };
 }
@@ -112,7 +174,7 @@ function answerLatency(section: Section): Answer {
     question: "How long does a check in Redis take?",
     text:
       `At ${count(CALM_PER_SECOND)} checks a second, Tidegate's p99 is ` +
-      `**${show(ratio(section, TIDEGATE, FLEXIBLE), "ratio")}** that of rate-limiter-flexible. Redis is on the same ` +
+      `**${show(ratio(section, BUCKET, FLEXIBLE), "ratio")}** that of rate-limiter-flexible. Redis is on the same ` +
       "machine, so add the round trip of your network. PING shows the share of the load generator and the client.",
     name: "redis-latency",
     chart: {

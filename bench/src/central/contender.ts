@@ -1,69 +1,69 @@
-// One way to decide in Redis, in its own process. Arguments: its name, the port of Redis, the number of keys.
+// One way to decide in Redis, in its own process. Arguments: its name, the number of keys, and the port of Redis, or
+// those of all nodes of a Cluster.
 
-import { Redis } from "ioredis";
-import { RateLimiterRedis } from "rate-limiter-flexible";
-import { createLimiter, tokenBucket } from "tidegate";
+import { Cluster, Redis } from "ioredis";
+import { RateLimiterRedis, RateLimiterUnion } from "rate-limiter-flexible";
+import { calendarWindow, createLimiter, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "../../../test/support/patient.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
-import { FLEXIBLE, PING, TIDEGATE } from "./names.ts";
+import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
 
-const [which, portText, keyCountText] = process.argv.slice(2);
+const [which, keyCountText, ...ports] = process.argv.slice(2);
 const keyCount = Number(keyCountText);
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
-const client = new Redis({
-  port: Number(portText),
-  host: "127.0.0.1",
-  autoResendUnfulfilledCommands: false,
-});
+const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
+const redisOptions = { autoResendUnfulfilledCommands: false };
+const servers = addresses.map((address) => new Redis({ ...address, ...redisOptions }));
+const client = servers.length === 1 ? servers[0]! : new Cluster(addresses, { redisOptions });
 /** Large enough that nothing is denied. */
-const CAPACITY = 1_000_000_000;
-const POLICIES = patient({
-  api: { limits: [tokenBucket({ capacity: CAPACITY, refill: "100/s" })] },
-});
+const LIMIT = 1_000_000;
+const bucket = tokenBucket({ capacity: LIMIT, refill: "10/s" });
 
-const send = createSend();
+function withTidegate(policy: string, limits: readonly Limit[]): Send {
+  const policies = patient({ [policy]: { limits } });
+  const limiter = createLimiter({ store: redisStore({ client }), policies });
+  return async (index) => {
+    const decision = await limiter.check({ policy, key: keys[index % keyCount]! });
+    if (!decision.allowed) throw new Error(`denied: ${JSON.stringify(decision)}`);
+  };
+}
 
-function createSend(): Send {
-  switch (which) {
-    case TIDEGATE: {
-      const limiter = createLimiter({
-        store: redisStore({ client }),
-        policies: POLICIES,
-      });
-      return async (index) => {
-        const decision = await limiter.check({ policy: "api", key: keys[index % keyCount]! });
-        if (!decision.allowed) throw new Error("denied");
-      };
-    }
-    case PING:
-      return () => client.ping();
-    case FLEXIBLE: {
-      const limiter = new RateLimiterRedis({
-        storeClient: client,
-        points: CAPACITY,
-        duration: 3_600,
-      });
-      return (index) => limiter.consume(keys[index % keyCount]!);
-    }
-    default:
-      throw new Error(`unknown contender ${which}`);
-  }
+function flexible(keyPrefix: string): RateLimiterRedis {
+  return new RateLimiterRedis({ storeClient: client, keyPrefix, points: LIMIT, duration: 3_600 });
+}
+
+function withFlexible(limiter: RateLimiterRedis | RateLimiterUnion): Send {
+  return (index) => limiter.consume(keys[index % keyCount]!);
+}
+
+const CONTENDERS: Record<string, () => Send> = {
+  [BUCKET]: () => withTidegate("bucket", [bucket]),
+  [SLIDING]: () => withTidegate("sliding", [slidingWindow({ limit: LIMIT, window: "1m" })]),
+  [TWO_LIMITS]: () => withTidegate("two", [bucket, calendarWindow({ limit: LIMIT, per: "month" })]),
+  [FLEXIBLE]: () => withFlexible(flexible("one")),
+  [UNION]: () => withFlexible(new RateLimiterUnion(flexible("first"), flexible("second"))),
+  [PING]: () => () => client.ping(),
+};
+const send = CONTENDERS[which!]!();
+
+async function cpuUsOfServers(): Promise<number> {
+  return (await Promise.all(servers.map(cpuUsOf))).reduce((sum, us) => sum + us);
 }
 
 answerMeasurements(async ({ sliceMs, concurrency, perSecond }) => {
   if (typeof perSecond === "number") {
     return { ...(await openLoop(send, perSecond, sliceMs as number)) };
   }
-  const cpuBefore = await cpuUsOf(client);
+  const cpuBefore = await cpuUsOfServers();
   const ownBefore = process.cpuUsage();
   const started = performance.now();
   const answered = await closedLoop(send, concurrency as number, sliceMs as number);
   const elapsed = (performance.now() - started) / 1_000;
   const own = process.cpuUsage(ownBefore);
   const decisions = answered * elapsed;
-  const redisUs = ((await cpuUsOf(client)) - cpuBefore) / decisions;
+  const redisUs = ((await cpuUsOfServers()) - cpuBefore) / decisions;
   return { perSecond: answered, redisUs, nodeUs: (own.user + own.system) / decisions };
 });

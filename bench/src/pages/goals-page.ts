@@ -5,29 +5,9 @@ import { judge, type Section } from "../report/section.ts";
 
 /** Goals that a run cannot measure, and the reasons. */
 const UNMEASURED = [
-  [
-    "checks a second in Redis ÷ rate-limiter-flexible: 4 and 64 in flight; a Cluster",
-    "≥ 0.9, 2; 1 ×",
-    "no benchmark yet",
-  ],
-  [
-    "the same with two limits: 1, 4 and 64 in flight; a Cluster",
-    "≥ 1.1, 1.4, 3.5; 1.6 ×",
-    "no benchmark yet",
-  ],
-  [
-    "Redis' instructions for a check ÷ rate-limiter-flexible: bucket, sliding window, two limits",
-    "≤ 1.8, 1.8, 2 ×",
-    "no benchmark yet",
-  ],
-  [
-    "Redis' instructions: a check of a sliding log; reserve and settle",
-    "≤ 230,000; 500,000",
-    "no benchmark yet",
-  ],
   ["a key under gossip, on each of three nodes", "≤ 500 bytes", "no benchmark yet"],
   [
-    "speed of a check in memory, of unary gRPC and of the start ÷ an earlier commit",
+    "speed in memory and on Redis: a check, unary gRPC, hybrid; the start ÷ an earlier commit",
     "≥ 0.95 ×",
     "by `npm run bench -- against`",
   ],

@@ -3,7 +3,7 @@
 
 import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
-import { show } from "../report/figures.ts";
+import { ratioBar, show } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { summarizeGoals } from "./goals-page.ts";
 
@@ -19,7 +19,8 @@ export function mainPage(
   answers: readonly PlacedAnswer[],
   sections: readonly Section[],
 ): string {
-  const all = comparisonsOf(answers);
+  const { leading, others } = comparisonsOf(answers);
+  const all = [...leading, ...others];
   const line = (word: string, isIn: (ratio: number) => boolean) => {
     const some = all.filter(({ ratio }) => isIn(ratio)).map(describe);
     return some.length === 0 ? [] : [`- **${word}:** ${some.join(", ")}.`];
@@ -48,38 +49,42 @@ export function mainPage(
   return `${blocks.join("\n\n")}\n`;
 }
 
-/** Returns the chart of all comparisons, the best first. */
+/** Returns the chart of all comparisons: the leading ones, and then the others from the best on. */
 export function ratiosChart(answers: readonly Answer[]): Chart {
-  const bars = comparisonsOf(answers).map(({ work, other, ratio }) => ({
-    label: `${work} ÷ ${other}`,
-    value: ratio,
-    text: show(ratio, "ratio"),
-    tone: ratio < 1 ? ("behind" as const) : ("ours" as const),
-  }));
+  const { leading, others } = comparisonsOf(answers);
   return {
     title: "Tidegate ÷ others",
     hint: "speed, unless stated; further right is better; logarithmic scale",
-    groups: [bars],
+    groups: [leading, others].map((group) => {
+      return group.map(({ work, other, ratio }) => ratioBar(`${work} ÷ ${other}`, ratio));
+    }),
     isRatios: true,
   };
 }
 
-/** Returns the range of the ratios to each other limiter, as text for those who cannot see the chart. */
+/** Returns the chart as text: each leading ratio, and the range of the other ratios to each limiter. */
 export function readmeSentence(answers: readonly Answer[]): string {
-  const ranges = Array.from(
-    Map.groupBy(comparisonsOf(answers), ({ other }) => other),
-    ([other, own]) => {
-      const ends = new Set(
-        [own.at(-1)!, own[0]!].map(({ ratio, work }) => `${show(ratio, "ratio")} (${work})`),
-      );
-      return `${other}: ${[...ends].join(" to ")}`;
-    },
+  const { leading, others } = comparisonsOf(answers);
+  const beside = (comparisons: readonly Comparison[], join: (ratios: string[]) => string) => {
+    const byOther = Map.groupBy(comparisons, ({ other }) => other);
+    return Array.from(byOther, ([other, own]) => {
+      return `${other}: ${join(own.map(({ ratio, work }) => `${show(ratio, "ratio")} (${work})`))}`;
+    }).join("; ");
+  };
+  const range = (ratios: string[]) => [...new Set([ratios.at(-1), ratios[0]])].join(" to ");
+  return (
+    "Most applications have many processes with a few checks each, or a Cluster. Checks a second in one process, " +
+    `beside ${beside(leading, (ratios) => ratios.join(", "))}.\n\n` +
+    `The [same run](docs/benchmarks.md) also measures other work. Beside ${beside(others, range)}.`
   );
-  return `All from [one run](docs/benchmarks.md). Beside ${ranges.join("; ")}.`;
 }
 
-function comparisonsOf(answers: readonly Answer[]): Comparison[] {
-  return answers.flatMap(({ comparisons = [] }) => comparisons).sort((a, b) => b.ratio - a.ratio);
+function comparisonsOf(answers: readonly Answer[]) {
+  const all = answers.flatMap(({ comparisons = [] }) => comparisons);
+  return {
+    leading: all.filter(({ leads }) => leads),
+    others: all.filter(({ leads }) => !leads).sort((a, b) => b.ratio - a.ratio),
+  };
 }
 
 function describe({ work, other, ratio }: Comparison): string {

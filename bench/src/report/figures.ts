@@ -35,6 +35,11 @@ export function barOf(section: Section, contender: string, column?: string): Bar
   return { label: contender, value, text: show(value, unit), tone };
 }
 
+/** Returns the bar of Tidegate's ratio to another contender. */
+export function ratioBar(label: string, ratio: number): Bar {
+  return { label, value: ratio, text: show(ratio, "ratio"), tone: ratio < 1 ? "behind" : "ours" };
+}
+
 /** Returns the bars of all contenders. */
 export function barsOf(section: Section, column?: string): Bar[] {
   return section.measurements.map(({ contender }) => barOf(section, contender, column));

@@ -35,13 +35,15 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 
 function measurementsTable(section: Section): string {
   const { comparator, isInverse, measurements } = section;
-  const head = ["contender", section.valuesTitle ?? "median [min – max]"];
+  const hasValues = measurements.some(({ values }) => values.length > 0);
+  const head = ["contender"];
+  if (hasValues) head.push(section.valuesTitle ?? "median [min – max]");
   if (comparator !== undefined) head.push(`${comparator} ÷ this`);
   if (comparator !== undefined && !isInverse) head[2] = `this ÷ ${comparator}`;
   head.push(...(measurements[0]?.columns ?? []).map(({ title }) => title));
   const rows = measurements.map((measurement) => {
     const { contender, columns = [] } = measurement;
-    const cells = [contender, spread(measurement)];
+    const cells = hasValues ? [contender, spread(measurement)] : [contender];
     if (comparator !== undefined) {
       const [upper, lower] = isInverse ? [comparator, contender] : [contender, comparator];
       cells.push(show(ratio(section, upper, lower), "ratio"));

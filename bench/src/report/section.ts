@@ -20,6 +20,7 @@ export type Unit =
 export interface Measurement {
   readonly contender: string;
   readonly unit: Unit;
+  /** Empty in a table that has only columns. */
   readonly values: readonly number[];
   /** Further columns of the row. All rows of a table have the same titles. */
   readonly columns?: readonly Column[];

@@ -1,8 +1,8 @@
 // The requests for each door of the service, and how the benchmarks measure them.
 
-import { fileURLToPath } from "node:url";
-import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import type { TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import { describeCheckout, HERE } from "../against/checkout.ts";
+import { startServiceOf } from "../against/start-service.ts";
 import type { Effort } from "../benchmark.ts";
 import { encodeFields } from "../grpc/messages.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
@@ -38,9 +38,7 @@ export function checkoutsOf(other: string | undefined): [checkout: string, suffi
 
 /** Starts the service of a checkout on the core of the servers. Nothing needs to be installed there. */
 export async function startCheckout(checkout: string): Promise<TidegateProcess> {
-  process.env.BENCH_CHECKOUT = checkout;
-  const command = fileURLToPath(new URL("../against/service.ts", import.meta.url));
-  const service = await startTidegate(CONFIGURATION, 20, command);
+  const service = await startServiceOf(checkout, CONFIGURATION);
   pinServer(service.pid);
   return service;
 }

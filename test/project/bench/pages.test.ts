@@ -22,7 +22,9 @@ const SECTION: Section = {
 };
 
 function answersOf(ratios: Record<string, number>) {
-  const comparisons = Object.entries(ratios).map(([work, ratio]) => ({ work, other: "X", ratio }));
+  const comparisons = Object.entries(ratios).map(([work, ratio]) => {
+    return { work, other: "X", ratio, leads: work.startsWith("usual") };
+  });
   const chart = { title: "Some", hint: "", groups: [] };
   const words = { question: "How?", text: "So.", name: "some", page: "tables.md" };
   return [{ ...words, chart, section: SECTION, comparisons }];
@@ -42,6 +44,19 @@ test("the summary counts wins, and names every other result", () => {
 test("the README names the weakest result beside the best", () => {
   const sentence = readmeSentence(answersOf({ a: 0.5, b: 4, c: 2 }));
   assert.match(sentence, /Beside X: 0\.50 × \(a\) to 4\.00 × \(b\)\.$/);
+});
+
+test("the chart and the README begin with the usual workloads, whatever their ratios", () => {
+  const answers = answersOf({ rare: 4, "usual a": 0.5, "usual b": 2 });
+  assert.deepEqual(
+    ratiosChart(answers).groups.map((bars) => bars.map(({ label }) => label)),
+    [["usual a ÷ X", "usual b ÷ X"], ["rare ÷ X"]],
+  );
+  assert.match(
+    readmeSentence(answers),
+    /0\.50 × \(usual a\), 2\.00 × \(usual b\)\..*4\.00 × \(rare\)/s,
+  );
+  assert.match(mainPage(RUN, answers, []), /\*\*ahead\*\* in 2 of these 3 /);
 });
 
 test("twice and half are bars of equal length, on either side of the line at 1 ×", () => {

@@ -42,6 +42,14 @@ test("a row shows its extra columns and its ratio to the comparator", () => {
   assert.deepEqual([cells(true)[0]![0], cells(true)[3]![0]], ["one ÷ this", "2.00 ×"]);
 });
 
+test("a table without values shows only its columns", () => {
+  const section = { title: "Some", how: "Somehow.", measurements: [row("one", [], 2, 1_000)] };
+  assert.match(
+    sectionToMarkdown(section),
+    /\| contender \| commands \| a key +\|\n.*\n\| one +\| 2\.00 +\| 1,000 bytes \|$/,
+  );
+});
+
 test("a goal can apply to a column, absolute or relative to another contender", () => {
   const section = {
     title: "Some",

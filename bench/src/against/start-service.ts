@@ -1,0 +1,19 @@
+// Starts the service of any checkout. Nothing needs to be installed there.
+
+import { fileURLToPath } from "node:url";
+import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import { HERE } from "./checkout.ts";
+
+const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
+
+/** Resolves when the service is ready, which is polled every `pollMs`. */
+export function startServiceOf(
+  checkout: string,
+  yaml: string,
+  pollMs = 20,
+): Promise<TidegateProcess> {
+  process.env.BENCH_CHECKOUT = checkout;
+  // The library loads ioredis by require(), which the hooks of service.ts cannot redirect.
+  process.env.NODE_PATH = `${HERE}node_modules`;
+  return startTidegate(yaml, pollMs, COMMAND);
+}

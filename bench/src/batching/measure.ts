@@ -1,0 +1,94 @@
+// Loads servers on one Redis in turn, and counts their script calls. Each request has a connection of its own, so it
+// reaches its server in a callback of its own.
+
+import { type RedisServer, startRedis } from "../../../test/support/redis-server.ts";
+import type { Effort } from "../benchmark.ts";
+import { beginAccount } from "../hybrid/redis-use.ts";
+import { cpuMsOf } from "../process/cpu-time.ts";
+import { closedLoop } from "../process/load.ts";
+import type { Column, Measurement } from "../report/section.ts";
+import { median } from "../report/statistics.ts";
+import type { Server, ServerKind } from "./servers.ts";
+
+export const CONNECTIONS = 64;
+export const PER_CALL = "checks per script call";
+export const SERVERS_METHOD =
+  `Requests a second on ${CONNECTIONS} connections, each with one request in flight. Redis checks each request ` +
+  "against one of 1,000 token buckets, and denies none. The script calls are those of INFO commandstats.";
+
+/** A server to measure. */
+export interface ServerSubject {
+  readonly contender: string;
+  readonly server: ServerKind;
+  readonly checkout: string;
+}
+
+interface Slice {
+  readonly perSecond: number;
+  readonly perCall: number;
+  readonly serverUs: number;
+  readonly redisUs: number;
+}
+
+/** Measures the servers in turn, in the other direction every other round, with new processes `starts` times. */
+export async function measureServers(
+  subjects: readonly ServerSubject[],
+  effort: Effort,
+  starts: number,
+): Promise<Measurement[]> {
+  const rows = subjects.map((subject) => ({ ...subject, slices: [] as Slice[] }));
+  for (let start = 0; start < starts; start += 1) await measureOnce(rows, effort);
+  return rows.map(({ contender, slices }) => {
+    const all = (field: keyof Slice) => slices.map((slice) => slice[field]);
+    const columns: Column[] = [
+      { title: PER_CALL, unit: "commands", value: median(all("perCall")) },
+      { title: "server CPU per request", unit: "µs", value: median(all("serverUs")) },
+      { title: "Redis CPU per request", unit: "µs", value: median(all("redisUs")) },
+    ];
+    return { contender, unit: "per second", values: all("perSecond"), columns };
+  });
+}
+
+async function measureOnce(
+  rows: readonly (ServerSubject & { readonly slices: Slice[] })[],
+  { rounds, sliceMs }: Effort,
+): Promise<void> {
+  const redis = await startRedis();
+  const open: (Server | RedisServer)[] = [redis];
+  const turns: (() => Promise<unknown>)[] = [];
+  try {
+    for (const { server, checkout, slices } of rows) {
+      const started = await server.start(checkout, redis);
+      open.push(started);
+      const load = await openLoad(started, redis);
+      // Time for V8 to optimize the server's code.
+      await load(8 * sliceMs);
+      turns.push(async () => slices.push(await load(2 * sliceMs)));
+    }
+    for (let round = 0; round < rounds; round += 1) {
+      for (const turn of round % 2 === 0 ? turns : turns.toReversed()) await turn();
+    }
+  } finally {
+    for (const one of open.toReversed()) await one.stop();
+  }
+}
+
+/** Opens the connections. The returned function keeps them busy for a time. */
+async function openLoad({ pid, connect }: Server, { client }: RedisServer) {
+  const idle = await Promise.all(Array.from({ length: CONNECTIONS }, connect));
+  return async (durationMs: number): Promise<Slice> => {
+    let requests = 0;
+    const sendOnIdle = async (index: number) => {
+      const send = idle.pop()!;
+      await send(index);
+      idle.push(send);
+      requests += 1;
+    };
+    const account = await beginAccount(client);
+    const beforeMs = cpuMsOf(pid);
+    const perSecond = await closedLoop(sendOnIdle, CONNECTIONS, durationMs);
+    const serverUs = (1_000 * (cpuMsOf(pid) - beforeMs)) / requests;
+    const { calls, cpuUs } = await account();
+    return { perSecond, perCall: requests / calls, serverUs, redisUs: cpuUs / requests };
+  };
+}

@@ -1,0 +1,130 @@
+// Counts the instructions that a call costs Redis, beside rate-limiter-flexible.
+
+import { RateLimiterRedis } from "rate-limiter-flexible";
+import { createLimiter, manualClock } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "../../../test/support/eventually.ts";
+import { extendDeadlines, patient } from "../../../test/support/patient.ts";
+import type { Answer, Benchmark } from "../benchmark.ts";
+import { FLEXIBLE } from "../central/names.ts";
+import { barOf, show } from "../report/figures.ts";
+import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
+import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
+import { LIMIT, SUBJECTS, type Subject } from "./subjects.ts";
+
+const KEYS = Array.from({ length: 64 }, (_, index) => `user:${index}`);
+/** Calls for each key in one measurement. */
+const PASSES = 5;
+const ALONE = "alone";
+const AT_ONCE = "16 at once";
+const GROUPS = [
+  { title: ALONE, size: 1 },
+  { title: AT_ONCE, size: 16 },
+];
+
+export const instructionsBenchmark: Benchmark = {
+  name: "instructions",
+  async *run() {
+    const redis = await startCountedRedis();
+    // Under valgrind, Redis is about fifty times slower.
+    const restoreDeadlines = extendDeadlines();
+    try {
+      const peer = new RateLimiterRedis({
+        storeClient: redis.client,
+        points: LIMIT,
+        duration: 600,
+      });
+      const measurements = [await measure(FLEXIBLE, redis, (key) => peer.consume(key))];
+      for (const subject of SUBJECTS) measurements.push(await measureSubject(subject, redis));
+      yield {
+        title: "Instructions of Redis",
+        how:
+          `Thousands of instructions for each check, as callgrind counts them, over ${KEYS.length} keys in turn. The ` +
+          "work of the kernel is not included. Reserve and settle count as one. The last three rows have a " +
+          "token bucket.",
+        measurements,
+        goals: SUBJECTS.flatMap(({ name, goals }) => {
+          return GROUPS.map(({ title: column }, index) => {
+            const title = `thousands of Redis' instructions, ${column}: ${name}`;
+            return { title, contender: name, column, atMost: goals[index]! };
+          });
+        }),
+      };
+    } finally {
+      restoreDeadlines();
+      await redis.stop();
+    }
+  },
+  answer: ([section]) => [answerInstructions(section!)],
+};
+
+async function measureSubject(subject: Subject, redis: CountedRedis): Promise<Measurement> {
+  const { name, prepare, isDenied = false, ask = (limiter, key) => limiter.check(key) } = subject;
+  await redis.client.flushall();
+  const clock = manualClock();
+  const limiter = createLimiter({
+    store: redisStore({ client: redis.client }),
+    policies: patient({ api: subject.policy }),
+    ...(isDenied ? { clock } : {}),
+  });
+  try {
+    for (const key of KEYS) await eventually(() => prepare?.(limiter, { policy: "api", key }));
+    return await measure(name, redis, async (key) => {
+      // The limiter caches a denial for less than a second.
+      clock.advanceMs(1_000 / KEYS.length);
+      const answer = await ask(limiter, { policy: "api", key });
+      if (answer.source !== "store" || answer.allowed === isDenied)
+        throw new Error(`${name}: unexpected answer ${JSON.stringify(answer)}`);
+    });
+  } finally {
+    await limiter.close();
+  }
+}
+
+async function measure(
+  contender: string,
+  redis: CountedRedis,
+  ask: (key: string) => Promise<unknown>,
+): Promise<Measurement> {
+  const columns: Column[] = [];
+  for (const { title, size } of GROUPS) {
+    const askAll = async () => {
+      for (let from = 0; from < KEYS.length; from += size)
+        await Promise.all(KEYS.slice(from, from + size).map(ask));
+    };
+    // The first calls load scripts, which may take longer than their deadline.
+    await eventually(askAll);
+    redis.instructions();
+    for (let pass = 0; pass < PASSES; pass += 1) await askAll();
+    const value = Math.round(redis.instructions() / (PASSES * KEYS.length) / 1_000);
+    columns.push({ title, unit: "units", value });
+  }
+  return { contender, unit: "units", values: [], columns };
+}
+
+function answerInstructions(section: Section): Answer {
+  const names = ["token bucket", "sliding window", "bucket and daily quota"];
+  const ratiosOf = (column: string) => {
+    return names.map((name) => show(ratio(section, name, FLEXIBLE, column), "ratio"));
+  };
+  const [bucket, sliding, two] = ratiosOf(ALONE);
+  return {
+    question: "How much work is a check for Redis?",
+    text:
+      `Alone, a check of a token bucket takes **${bucket}** the instructions of rate-limiter-flexible, a sliding ` +
+      `window **${sliding}**, and two limits **${two}**. With ${AT_ONCE}, the ratios are ` +
+      `${ratiosOf(AT_ONCE).join(", ")}.`,
+    name: "redis-instructions",
+    chart: {
+      title: "Thousands of Redis' instructions for a check",
+      hint: "less is better",
+      groups: GROUPS.map(({ title }) => {
+        return [...names, FLEXIBLE].map((name) => {
+          const tone = name === FLEXIBLE ? "other" : "ours";
+          return { ...barOf(section, name, title), label: `${name}, ${title}`, tone };
+        });
+      }),
+    },
+    section,
+  };
+}
