@@ -8,6 +8,8 @@ const OUTPUTS = /^return ([\w\s,]+)$(?![\s\S])/m;
 const LOCALS = /^local (?:function (\w+)|(\w+(?:, \w+)*))/gm;
 /** Names in capitals whose values are texts, or arithmetic on numbers. */
 const CONSTANTS = /^local ([A-Z_]+(?:, [A-Z_]+)*) = ((?:[\d ,*^]|'[^',]*')+)\n/gm;
+/** Names for functions of Lua's library. To look one up in each use is cheaper than to share its variable. */
+const ALIASES = /^local ([\w, ]+) = ((?:(?:math|string)\.\w+(?:, )?)+)\n/gm;
 /** A text, a field, a key in a table, or else a name. */
 const TOKENS =
   /'(?:\\.|[^'\\])*'|\.\.+|[.:]\w+|(?<=[{,]\s+)\w+(?= = [^\n]*[,}]\n)(?<!local [\w, ]*)|(\w+)/g;
@@ -27,14 +29,22 @@ export function readModule(path) {
   const body = code.replace(INPUTS, "").replace(OUTPUTS, "");
   return {
     path,
-    body: body.replaceAll(CONSTANTS, "").trim(),
+    body: body.replaceAll(CONSTANTS, "").replaceAll(ALIASES, "").trim(),
     inputs: namesIn(INPUTS.exec(code)?.[1]),
     outputs: namesIn(OUTPUTS.exec(code)?.[1]),
     locals: [...body.matchAll(LOCALS)].flatMap(([, name, list]) => namesIn(name ?? list)),
-    constants: [...body.matchAll(CONSTANTS)].flatMap(([, names, values]) => {
-      return namesIn(names).map((name, index) => [name, `(${values.split(", ")[index]})`]);
-    }),
+    constants: [
+      ...pairsOf(body, CONSTANTS).map(([name, value]) => [name, `(${value})`]),
+      ...pairsOf(body, ALIASES),
+    ],
   };
+}
+
+/** Returns the names and values of the declarations that match a pattern. */
+function pairsOf(body, pattern) {
+  return [...body.matchAll(pattern)].flatMap(([, names, values]) => {
+    return namesIn(names).map((name, index) => [name, values.split(", ")[index]]);
+  });
 }
 
 /** Replaces variables by other code. If a replaced name is declared again in `code`, Lua refuses the result. */

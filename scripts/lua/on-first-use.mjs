@@ -9,6 +9,11 @@ import { functionsOf, namesIn, replaceNames, withoutFunctions } from "./module.m
 /** Lua refuses a function that captures more variables. */
 const MAX_VARIABLES = 60;
 
+/** Nearly every call needs these. To define them together takes half the time. */
+const WITH_ENTRY =
+  namesIn(`readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write
+  peek push append`);
+
 /**
  * Returns the code of `modules`, with a variable for the function `entry`.
  * @param earlier the modules that are linked already, without their functions.
@@ -17,15 +22,25 @@ export function defineOnFirstUse(modules, earlier, entry) {
   const exported = earlier
     .flatMap(functionsOf)
     .filter(({ module, name }) => module.outputs.includes(name));
-  const functions = [...exported, ...modules.flatMap(functionsOf)];
+  const all = [...exported, ...modules.flatMap(functionsOf)];
+  const early = WITH_ENTRY.map((name) => all.find((one) => one.name === name));
+  const late = all.filter((one) => !early.includes(one));
+  const functions = [...late, ...early];
   const elements = new Map(functions.map(({ name }, index) => [name, `F[${index + 1}]`]));
   const visibleIn = ({ inputs, locals }) => {
     return new Map(
       [...elements].filter(([name]) => inputs.includes(name) || locals.includes(name)),
     );
   };
-  const definitions = functions.map(({ module, parameters, body }) => {
-    return replaceNames(`f = function(${parameters})\n${body}\nend`, visibleIn(module));
+  const textOf = ({ module, parameters, body }) => {
+    return replaceNames(`function(${parameters})\n${body}\nend`, visibleIn(module));
+  };
+  const definitions = late.map((one) => {
+    const others = one.name === entry ? early : [];
+    return [
+      `f = ${textOf(one)}`,
+      ...others.map((other) => `${elements.get(other.name)} = ${textOf(other)}`),
+    ].join("\n");
   });
   const variables = [];
   const assignments = modules.flatMap((module) => {

@@ -1,4 +1,4 @@
--- Functions that many files of the second stage call. A local variable is faster than a global one.
+-- Functions that many files of the second stage call.
 
 local unpackNumbers, LARGEST = ...
 
