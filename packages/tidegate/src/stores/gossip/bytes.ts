@@ -6,17 +6,16 @@ export class MalformedMessage extends Error {
   override readonly name = "MalformedMessage";
 }
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Appends values to a buffer. */
 export class ByteWriter {
-  #bytes = new Uint8Array(1_024);
+  #bytes = Buffer.alloc(1_024);
   length = 0;
 
   /** The bytes so far; valid until the next write. */
   get written(): Uint8Array {
-    return this.#bytes.subarray(0, this.length);
+    return new Uint8Array(this.#bytes.buffer, 0, this.length);
   }
 
   /** Removes all bytes, but keeps the memory. */
@@ -25,13 +24,13 @@ export class ByteWriter {
   }
 
   byte(value: number): void {
-    if (this.length === this.#bytes.length) this.#grow(1);
+    this.#makeRoom(1);
     this.#bytes[this.length++] = value;
   }
 
   /** Writes a whole number from 0 to 2^53 - 1: seven bits per byte, the lowest first. */
   number(value: number): void {
-    if (this.length + 8 > this.#bytes.length) this.#grow(8);
+    this.#makeRoom(8);
     const bytes = this.#bytes;
     let at = this.length;
     let left = value;
@@ -50,31 +49,20 @@ export class ByteWriter {
 
   /** Writes a text in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
   text(value: string): void {
-    if (!value.isWellFormed()) {
-      this.number(2 * value.length + 1);
-      for (let index = 0; index < value.length; index += 1) {
-        const unit = value.charCodeAt(index);
-        this.byte(unit & 0xff);
-        this.byte(unit >> 8);
-      }
-      return;
-    }
-    const room = 3 * value.length;
-    if (this.length + room + 8 > this.#bytes.length) this.#grow(room + 8);
-    // The length of a short text takes one byte. So leave one byte free, and encode most texts only once.
-    const encoded = encoder.encodeInto(value, this.#bytes.subarray(this.length + 1));
-    if (encoded.written < 64) {
-      this.#bytes[this.length] = 2 * encoded.written;
-      this.length += 1 + encoded.written;
-      return;
-    }
-    this.number(2 * encoded.written);
-    encoder.encodeInto(value, this.#bytes.subarray(this.length));
-    this.length += encoded.written;
+    const isWide = !value.isWellFormed();
+    this.number(isWide ? 2 * value.length + 1 : 2 * Buffer.byteLength(value));
+    this.encoded(value, isWide ? "utf16le" : "utf8");
   }
 
-  #grow(least: number): void {
-    const bytes = new Uint8Array(Math.max(2 * this.#bytes.length, this.length + least));
+  /** Writes the bytes that a text stands for, without their number. */
+  encoded(value: string, encoding: BufferEncoding): void {
+    this.#makeRoom(3 * value.length);
+    this.length += this.#bytes.write(value, this.length, encoding);
+  }
+
+  #makeRoom(least: number): void {
+    if (this.length + least <= this.#bytes.length) return;
+    const bytes = Buffer.alloc(Math.max(2 * this.#bytes.length, this.length + least));
     bytes.set(this.written);
     this.#bytes = bytes;
   }
@@ -132,18 +120,12 @@ export class ByteReader {
     const size = this.number();
     const isWide = size % 2 === 1;
     const length = Math.floor(size / 2);
-    if (length > (isWide ? most : 3 * most) || (isWide ? 2 * length : length) > this.left) {
-      throw new MalformedMessage("a text is too long");
-    }
-    if (!isWide) {
-      const text = decode(this.raw(length));
-      if (text.length > most) throw new MalformedMessage("a text is too long");
-      return text;
-    }
-    let text = "";
-    for (let index = 0; index < length; index += 1) {
-      text += String.fromCharCode(this.byte() + (this.byte() << 8));
-    }
+    const bytes = isWide ? 2 * length : length;
+    if (bytes > Math.min(3 * most, this.left)) throw new MalformedMessage("a text is too long");
+    const text = isWide
+      ? Buffer.from(this.raw(bytes)).toString("utf16le")
+      : decode(this.raw(bytes));
+    if (text.length > most) throw new MalformedMessage("a text is too long");
     return text;
   }
 

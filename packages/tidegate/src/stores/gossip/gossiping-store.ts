@@ -212,9 +212,7 @@ export class GossipingStore implements Store {
 
   /** Returns a key, and starts to count it if it is new; undefined if there is no room. */
   #findOrAddKey(policy: Policy, name: string): CountedKey | undefined {
-    const slot = this.#store.slotOf(policy, name);
-    const key =
-      this.#keys.findBySlot(policy.name, name, slot) ?? this.#keys.findOrAdd(policy.name, name);
+    const key = this.#keys.findOrAdd(policy.name, name);
     if (key !== undefined && key.policy !== policy) this.#policies.set(key, policy);
     return key;
   }

@@ -55,35 +55,40 @@ export interface DigestEntry {
   readonly ageUs: number;
 }
 
-/** The start of a delta: the registers that one node has written after a version. */
-export interface DeltaStart {
+/** A message as it was read. */
+export interface Message {
+  readonly header: Header;
+  readonly digest: readonly DigestEntry[];
+  readonly deltas: readonly Delta[];
+  /** Whether it had no room for some nodes. */
+  readonly isTruncated: boolean;
+}
+
+/** The registers that one node has written after the version `from`, up to the version `to`. */
+export interface Delta {
   readonly instance: string;
   readonly hasLeft: boolean;
   readonly address: string;
   readonly region: string;
   readonly from: number;
-}
-
-/** The end of a delta. */
-export interface DeltaEnd {
+  readonly registers: readonly ReceivedRegister[];
   readonly to: number;
   /** Whether the sender has no later writes. */
   readonly isComplete: boolean;
   readonly ageUs: number;
 }
 
-/** A register as received. One object is used for all. */
 export interface ReceivedRegister {
-  version: number;
-  id: number;
+  readonly version: number;
+  readonly id: number;
   /** Undefined if the receiver should have the names already. */
-  names: ReceivedNames | undefined;
-  units: number;
-  demand: number;
+  readonly names: ReceivedNames | undefined;
+  readonly units: number;
+  readonly demand: number;
   /** One for each limit. */
-  levels: Uint8Array;
-  resets: number;
-  windows: readonly ReceivedWindow[];
+  readonly levels: readonly number[];
+  readonly resets: number;
+  readonly windows: readonly ReceivedWindow[];
 }
 
 /** The names of a register. */
@@ -101,15 +106,6 @@ export interface ReceivedWindow {
   readonly ageUs: number;
   readonly present: number;
   readonly before: number;
-}
-
-/** Receives the parts of a message, in order. */
-export interface MessageSink {
-  start(header: Header, digest: readonly DigestEntry[]): void;
-  /** Returns whether the registers of the delta are needed. */
-  startDelta(start: DeltaStart): boolean;
-  register(register: ReceivedRegister): void;
-  endDelta(end: DeltaEnd): void;
 }
 
 /** The longest address and region, in UTF-16 code units. */
@@ -144,7 +140,7 @@ export class MessageWriter {
     writer.clear();
     for (const byte of [...MAGIC, MESSAGE_VERSION, KINDS.indexOf(header.kind)]) writer.byte(byte);
     writer.byte((header.hasJoined ? 1 : 0) + (header.declinesPush ? 2 : 0));
-    writeInstance(writer, header.instance);
+    writer.encoded(header.instance, "hex");
     for (const text of [header.address, header.region, header.to, header.askedAddress])
       writer.text(text);
     writer.number(header.timestamp);
@@ -163,7 +159,7 @@ export class MessageWriter {
     const writer = this.#writer;
     writer.number(nodes.length);
     for (const { instance, version, asOf } of nodes) {
-      writeInstance(writer, instance);
+      writer.encoded(instance, "hex");
       writer.number(version);
       writer.number(this.#ageMs(asOf));
     }
@@ -182,7 +178,7 @@ export class MessageWriter {
   delta(node: NodeState, from: number, isNeeded: (register: Register) => boolean): boolean {
     const writer = this.#writer;
     writer.byte(1);
-    writeInstance(writer, node.instance);
+    writer.encoded(node.instance, "hex");
     writer.byte(node.hasLeft ? 1 : 0);
     writer.text(node.address);
     writer.text(node.region);
@@ -248,8 +244,4 @@ export class MessageWriter {
 
 function clampUnits(units: number): number {
   return Math.min(Math.max(units, -MAX_SENT_UNITS), MAX_SENT_UNITS);
-}
-
-function writeInstance(writer: ByteWriter, instance: string): void {
-  for (let at = 0; at < 16; at += 2) writer.byte(Number.parseInt(instance.slice(at, at + 2), 16));
 }

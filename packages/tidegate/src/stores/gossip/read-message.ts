@@ -6,6 +6,7 @@ import { MAX_COUNTED } from "../../policy/counted-key.ts";
 import { CANDIDATE } from "../../policy/policy.ts";
 import { ByteReader, MalformedMessage } from "./bytes.ts";
 import {
+  type Delta,
   type Header,
   KINDS,
   MAGIC,
@@ -15,7 +16,7 @@ import {
   MAX_REGION,
   MAX_SENT_UNITS,
   MESSAGE_VERSION,
-  type MessageSink,
+  type Message,
   type ReceivedNames,
   type ReceivedRegister,
   type ReceivedWindow,
@@ -26,25 +27,21 @@ const MAX_NODES = 10_000;
 /** A name, the mark of a candidate, a slash and a unit. */
 const MAX_POLICY = 64 + CANDIDATE.length + 1 + 64;
 
-/**
- * Reads a message.
- * @returns whether it had no room for some nodes.
- * @throws MalformedMessage if it is invalid. `sink` may have received parts of it by then, each valid by itself.
- */
-export function readMessage(bytes: Uint8Array, sink: MessageSink): boolean {
+/** @throws MalformedMessage if the message is invalid. */
+export function readMessage(bytes: Uint8Array): Message {
   const reader = new ByteReader(bytes);
   const header = readHeader(reader);
   const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
     const instance = readInstance(reader);
     return { instance, version: readVersion(reader), ageUs: readAge(reader) };
   });
-  sink.start(header, digest);
+  const deltas: Delta[] = [];
   const policies: string[] = [];
   let next = reader.byte();
-  for (; next === 1; next = reader.byte()) readDelta(reader, policies, sink);
+  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader, policies));
   if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
   if (reader.left > 0) throw new MalformedMessage("data after the end marker");
-  return next === 2;
+  return { header, digest, deltas, isTruncated: next === 2 };
 }
 
 /** Returns the layout version of a message; undefined if the bytes do not begin like one. */
@@ -73,56 +70,43 @@ function readHeader(reader: ByteReader): Header {
   };
 }
 
-function readDelta(reader: ByteReader, policies: string[], sink: MessageSink): void {
+function readDelta(reader: ByteReader, policies: string[]): Delta {
   const instance = readInstance(reader);
   const hasLeft = reader.byte() === 1;
   const address = reader.text(MAX_ADDRESS);
   const region = reader.text(MAX_REGION);
   const from = readVersion(reader);
-  const isNeeded = sink.startDelta({ instance, hasLeft, address, region, from });
+  const registers: ReceivedRegister[] = [];
   let version = from;
   for (let step = reader.number(); step > 0; step = reader.number()) {
     version += step;
     if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
-    readRegister(reader, version, policies);
-    if (isNeeded) sink.register(received);
+    registers.push(readRegister(reader, version, policies));
   }
   const to = readVersion(reader);
   if (to < version) throw new MalformedMessage("the last version is too small");
-  sink.endDelta({ to, isComplete: reader.byte() === 1, ageUs: readAge(reader) });
+  const isComplete = reader.byte() === 1;
+  const ageUs = readAge(reader);
+  return { instance, hasLeft, address, region, from, registers, to, isComplete, ageUs };
 }
 
 const NO_WINDOWS: readonly ReceivedWindow[] = [];
-const received: ReceivedRegister = {
-  version: 0,
-  id: 0,
-  names: undefined,
-  units: 0,
-  demand: 0,
-  levels: new Uint8Array(1),
-  resets: 0,
-  windows: NO_WINDOWS,
-};
-/** One array for each number of limits. All registers share them. */
-const LEVELS = Array.from({ length: MAX_LIMITS }, (_, index) => new Uint8Array(index + 1));
 
-function readRegister(reader: ByteReader, version: number, policies: string[]): void {
+function readRegister(reader: ByteReader, version: number, policies: string[]): ReceivedRegister {
   const head = reader.number();
-  const flags = head % 4;
-  received.version = version;
-  received.id = Math.floor(head / 32);
-  received.names = flags % 2 === 1 ? readNames(reader, policies) : undefined;
-  received.units = readUnits(reader);
-  received.demand = reader.byte();
-  received.levels = LEVELS[Math.floor(head / 4) % 8]!;
-  const { levels } = received;
+  const names = head % 2 === 1 ? readNames(reader, policies) : undefined;
+  const units = readUnits(reader);
+  const demand = reader.byte();
+  const levels = new Array<number>((Math.floor(head / 4) % 8) + 1);
   for (let index = 0; index < levels.length; index += 1) levels[index] = reader.byte();
-  received.resets = 0;
-  received.windows = NO_WINDOWS;
-  if (flags < 2) return;
-  received.resets = reader.number();
-  const windows = reader.count(MAX_LIMITS, 3);
-  received.windows = Array.from({ length: windows }, () => {
+  const isLong = head % 4 >= 2;
+  const resets = isLong ? reader.number() : 0;
+  const windows = isLong ? readWindows(reader) : NO_WINDOWS;
+  return { version, id: Math.floor(head / 32), names, units, demand, levels, resets, windows };
+}
+
+function readWindows(reader: ByteReader): ReceivedWindow[] {
+  return Array.from({ length: reader.count(MAX_LIMITS, 3) }, () => {
     return { ageUs: readAge(reader), present: reader.number(), before: reader.number() };
   });
 }
@@ -158,7 +142,5 @@ function readAge(reader: ByteReader): number {
 }
 
 function readInstance(reader: ByteReader): string {
-  let instance = "";
-  for (const byte of reader.raw(8)) instance += byte.toString(16).padStart(2, "0");
-  return instance;
+  return Buffer.from(reader.raw(8)).toString("hex");
 }

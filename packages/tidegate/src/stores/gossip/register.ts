@@ -5,7 +5,6 @@
 // Protocols" (LADIS 2008), "scuttlebutt".
 
 import type { Policy } from "../../policy/policy.ts";
-import { RegisterLog, RegistersById } from "./register-log.ts";
 
 /** The count of one node for one key. */
 export class Register {
@@ -33,9 +32,8 @@ export class Register {
   windows: readonly WindowCount[] = [];
   /** When it was last written or received, by this node's steady clock, in microseconds. */
   updatedAt = 0;
-  /** Set by `RegisterLog`. */
-  logIndex = -1;
-  namedLogIndex = -1;
+  /** The version of its last entry in the log of its node. Below `version` only after a rewind. */
+  loggedAt = 0;
 
   constructor(node: NodeState, id: number, key: CountedKey, namedAt: number, limits: number) {
     this.node = node;
@@ -94,8 +92,11 @@ export class NodeState {
   rewoundAt = Number.NEGATIVE_INFINITY;
   /** When `Replica.prune` last removed registers of it. */
   prunedAt = Number.NEGATIVE_INFINITY;
-  readonly registers = new RegistersById<Register>();
-  readonly #log = new RegisterLog(this.registers);
+  /** By id. */
+  readonly registers = new Map<number, Register>();
+  /** The log of writes, in the order of their versions. See isCurrent(). */
+  #written: Register[] = [];
+  #versions: number[] = [];
 
   constructor(instance: string) {
     this.instance = instance;
@@ -103,13 +104,15 @@ export class NodeState {
 
   addRegister(id: number, key: CountedKey, version: number, limits: number): Register {
     const register = new Register(this, id, key, version, limits);
-    this.registers.set(register);
+    this.registers.set(id, register);
     return register;
   }
 
   removeRegister(register: Register): void {
-    this.registers.delete(register);
-    this.#log.remove(register);
+    this.registers.delete(register.id);
+    register.loggedAt = 0;
+    register.namedAt = 0;
+    this.#compactLog();
   }
 
   /** Records a write. Its version must be the highest so far, or since the last rewind. */
@@ -117,14 +120,18 @@ export class NodeState {
     // After a rewind old versions arrive again. They must not replace a newer one.
     register.version = Math.max(version, register.version);
     register.updatedAt = now;
-    this.#log.append(register, version);
+    register.loggedAt = version;
+    this.#written.push(register);
+    this.#versions.push(version);
+    this.#compactLog();
   }
 
   /** Returns to version 0, so that peers send all registers again. Needed if a register arrived without its names. */
   rewind(now: number): void {
     this.version = 0;
     this.rewoundAt = now;
-    this.#log.clear();
+    this.#written = [];
+    this.#versions = [];
   }
 
   /**
@@ -132,8 +139,7 @@ export class NodeState {
    * than the node itself.
    */
   raiseVersion(version: number): void {
-    const inOrder = [...this.registers.all()].sort((one, other) => one.version - other.version);
-    this.#log.clear();
+    const inOrder = [...this.registers.values()].sort((one, other) => one.version - other.version);
     this.version = version + 1;
     for (const register of inOrder) {
       this.version += 1;
@@ -147,8 +153,39 @@ export class NodeState {
    * @returns the version up to which all registers were passed.
    */
   visitAfter(version: number, visit: (register: Register, at: number) => boolean): number {
-    return this.#log.visitAfter(version, visit) ?? this.version;
+    let last = version;
+    const first = this.#versions.findLastIndex((at) => at <= version) + 1;
+    for (let index = first; index < this.#versions.length; index += 1) {
+      const register = this.#written[index]!;
+      const at = this.#versions[index]!;
+      if (!isCurrent(register, at)) continue;
+      if (!visit(register, at)) return last;
+      last = at;
+    }
+    return this.version;
   }
+
+  /** Removes the outdated entries of the log once they are more than half of it. */
+  #compactLog(): void {
+    if (this.#versions.length <= 4 * this.registers.size) return;
+    let length = 0;
+    for (let index = 0; index < this.#versions.length; index += 1) {
+      if (!isCurrent(this.#written[index]!, this.#versions[index]!)) continue;
+      this.#written[length] = this.#written[index]!;
+      this.#versions[length] = this.#versions[index]!;
+      length += 1;
+    }
+    this.#written.length = length;
+    this.#versions.length = length;
+  }
+}
+
+/**
+ * Whether a write must still be sent: the last one of its register, or the last one with names. A message may end
+ * between the two, and must not lose the names.
+ */
+function isCurrent({ loggedAt, namedAt }: Register, version: number): boolean {
+  return version === loggedAt || version === namedAt;
 }
 
 /**
@@ -160,8 +197,6 @@ export class CountedKey {
   readonly name: string;
   /** The last slot of the key in the store. Set by the store. */
   slot = 0;
-  /** Whether the key was removed from `CountedKeys`. */
-  isRemoved = false;
   /** The policy with the limits of this key; undefined if gossip does not decide the key on this node. */
   policy: Policy | undefined;
   /** Generation of the policies when `policy` was looked up; -1 if it must be looked up each time. */

@@ -1,5 +1,6 @@
 // Counts units that other nodes admitted and reported later. They count even if they are not available, down to a debt
-// of the limit, and in the window in which they were taken.
+// of the limit, and in the window in which they were taken. Callers reuse the objects and arrays that they pass: with
+// new ones, a node with 20,000 keys took a quarter more time.
 
 import {
   advance,

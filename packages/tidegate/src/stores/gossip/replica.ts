@@ -2,14 +2,7 @@
 // registers that a peer lacks. Each register has a single writer, so a merge keeps the later version.
 
 import type { CountedKeys } from "./counted-keys.ts";
-import type {
-  DeltaEnd,
-  DeltaStart,
-  DigestEntry,
-  Header,
-  MessageWriter,
-  ReceivedRegister,
-} from "./message.ts";
+import type { Delta, Header, MessageWriter, ReceivedRegister } from "./message.ts";
 import { readMessage } from "./read-message.ts";
 import { NodeState, type Register } from "./register.ts";
 
@@ -27,7 +20,7 @@ export interface PreviousCount {
   readonly isInitial: boolean;
 }
 
-/** Called after each update. `previous` is one object that is used for all calls. */
+/** Called after each update. */
 export type OnUpdate = (register: Register, previous: PreviousCount) => void;
 
 /** The parts of a message that its answer depends on. */
@@ -49,16 +42,6 @@ export class Replica {
   readonly #nodes = new Map<string, NodeState>();
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
-  /** When the present message arrived, and when this node wrote the message that it answers. */
-  #now = 0;
-  #writtenAt = 0;
-  /** Node of the present delta; undefined if the delta is skipped. */
-  #node: NodeState | undefined;
-  #hasLeft = false;
-  #versionBefore = 0;
-  /** Whether the present delta lacks the names of a register that is missing here. */
-  #lacksNames = false;
-  readonly #previous = { units: 0, resets: 0, isInitial: false };
   /** Nodes whose registers were complete here since their last rewind. */
   readonly #caughtUp = new WeakSet<NodeState>();
   /** Index of the first node in the next message. It moves on, so that each node finds room in some message. */
@@ -82,13 +65,13 @@ export class Replica {
 
   /** Removes a node and its registers. */
   remove(node: NodeState): void {
-    for (const register of node.registers.all()) removeRegister(register);
+    for (const register of node.registers.values()) removeRegister(register);
     this.#nodes.delete(node.instance);
   }
 
   /** Removes the registers of an obsolete node for keys that another node counts as well. */
   prune(node: NodeState): void {
-    for (const register of node.registers.all()) {
+    for (const register of node.registers.values()) {
       const { own, registers } = register.key;
       const isCounted = own !== undefined || registers.some((other) => !other.node.isObsolete);
       if (isCounted) removeRegister(register);
@@ -98,33 +81,22 @@ export class Replica {
   /**
    * Merges a message.
    * @param timeOf returns when this node wrote the message with a timestamp; -Infinity if it wrote none.
-   * @throws MalformedMessage if it is invalid. Parts of it may have been merged by then, each valid by itself.
+   * @throws MalformedMessage if it is invalid, and merges nothing.
    */
-  receive(
-    message: Uint8Array,
-    now: number,
-    timeOf: (timestamp: number) => number,
-  ): ReceivedMessage {
-    let header!: Header;
-    let digest: readonly DigestEntry[] = [];
-    let isComplete = true;
-    this.#now = now;
-    const isTruncated = readMessage(message, {
-      start: (...start) => {
-        [header, digest] = start;
-        this.#writtenAt = timeOf(header.echo);
-      },
-      startDelta: (start) => this.#startDelta(start),
-      register: (register) => this.#merge(register),
-      endDelta: (end) => {
-        this.#endDelta(end);
-        isComplete &&= end.isComplete;
-      },
-    });
-    this.#updateAges(digest);
+  receive(bytes: Uint8Array, now: number, timeOf: (timestamp: number) => number): ReceivedMessage {
+    const { header, digest, deltas, isTruncated } = readMessage(bytes);
+    const writtenAt = timeOf(header.echo);
+    const isAnswer = writtenAt !== Number.NEGATIVE_INFINITY;
+    for (const delta of isAnswer ? deltas : []) this.#mergeDelta(delta, now, writtenAt);
+    // A copy that is as complete as the sender's is also as recent.
+    for (const { instance, version, ageUs } of digest) {
+      const node = this.#nodes.get(instance);
+      if (node === undefined || node === this.own || node.version < version) continue;
+      node.asOf = Math.max(node.asOf, writtenAt - ageUs);
+    }
     const versions = new Map(digest.map(({ instance, version }) => [instance, version]));
-    const isAnswer = this.#isAnswer();
-    return { header, isAnswer, versions, isComplete: isComplete && !isTruncated };
+    const isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
+    return { header, isAnswer, versions, isComplete };
   }
 
   /**
@@ -154,116 +126,73 @@ export class Replica {
     return isComplete;
   }
 
-  #isAnswer(): boolean {
-    return this.#writtenAt !== Number.NEGATIVE_INFINITY;
-  }
-
-  /** Starts a delta, and returns whether its registers are needed. */
-  #startDelta({ instance, address, region, hasLeft, from }: DeltaStart): boolean {
-    this.#node = undefined;
-    if (instance === this.own.instance || !this.#isAnswer()) return false;
-    let node = this.#nodes.get(instance);
-    if (hasLeft && node !== undefined) node.hasLeft = true;
-    if (from > (node?.version ?? 0)) return false;
-    if (node === undefined) {
-      if (this.#nodes.size >= MAX_NODES) this.remove(this.#leastUseful());
-      node = new NodeState(instance);
-      Object.assign(node, { address, region, hasLeft });
-      this.#nodes.set(instance, node);
+  /** @param writtenAt when this node wrote the message that the delta answers. */
+  #mergeDelta(delta: Delta, now: number, writtenAt: number): void {
+    const node = this.#nodeOf(delta);
+    if (node === undefined) return;
+    node.receivedAt = now;
+    const versionBefore = node.version;
+    for (const received of delta.registers) {
+      if (received.version <= node.version) continue;
+      const existing = node.registers.get(received.id);
+      if (existing !== undefined || received.names !== undefined) {
+        this.#merge(node, received, existing, now);
+      } else if (now - node.rewoundAt >= REWIND_AFTER_US && !this.#keys.isFull) {
+        // The sender assumes that the names are here, but they were dropped. Request all registers again, unless a
+        // recent attempt did not help or there is no room for the key.
+        node.rewind(now);
+        this.#caughtUp.delete(node);
+        return;
+      }
     }
-    node.receivedAt = this.#now;
-    this.#node = node;
-    this.#hasLeft = hasLeft;
-    this.#versionBefore = node.version;
-    this.#lacksNames = false;
-    return true;
+    // A node that still writes has not left, even if a forged message contained that.
+    if (delta.to > versionBefore && !delta.hasLeft) node.hasLeft = false;
+    node.version = Math.max(node.version, delta.to);
+    if (!delta.isComplete) return;
+    this.#caughtUp.add(node);
+    node.asOf = Math.max(node.asOf, writtenAt - delta.ageUs);
   }
 
-  #merge(received: ReceivedRegister): void {
-    const node = this.#node!;
-    const { version, id, names } = received;
-    if (this.#lacksNames || version <= node.version) return;
-    const existing = node.registers.find(id);
+  /** Finds or adds the node of a delta. Undefined if it is this node, or if writes before the delta are missing. */
+  #nodeOf({ instance, address, region, hasLeft, from }: Delta): NodeState | undefined {
+    if (instance === this.own.instance) return undefined;
+    const known = this.#nodes.get(instance);
+    if (hasLeft && known !== undefined) known.hasLeft = true;
+    if (from > (known?.version ?? 0)) return undefined;
+    if (known !== undefined) return known;
+    if (this.#nodes.size >= MAX_NODES) this.remove(this.#leastUseful());
+    const node = Object.assign(new NodeState(instance), { address, region, hasLeft });
+    this.#nodes.set(instance, node);
+    return node;
+  }
+
+  #merge(node: NodeState, received: ReceivedRegister, existing: Register | undefined, now: number) {
+    const { version, names } = received;
     const register = existing ?? this.#addRegister(node, received);
     if (register === undefined) return;
     node.version = version;
     const isNewer = version > register.version;
-    const previous = this.#previous;
-    previous.units = existing?.units ?? register.base;
-    previous.resets = register.resets;
-    previous.isInitial = existing === undefined && !this.#caughtUp.has(node);
-    if (isNewer) this.#copy(received, register);
-    const writtenAt = names === undefined ? this.#now : this.#now - names.ageUs;
-    node.recordWrite(register, version, Math.max(writtenAt, register.updatedAt));
+    const previous = {
+      units: existing?.units ?? register.base,
+      resets: register.resets,
+      isInitial: existing === undefined && !this.#caughtUp.has(node),
+    };
+    if (isNewer) copy(received, register, now);
+    node.recordWrite(register, version, Math.max(now - (names?.ageUs ?? 0), register.updatedAt));
     if (isNewer) this.#onUpdate(register, previous);
   }
 
-  #endDelta({ to, isComplete, ageUs }: DeltaEnd): void {
-    const node = this.#node;
-    if (node === undefined) return;
-    if (this.#lacksNames) {
-      node.rewind(this.#now);
-      this.#caughtUp.delete(node);
-      return;
-    }
-    // A node that still writes has not left, even if a forged message contained that.
-    if (to > this.#versionBefore && !this.#hasLeft) node.hasLeft = false;
-    node.version = Math.max(node.version, to);
-    if (!isComplete) return;
-    this.#caughtUp.add(node);
-    node.asOf = Math.max(node.asOf, this.#writtenAt - ageUs);
-  }
-
-  /** Updates the age of the copies here: a copy that is as complete as the sender's is also as recent. */
-  #updateAges(digest: readonly DigestEntry[]): void {
-    for (const { instance, version, ageUs } of digest) {
-      const node = this.#nodes.get(instance);
-      if (node === undefined || node === this.own || node.version < version) continue;
-      node.asOf = Math.max(node.asOf, this.#writtenAt - ageUs);
-    }
-  }
-
-  /** Adds a register; returns undefined if its names are missing or there is no room for its key. */
-  #addRegister(
-    node: NodeState,
-    { id, names, version, levels }: ReceivedRegister,
-  ): Register | undefined {
-    if (names === undefined) {
-      // The sender assumes that the names are here, but they were dropped. Request all registers again, unless there is
-      // no room for the key or a recent attempt did not help.
-      const isEarly = this.#now - node.rewoundAt < REWIND_AFTER_US;
-      this.#lacksNames = !(isEarly || this.#keys.isFull);
-      return undefined;
-    }
-    const key = this.#keys.findOrAdd(names.policy, names.key);
+  /** Adds a register that has names; returns undefined if there is no room for its key. */
+  #addRegister(node: NodeState, { id, names, version, levels }: ReceivedRegister) {
+    const key = this.#keys.findOrAdd(names!.policy, names!.key);
     if (key === undefined) return undefined;
     const replaced = key.registers.find((register) => register.node === node);
     if (replaced !== undefined) removeRegister(replaced);
     const register = node.addRegister(id, key, version, levels.length);
-    register.base = names.base;
+    register.base = names!.base;
     register.updatedAt = Number.NEGATIVE_INFINITY;
     key.registers.push(register);
     return register;
-  }
-
-  #copy(
-    { units, demand, resets, levels, windows, names, version }: ReceivedRegister,
-    to: Register,
-  ): void {
-    to.units = units;
-    to.demand = demand;
-    to.resets = resets;
-    const limits = Math.min(levels.length, to.limits);
-    for (let index = 0; index < limits; index += 1) to.setLevel(index, levels[index]!);
-    to.windows = NO_WINDOWS;
-    if (windows.length > 0) {
-      to.windows = windows.map(({ ageUs, present, before }) => {
-        return { startedAt: this.#now - ageUs, present, before };
-      });
-    }
-    if (names === undefined) return;
-    to.namedAt = version;
-    to.base = names.base;
   }
 
   /** Returns the node to remove if there are too many: an obsolete one, or else the one with the oldest counts. */
@@ -274,6 +203,22 @@ export class Replica {
       return node.asOf < least.asOf ? node : least;
     });
   }
+}
+
+function copy(received: ReceivedRegister, to: Register, now: number): void {
+  const { levels, windows, names } = received;
+  to.units = received.units;
+  to.demand = received.demand;
+  to.resets = received.resets;
+  const limits = Math.min(levels.length, to.limits);
+  for (let index = 0; index < limits; index += 1) to.setLevel(index, levels[index]!);
+  to.windows =
+    windows.length === 0
+      ? NO_WINDOWS
+      : windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before }));
+  if (names === undefined) return;
+  to.namedAt = received.version;
+  to.base = names.base;
 }
 
 /** Removes a register from its key and its node. */

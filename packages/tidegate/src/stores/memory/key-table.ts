@@ -23,7 +23,7 @@ import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotNumbers } from "./slot-numbers
 const EVICTION_SAMPLES = 16;
 
 /** Number of no slot. */
-export const NO_SLOT = 0;
+const NO_SLOT = 0;
 
 /** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
 const KEY_BYTES = 64;

@@ -8,9 +8,10 @@ import { onlyLong } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
 import { type Header, MAX_SENT_UNITS, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
-import { headerOf, messageOf, nodeStateOf, readWhole, writeRegister } from "./messages.ts";
+import { headerOf, messageOf, nodeStateOf, writeRegister } from "./messages.ts";
 
 const policies = {
   api: {
@@ -55,7 +56,7 @@ async function createTarget(seed: number, secret?: string, interval = "100ms") {
 async function answerTo(cluster: Cluster, node: ClusterNode, fields: Partial<Header> = {}) {
   let echo = 0;
   cluster.sent = (from, _to, message) => {
-    if (from === node.address) echo = readWhole(message).header.timestamp;
+    if (from === node.address) echo = readMessage(message).header.timestamp;
   };
   while (echo === 0) await cluster.pass(100);
   cluster.sent = undefined;

@@ -8,14 +8,7 @@ import { ByteWriter, MalformedMessage } from "../../../src/stores/gossip/bytes.t
 import { MAX_SENT_UNITS, MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { readMessage, versionOf } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
-import {
-  headerOf,
-  messageOf,
-  nodeStateOf,
-  readWhole,
-  updateRegister,
-  writeRegister,
-} from "./messages.ts";
+import { headerOf, messageOf, nodeStateOf, updateRegister, writeRegister } from "./messages.ts";
 
 const one = "0000000000000001";
 const two = "ffffffffffffffff";
@@ -35,7 +28,7 @@ test("a header and a digest survive encoding", () => {
   never.asOf = Number.NEGATIVE_INFINITY;
   writer.digest([node, never]);
   writer.end(true);
-  const read = readWhole(writer.bytes);
+  const read = readMessage(writer.bytes);
   assert.deepEqual(read.header, header);
   assert.equal(read.isTruncated, true);
   assert.deepEqual(read.digest, [
@@ -65,22 +58,17 @@ test("registers survive encoding, with names only for receivers that need them",
     now,
   );
   writeRegister(node, { policy: "api", name: "k2" }, { units: 1 });
-  const [delta] = readWhole(messageOf([[node, 0]], now)).deltas;
-  assert.deepEqual(delta!.start, {
-    instance: one,
-    hasLeft: false,
-    address: "a:1",
-    region: "us",
-    from: 0,
-  });
-  assert.deepEqual(delta!.end, { to: 4, isComplete: true, ageUs: now });
+  const [delta] = readMessage(messageOf([[node, 0]], now)).deltas;
+  const { registers: _, ...ends } = delta!;
+  const start = { instance: one, hasLeft: false, address: "a:1", region: "us", from: 0 };
+  assert.deepEqual(ends, { ...start, to: 4, isComplete: true, ageUs: now });
   assert.deepEqual(delta!.registers[0], {
     version: 2,
     id: 1,
     names: { policy: "api", key: "k", base: 0, ageUs: 1_000_000 },
     units: -3,
     demand: 9,
-    levels: new Uint8Array(1),
+    levels: [0],
     resets: 0,
     windows: [],
   });
@@ -97,7 +85,7 @@ test("registers survive encoding, with names only for receivers that need them",
     "a policy is named once and then by number",
   );
   updateRegister(plain, { units: 5 });
-  const [later] = readWhole(messageOf([[node, 4]], now)).deltas;
+  const [later] = readMessage(messageOf([[node, 4]], now)).deltas;
   assert.deepEqual(
     later!.registers.map(({ id, units, names }) => [id, units, names]),
     [[plain.id, 5, undefined]],
@@ -105,7 +93,7 @@ test("registers survive encoding, with names only for receivers that need them",
   long.namedAt = node.version + 1;
   long.base = 12;
   updateRegister(long, { units: 20 });
-  const [anew] = readWhole(messageOf([[node, 5]], now)).deltas;
+  const [anew] = readMessage(messageOf([[node, 5]], now)).deltas;
   assert.deepEqual(anew!.registers[0]!.names, {
     policy: "other",
     key: "\ud800é",
@@ -119,11 +107,12 @@ test("a message with several nodes is read as one, with independent deltas", () 
   nodes[1]!.hasLeft = true;
   for (const node of nodes)
     writeRegister(node, { policy: "api", name: node.instance }, { units: 1 });
-  const { deltas } = readWhole(messageOf(nodes.map((node) => [node, 0] as const)));
+  const { deltas } = readMessage(messageOf(nodes.map((node) => [node, 0] as const)));
   assert.deepEqual(
-    deltas.map(({ start, registers }) => [start.instance, start.hasLeft, registers[0]!.names!.key]),
+    deltas.map(({ instance, hasLeft, registers }) => [instance, hasLeft, registers[0]!.names!.key]),
     nodes.map(({ instance, hasLeft }) => [instance, hasLeft, instance]),
   );
+  assert.equal(deltas[1]!.registers[0]!.names!.policy, "api", "the first delta has its name");
 });
 
 test("registers that do not fit are sent in the next message", () => {
@@ -140,11 +129,11 @@ test("registers that do not fit are sent in the next message", () => {
     const isComplete = writer.delta(node, from, () => true);
     writer.end(false);
     assert.ok(writer.bytes.length - before < 1_024 + 100, "the digest takes nothing from the rest");
-    const [delta] = readWhole(writer.bytes).deltas;
-    assert.equal(delta!.end!.isComplete, isComplete);
-    assert.ok(delta!.end!.to > from, "each message goes on");
+    const [delta] = readMessage(writer.bytes).deltas;
+    assert.equal(delta!.isComplete, isComplete);
+    assert.ok(delta!.to > from, "each message goes on");
     seen.push(...delta!.registers.map(({ units }) => units));
-    from = delta!.end!.to;
+    from = delta!.to;
   }
   assert.ok(messages > 5);
   assert.deepEqual(
@@ -157,22 +146,22 @@ test("units above the maximum are sent as the maximum", () => {
   const node = nodeStateOf(one);
   const windows = [{ startedAt: 0, present: 2 ** 60, before: -5 }];
   writeRegister(node, { policy: "api", name: "k" }, { units: -(2 ** 60), windows });
-  const [register] = readWhole(messageOf([[node, 0]])).deltas[0]!.registers;
+  const [register] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
   assert.equal(register!.units, -MAX_SENT_UNITS);
   assert.deepEqual(register!.windows, [{ ageUs: 0, present: MAX_SENT_UNITS, before: 0 }]);
 });
 
 test("invalid versions, addresses, regions and names are rejected", () => {
   const refused = (make: () => Uint8Array) => {
-    assert.throws(() => readWhole(make()), MalformedMessage);
+    assert.throws(() => readMessage(make()), MalformedMessage);
   };
   const named = (policy: string, name: string) => () => {
     const node = nodeStateOf(one);
     writeRegister(node, { policy, name });
     return messageOf([[node, 0]]);
   };
-  readWhole(named("p".repeat(64), "k".repeat(200))());
-  readWhole(named(`${"p".repeat(64)}~candidate/${"u".repeat(64)}`, "k")());
+  readMessage(named("p".repeat(64), "k".repeat(200))());
+  readMessage(named(`${"p".repeat(64)}~candidate/${"u".repeat(64)}`, "k")());
   refused(named(`${"p".repeat(65)}~candidate/${"u".repeat(64)}`, "k"));
   refused(named("api", "k".repeat(201)));
   refused(() => messageOf([[nodeStateOf(one, "a".repeat(513)), 0]]));
@@ -199,12 +188,12 @@ test("other versions, unknown kinds and data after the end are rejected", () => 
   const changed = (at: number, to: number) => {
     const bytes = message.slice();
     bytes[at] = to;
-    return () => readWhole(bytes);
+    return () => readMessage(bytes);
   };
   assert.throws(changed(2, 2), /unsupported version/);
   assert.throws(changed(3, 3), /unknown kind/);
   assert.throws(changed(message.length - 1, 3), /no end/);
-  assert.throws(() => readWhole(new Uint8Array([...message, 0])), /data after the end marker/);
+  assert.throws(() => readMessage(new Uint8Array([...message, 0])), /data after the end marker/);
 });
 
 test("a truncated message is rejected at every length", () => {
@@ -213,7 +202,7 @@ test("a truncated message is rejected at every length", () => {
   writeRegister(node, { policy: "api", name: "key" }, { units: 300, windows });
   const message = messageOf([[node, 0]]);
   for (let length = 0; length < message.length; length += 1) {
-    assert.throws(() => readWhole(message.subarray(0, length)), MalformedMessage, `${length}`);
+    assert.throws(() => readMessage(message.subarray(0, length)), MalformedMessage, `${length}`);
   }
 });
 
@@ -236,7 +225,7 @@ test("random registers survive encoding", () => {
       for (const { policy, name, ...rest } of registers) {
         writeRegister(node, new CountedKey(policy, name), rest);
       }
-      const { deltas } = readWhole(messageOf([[node, Math.min(from, node.version)]], 10 ** 9));
+      const { deltas } = readMessage(messageOf([[node, Math.min(from, node.version)]], 10 ** 9));
       const read = deltas[0]!.registers.map(({ names, units, demand, resets, levels, windows }) => {
         return [names!.policy, names!.key, units, demand, resets, [...levels], windows];
       });
@@ -250,22 +239,4 @@ test("random registers survive encoding", () => {
       assert.deepEqual(read, written);
     }),
   );
-});
-
-test("a sink that skips a delta receives none of its registers", () => {
-  const nodes = [nodeStateOf(one), nodeStateOf(two)];
-  for (const node of nodes) writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
-  const ends: number[] = [];
-  let registers = 0;
-  readMessage(messageOf(nodes.map((node) => [node, 0] as const)), {
-    start() {},
-    startDelta: ({ instance }) => instance === two,
-    register: ({ names }) => {
-      registers += 1;
-      assert.equal(names?.policy, "api", "a number stands for a name that was in the other delta");
-    },
-    endDelta: ({ to }) => void ends.push(to),
-  });
-  assert.equal(registers, 1);
-  assert.deepEqual(ends, [2, 2]);
 });

@@ -1,15 +1,7 @@
-// Writes messages like a node, and reads them as plain values.
+// Writes messages like a node, and merges them.
 
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
-import {
-  type DeltaEnd,
-  type DeltaStart,
-  type DigestEntry,
-  type Header,
-  MessageWriter,
-  type ReceivedRegister,
-} from "../../../src/stores/gossip/message.ts";
-import { readMessage } from "../../../src/stores/gossip/read-message.ts";
+import { type Header, MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { CountedKey, NodeState, type Register } from "../../../src/stores/gossip/register.ts";
 import type { Replica } from "../../../src/stores/gossip/replica.ts";
 
@@ -28,41 +20,6 @@ export function headerOf(fields: Partial<Header> = {}): Header {
     echo: 0,
     ...fields,
   };
-}
-
-/** Content of a delta. */
-export interface ReadDelta {
-  readonly start: DeltaStart;
-  readonly registers: ReceivedRegister[];
-  end: DeltaEnd | undefined;
-}
-
-/** Content of a message. */
-export interface ReadMessage {
-  readonly header: Header;
-  readonly digest: readonly DigestEntry[];
-  readonly deltas: readonly ReadDelta[];
-  readonly isTruncated: boolean;
-}
-
-/** Reads a whole message. */
-export function readWhole(bytes: Uint8Array): ReadMessage {
-  let header!: Header;
-  let digest!: readonly DigestEntry[];
-  const deltas: ReadDelta[] = [];
-  const isTruncated = readMessage(bytes, {
-    start: (...start) => {
-      [header, digest] = start;
-    },
-    startDelta: (start) => deltas.push({ start, registers: [], end: undefined }) > 0,
-    register: (register) => {
-      deltas.at(-1)!.registers.push({ ...register, levels: register.levels.slice() });
-    },
-    endDelta: (end) => {
-      deltas.at(-1)!.end = end;
-    },
-  });
-  return { header, digest, deltas, isTruncated };
 }
 
 /**

@@ -8,9 +8,10 @@ import { sized } from "../../../../../test/support/size.ts";
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
 import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
 import { MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import { NodeState, type Register } from "../../../src/stores/gossip/register.ts";
 import { Replica } from "../../../src/stores/gossip/replica.ts";
-import { headerOf, readInto, readWhole } from "./messages.ts";
+import { headerOf, readInto } from "./messages.ts";
 
 const KEYS = ["a", "b", "c"];
 
@@ -68,7 +69,7 @@ class Node {
   state(): Record<string, unknown> {
     const state: Record<string, unknown> = {};
     for (const node of this.replica.nodes()) {
-      const registers = [...node.registers.all()].map(({ id, key, version, units }) => {
+      const registers = [...node.registers.values()].map(({ id, key, version, units }) => {
         return `${id} ${key.name} v${version} ${units}`;
       });
       state[node.instance] = [node.version, ...registers.sort()];
@@ -178,7 +179,7 @@ function requireSums(one: Node, nodes: readonly Node[]): void {
   for (const other of nodes) {
     if (other === one) continue;
     const { own } = other.replica;
-    for (const { id, key, units } of own.registers.all()) {
+    for (const { id, key, units } of own.registers.values()) {
       const name = `${own.instance} ${id} ${key.name}`;
       assert.equal(one.counted.get(name) ?? 0, units, name);
     }
@@ -237,7 +238,7 @@ test("the later of two versions is kept, in any order", () => {
   const early = one.writeDeltas(new Map(), 1_000);
   one.admit("a", -2, false);
   const late = one.writeDeltas(new Map(), 1_000);
-  assert.equal(readWhole(late).deltas[0]!.registers[0]!.units, 3);
+  assert.equal(readMessage(late).deltas[0]!.registers[0]!.units, 3);
   assert.deepEqual(stateAfter([early, late]), stateAfter([late, early]));
   assert.deepEqual(stateAfter([late, early])["00000000000000aa"], [3, "1 a v3 3"]);
 });

@@ -1,11 +1,10 @@
-// The order in which registers were written, and their look-up by id, compared with plain lists that forget nothing.
+// The order in which registers were written, compared with a plain list that forgets nothing.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import type { NodeState, Register } from "../../../src/stores/gossip/register.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
-import { RegistersById } from "../../../src/stores/gossip/register-log.ts";
 import { nodeStateOf } from "./messages.ts";
 
 /** Events of a register: it is written, written with its name, or dropped; or all registers are sent again. */
@@ -106,27 +105,4 @@ test("a register that was dropped and added again under its id is returned once,
   assert.deepEqual(handedOut(node, 0), []);
   write(node.addRegister(1, key, node.version + 1, 1));
   assert.deepEqual(handedOut(node, 0), [{ id: 1, at: 4 }]);
-});
-
-test("registers are found by near and far ids, and missing ones are not", () => {
-  const node = nodeStateOf("00000000000000aa");
-  const byId = new RegistersById<Register>();
-  const ids = [0, 1, 31, 32, 33, 4_000, 2 ** 31, 2 ** 31 + 1, 2 ** 47];
-  const registers = ids.map((id) => node.addRegister(id, new CountedKey("api", `${id}`), 1, 1));
-  for (const register of registers) byId.set(register);
-  byId.set(registers[0]!);
-  assert.equal(byId.size, ids.length);
-  for (const register of registers) assert.equal(byId.find(register.id), register);
-  assert.deepEqual(
-    [byId.find(2), byId.find(64), byId.find(2 ** 46)],
-    [undefined, undefined, undefined],
-  );
-  const other = node.addRegister(33, new CountedKey("api", "another"), 1, 1);
-  byId.delete(other);
-  assert.equal(byId.find(33), registers[4], "another of the same id is not taken for it");
-  for (const register of registers.slice(2)) byId.delete(register);
-  byId.delete(registers[8]!);
-  assert.equal(byId.size, 2);
-  assert.deepEqual([...byId.all()], registers.slice(0, 2));
-  assert.equal(byId.find(32), undefined);
 });

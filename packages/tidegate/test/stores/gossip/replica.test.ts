@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
 import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
 import { MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import type { NodeState } from "../../../src/stores/gossip/register.ts";
 import { type PreviousCount, Replica } from "../../../src/stores/gossip/replica.ts";
 import {
@@ -13,7 +14,6 @@ import {
   messageOf,
   nodeStateOf,
   readInto,
-  readWhole,
   updateRegister,
   writeRegister,
 } from "./messages.ts";
@@ -346,7 +346,7 @@ test("small messages receive turns between the nodes, so that all are sent event
     );
     isComplete = replica.writeDeltas(writer, versions, () => true);
     assert.ok(writer.bytes.length < 2_048);
-    const read = readWhole(writer.bytes.slice());
+    const read = readMessage(writer.bytes.slice());
     assert.equal(read.isTruncated, !isComplete);
     readInto(other, writer.bytes.slice());
   }

@@ -7,9 +7,10 @@ import { createSeededRandom } from "../../../../simulator/src/world/seeded-rando
 import { fixedWindow } from "../../../src/index.ts";
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
 import { MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import { RequestQueue } from "../../../src/stores/gossip/request-queue.ts";
 import { Cluster } from "./cluster.ts";
-import { headerOf, nodeStateOf, readWhole } from "./messages.ts";
+import { headerOf, nodeStateOf } from "./messages.ts";
 
 const TIMEOUT_MS = 50;
 const LARGE_BYTES = 100_000;
@@ -213,7 +214,7 @@ async function createAnswering() {
     writer.end(false);
     sent = [];
     cluster.deliver("node-0", writer.bytes);
-    const headers = sent.map((message) => readWhole(message).header!);
+    const headers = sent.map((message) => readMessage(message).header!);
     return headers.map(({ kind, declinesPush }) => (declinesPush ? `${kind}, no push` : kind));
   };
   return { cluster, askFrom };
@@ -249,7 +250,7 @@ test("a large state is sent to each node about once, even over slow links", {
     await cluster.pass(1_000);
     let sent = 0;
     cluster.sent = (_from, _to, message) => {
-      for (const { registers } of readWhole(message).deltas) sent += registers.length;
+      for (const { registers } of readMessage(message).deltas) sent += registers.length;
     };
     const pass = async (rounds: number) => {
       for (let round = 0; round < rounds; round += 1) {

@@ -4,13 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { GossipMessage } from "../../../src/index.ts";
 import { validateGossip } from "../../../src/stores/gossip/gossip-options.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import { withSignatures } from "../../../src/stores/gossip/signed-transport.ts";
-import { messageOf, nodeStateOf, readWhole, writeRegister } from "./messages.ts";
+import { messageOf, nodeStateOf, writeRegister } from "./messages.ts";
 
 const SECRET = "a secret of all nodes";
 
 /** Creates a transport, with its sent and accepted messages and their events. */
-function createTransport(secret?: string, take: (message: Uint8Array) => void = readWhole) {
+function createTransport(secret?: string, take: (message: Uint8Array) => void = readMessage) {
   const sent: Uint8Array[] = [];
   const accepted: Uint8Array[] = [];
   const events: GossipMessage[] = [];
