@@ -1,6 +1,8 @@
 // The permits of one key, by id and in a list sorted by expiry. So the first and the last expiry are found at once,
 // however many permits are held.
 
+import { type Linked, LinkedList } from "./linked-list.ts";
+
 export interface PermitHeld {
   readonly units: number;
   readonly expiresAt: number;
@@ -8,17 +10,14 @@ export interface PermitHeld {
   startsAt: number;
 }
 
-interface LinkedPermit extends PermitHeld {
+interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
   readonly id: string;
   expiresAt: number;
-  before: LinkedPermit | undefined;
-  after: LinkedPermit | undefined;
 }
 
 export class Permits {
   readonly #held = new Map<string, LinkedPermit>();
-  #first: LinkedPermit | undefined;
-  #last: LinkedPermit | undefined;
+  readonly #list = new LinkedList<LinkedPermit>();
   /**
    * The permit inserted last, or its neighbour if that is gone. The next one usually belongs beside it: at the end of
    * the list or, after ttls have become shorter, before all permits with longer ones.
@@ -31,14 +30,7 @@ export class Permits {
 
   /** Adds a permit, which must not be held yet. */
   add(id: string, units: number, expiresAt: number, startsAt = 0): void {
-    const held: LinkedPermit = {
-      id,
-      units,
-      expiresAt,
-      startsAt,
-      before: undefined,
-      after: undefined,
-    };
+    const held = { id, units, expiresAt, startsAt, before: undefined, after: undefined };
     this.#held.set(id, held);
     this.#link(held);
   }
@@ -65,19 +57,18 @@ export class Permits {
   /** Removes all expired permits and returns their units. */
   expire(now: number): number {
     let units = 0;
-    let held = this.#first;
-    while (held !== undefined && held.expiresAt <= now) {
-      units += held.units;
-      this.#held.delete(held.id);
-      this.#unlink(held);
-      held = this.#first;
-    }
+    while (this.#list.first !== undefined && this.#list.first.expiresAt <= now)
+      units += this.remove(this.#list.first.id);
     return units;
   }
 
   /** Shortens all permits that would expire after `latest`. */
   endBy(latest: number): void {
-    for (let held = this.#last; held !== undefined && held.expiresAt > latest; held = held.before) {
+    for (
+      let held = this.#list.last;
+      held !== undefined && held.expiresAt > latest;
+      held = held.before
+    ) {
       held.expiresAt = latest;
     }
   }
@@ -92,7 +83,7 @@ export class Permits {
 
   copy(): Permits {
     const copy = new Permits();
-    for (let held = this.#first; held !== undefined; held = held.after) {
+    for (let held = this.#list.first; held !== undefined; held = held.after) {
       copy.add(held.id, held.units, held.expiresAt, held.startsAt);
     }
     return copy;
@@ -100,23 +91,23 @@ export class Permits {
 
   /** Size in memory, in bytes, as measured. */
   get bytes(): number {
-    return 300 + 160 * this.#held.size;
+    return 340 + 160 * this.#held.size;
   }
 
   /** Returns the first expiry; 0 if there are no permits. */
   earliest(): number {
-    return this.#first?.expiresAt ?? 0;
+    return this.#list.first?.expiresAt ?? 0;
   }
 
   /** Returns the last expiry; 0 if there are no permits. */
   latest(): number {
-    return this.#last?.expiresAt ?? 0;
+    return this.#list.last?.expiresAt ?? 0;
   }
 
   /** Returns the time at which `missing` units will have expired. At least as many must be held. */
   endOf(missing: number): number {
     let left = missing;
-    for (let held = this.#first; held !== undefined; held = held.after) {
+    for (let held = this.#list.first; held !== undefined; held = held.after) {
       left -= held.units;
       if (left <= 0) return held.expiresAt;
     }
@@ -127,32 +118,17 @@ export class Permits {
   #link(held: LinkedPermit): void {
     let before = this.#recent;
     while (before !== undefined && before.expiresAt > held.expiresAt) before = before.before;
-    let after = before === undefined ? this.#first : before.after;
+    let after = before === undefined ? this.#list.first : before.after;
     while (after !== undefined && after.expiresAt <= held.expiresAt) {
       before = after;
       after = after.after;
     }
-    held.before = before;
-    held.after = after;
-    if (before === undefined) this.#first = held;
-    else before.after = held;
-    if (after === undefined) this.#last = held;
-    else after.before = held;
+    this.#list.insertAfter(before, held);
     this.#recent = held;
   }
 
-  /**
-   * Removes a permit from the list and clears its links. Otherwise, a removed permit in the garbage collector's old
-   * generation would keep the next one alive until that is old as well, and so on.
-   */
   #unlink(held: LinkedPermit): void {
-    const { before, after } = held;
-    if (before === undefined) this.#first = after;
-    else before.after = after;
-    if (after === undefined) this.#last = before;
-    else after.before = before;
-    if (this.#recent === held) this.#recent = before ?? after;
-    held.before = undefined;
-    held.after = undefined;
+    if (this.#recent === held) this.#recent = held.before ?? held.after;
+    this.#list.remove(held);
   }
 }

@@ -2,14 +2,14 @@
 // denied it. Only the first of a line asks the limiter, so a key that is exhausted holds up no other key.
 // A list that moves on keeps its place in its earlier lines for a while. Otherwise it might never find all keys free.
 
+import { LinkedList } from "../algorithms/linked-list.ts";
 import type { Decision } from "../decision.ts";
 import type { Timer } from "../ports/timer.ts";
 
 export interface Line {
   readonly name: string;
-  /** The ends of a linked list, in the order of arrival. An array would take quadratic time for a long line. */
-  first: Waiter | undefined;
-  last: Waiter | undefined;
+  /** In the order of arrival. An array would take quadratic time for a long line. */
+  readonly waiters: LinkedList<Waiter>;
   /** Why the first one waits; undefined while it asks the limiter. */
   denial: Decision | undefined;
 }
@@ -65,24 +65,17 @@ export class WaitingLines {
   /** Returns the line of one of the waiter's keys, if it has a waiter that came earlier. */
   ahead({ names, arrival }: Waiter): Line | undefined {
     const lines = names.map((name) => this.#lines.get(name));
-    return lines.find((line) => line !== undefined && line.first!.arrival < arrival);
+    return lines.find((line) => line !== undefined && line.waiters.first!.arrival < arrival);
   }
 
   /** Moves a waiter to its place in a line. */
   join(waiter: Waiter, name: string): Line {
     if (waiter.line?.name === name) return waiter.line;
     this.leave(waiter);
-    const line = this.#lines.get(name) ?? {
-      name,
-      first: undefined,
-      last: undefined,
-      denial: undefined,
-    };
-    let before = line.last;
+    const line = this.#lines.get(name) ?? { name, waiters: new LinkedList(), denial: undefined };
+    let before = line.waiters.last;
     while (before !== undefined && before.arrival > waiter.arrival) before = before.before;
-    const after = before === undefined ? line.first : before.after;
-    link(line, before, waiter);
-    link(line, waiter, after);
+    line.waiters.insertAfter(before, waiter);
     this.#lines.set(name, line);
     this.size += 1;
     waiter.line = line;
@@ -109,26 +102,18 @@ export class WaitingLines {
   }
 
   leave(waiter: Waiter): void {
-    const { line, before, after } = waiter;
+    const { line, before } = waiter;
     if (line === undefined) return;
-    link(line, before, after);
+    line.waiters.remove(waiter);
     waiter.line = undefined;
     this.size -= 1;
-    if (line.first === undefined) this.#lines.delete(line.name);
-    else if (before === undefined) line.first.wake();
+    if (line.waiters.first === undefined) this.#lines.delete(line.name);
+    else if (before === undefined) line.waiters.first.wake();
   }
 
   /** Lets the first of a line ask again; without a name, of all lines. */
   wake(name?: string): void {
     for (const line of name === undefined ? this.#lines.values() : [this.#lines.get(name)])
-      line?.first?.wake();
+      line?.waiters.first?.wake();
   }
-}
-
-/** Makes two waiters neighbours. Undefined stands for an end of the line. */
-function link(line: Line, before: Waiter | undefined, after: Waiter | undefined): void {
-  if (before === undefined) line.first = after;
-  else before.after = after;
-  if (after === undefined) line.last = before;
-  else after.before = before;
 }

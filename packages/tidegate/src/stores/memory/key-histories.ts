@@ -69,13 +69,7 @@ export class KeyHistories {
   }
 }
 
-const NONE = {
-  resetAt: 0,
-  demands: [],
-  bytes: 0,
-  older: undefined,
-  newer: undefined,
-};
+const NONE = { resetAt: 0, demands: [], bytes: 0, before: undefined, after: undefined };
 
 /**
  * Adapts a history to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a

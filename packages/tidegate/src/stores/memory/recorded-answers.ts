@@ -51,8 +51,8 @@ export class Recorded {
   /** The id and the first key, if the name is short. */
   readonly #id: string | undefined;
   readonly #key: string | undefined;
-  older: Recorded | undefined;
-  newer: Recorded | undefined;
+  before: Recorded | undefined;
+  after: Recorded | undefined;
   status: RecordStatus = "admitted";
   /** For a take of one part, its policy. */
   readonly #request: Policy | RecordedRequest;

@@ -1,16 +1,15 @@
 // Bounded storage in memory for data with an expiry, such as the answers under request ids. If it is full, the oldest
 // records are dropped first. A repeated request is then charged again, never less.
 
+import { type Linked, LinkedList } from "../../algorithms/linked-list.ts";
+
 /** A record that expires at `expiresAt`, in microseconds. */
-export interface Remembered<Value> {
+export interface Remembered<Value> extends Linked<Value> {
   /** From recordName(), or a number. */
   readonly name: string | number;
   expiresAt: number;
   /** Its size in memory, in bytes. It must not change while the record is stored. */
   readonly bytes: number;
-  /** Its neighbours in the order of insertion. Only Records writes them. */
-  older: Value | undefined;
-  newer: Value | undefined;
 }
 
 /** Oldest records checked for expiry with each new one. */
@@ -23,11 +22,10 @@ export class Records<Value extends Remembered<Value>> {
   readonly #values = new Map<string | number, Value>();
   #bytes = 0;
   /**
-   * Ends of the linked list. An iterator of the map is no substitute: a new one would step over every entry dropped
+   * The oldest comes first. An iterator of the map is no substitute: a new one would step over every entry dropped
    * since the map grew, and a kept one would keep all former tables of the map in memory.
    */
-  #oldest: Value | undefined;
-  #newest: Value | undefined;
+  readonly #list = new LinkedList<Value>();
 
   constructor(maxBytes: number, sweeps: boolean) {
     this.#maxBytes = maxBytes;
@@ -63,32 +61,25 @@ export class Records<Value extends Remembered<Value>> {
     }
     const { bytes } = value;
     this.#sweep(bytes, now);
-    value.older = this.#newest;
-    value.newer = undefined;
-    if (this.#newest === undefined) this.#oldest = value;
-    else this.#newest.newer = value;
-    this.#newest = value;
+    this.#list.insertAfter(this.#list.last, value);
     if (before !== value) this.#values.set(value.name, value);
     this.#bytes += bytes;
   }
 
   /** Drops the oldest records while there is no room for `bytes` more, and a few that have expired. */
   #sweep(bytes: number, now: number): void {
-    for (let looked = 0; this.#oldest !== undefined; looked += 1) {
+    for (let looked = 0; this.#list.first !== undefined; looked += 1) {
       const full = this.#bytes + bytes > this.#maxBytes;
-      const isKept = !this.#sweeps || looked >= SWEEP || now < this.#oldest.expiresAt;
+      const isKept = !this.#sweeps || looked >= SWEEP || now < this.#list.first.expiresAt;
       if (!full && isKept) return;
-      this.#values.delete(this.#oldest.name);
-      this.#unlink(this.#oldest);
+      this.#values.delete(this.#list.first.name);
+      this.#unlink(this.#list.first);
     }
   }
 
-  #unlink({ bytes, older, newer }: Value): void {
-    this.#bytes -= bytes;
-    if (older === undefined) this.#oldest = newer;
-    else older.newer = newer;
-    if (newer === undefined) this.#newest = older;
-    else newer.older = older;
+  #unlink(value: Value): void {
+    this.#bytes -= value.bytes;
+    this.#list.remove(value);
   }
 }
 

@@ -9,7 +9,7 @@ import { heapUsed } from "../../support/heap-used.ts";
 interface Value extends Remembered<Value> {}
 
 function value(name: string, expiresAt: number, bytes = 1): Value {
-  return { name, expiresAt, bytes, older: undefined, newer: undefined };
+  return { name, expiresAt, bytes, before: undefined, after: undefined };
 }
 
 test("expired records are not found, and later records sweep them", () => {
