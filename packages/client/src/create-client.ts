@@ -1,7 +1,7 @@
 // createClient(): a Limiter whose decisions come from a Tidegate service.
 
 import { type Limiter, TidegateError } from "tidegate";
-import { abortable, createSchedule, createSystemClock, systemTimer } from "tidegate/internal";
+import { abortable, createSystemClock, systemTimer, Turns } from "tidegate/internal";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
 import { Remote } from "./remote.ts";
@@ -25,10 +25,10 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const waiting = createSchedule(calls, { timer, clock: createSystemClock() });
+  const waiting: Turns = new Turns(calls, { timer, clock: createSystemClock() });
   return {
     ...calls,
-    schedule: waiting.schedule,
+    schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
     refund: (request, options) =>
       abortable(options?.signal, () =>
         remote.call({ method: "refund", body: withId(checkBody(request), options?.id) }),

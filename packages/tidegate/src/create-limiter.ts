@@ -129,9 +129,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       return entries.find(policy);
     },
     decided: telemetry?.decided?.bind(telemetry),
-    candidateDecided: telemetry?.candidateDecided?.bind(telemetry),
-    alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
-    adapted: telemetry?.adapted?.bind(telemetry),
+    telemetry,
     warn,
     resender: new Resender({
       ...time,
@@ -142,7 +140,6 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   const calls = createCalls(context, time);
   return {
     ...calls,
-    describe: (policy, key, choice) => entries.describe(policy, key, choice),
     setPolicy(name, policyOptions) {
       requireOpen();
       entries.set(name, policyOptions);

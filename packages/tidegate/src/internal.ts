@@ -6,7 +6,7 @@ export { validateSettleOptions } from "./calls/adapting.ts";
 export { abortable } from "./calls/call-context.ts";
 export { Resender } from "./calls/resender.ts";
 export type { Reservations } from "./calls/reservations.ts";
-export { createSchedule } from "./calls/schedule.ts";
+export { Turns } from "./calls/schedule.ts";
 export { createUnlimited, EARLIEST_US } from "./decision.ts";
 export { combineDecisions, withDegraded } from "./decisions/combine.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";

@@ -24,7 +24,7 @@ export function validateSettleOptions(options: SettleOptions | undefined): void 
  * this node does not hold.
  */
 export function createAnswer(
-  { parts, context: { warn, adapted } }: PartList,
+  { parts, context: { warn, telemetry } }: PartList,
   { ttlMs }: Pick<Held, "ttlMs">,
   { used, outcome, latencyMs }: SettleOptions & { readonly used: Used },
 ): { answer: HeldCommand["answer"]; check(): void } {
@@ -37,7 +37,7 @@ export function createAnswer(
       report({ policy, key }, adaptation) {
         const name = withoutUnit(policy.name);
         isMissing = false;
-        adapted?.(name, key, adaptation);
+        telemetry?.adapted?.(name, key, adaptation);
         if (adaptation.isStarved) {
           const message =
             `This node admits almost no normal priority under policy ${name}, because the backend stays slower than ` +

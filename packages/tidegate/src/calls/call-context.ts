@@ -14,9 +14,8 @@ export interface CallContext {
   readonly entryOf: (policy: string | undefined) => LimiterPolicy;
   /** Reports a decision to the telemetry, except for `peek`. Undefined if there is no telemetry. */
   readonly decided: Telemetry["decided"] | undefined;
-  readonly candidateDecided: Telemetry["candidateDecided"] | undefined;
-  readonly alsoCharged: Telemetry["alsoCharged"] | undefined;
-  readonly adapted: Telemetry["adapted"] | undefined;
+  /** For the rarer hooks. */
+  readonly telemetry: Telemetry | undefined;
   /** Reports each message once; or, if it has a topic, that topic once in ten minutes. */
   readonly warn: (warning: Warning, topic?: string) => void;
   readonly resender: Resender;

@@ -28,8 +28,8 @@ export function decisionOf(list: PartList): Decision {
 export function reportDecision(list: PartList): Decision {
   const decision = decisionOf(list);
   if (!decision.allowed) warnIfOversold(list);
-  const { decided, alsoCharged } = list.context;
-  if (decided === undefined && alsoCharged === undefined) return decision;
+  const { decided, telemetry } = list.context;
+  if (decided === undefined && telemetry?.alsoCharged === undefined) return decision;
   let ownCost = 0;
   let byUnit: Cost | undefined;
   for (const { entry, key, request, target } of list.requests) {
@@ -40,7 +40,7 @@ export function reportDecision(list: PartList): Decision {
       cost = costOf(reportedPolicy(target.limits.policies, decision), cost);
     }
     if (isOwn) ownCost += cost;
-    else if (decision.allowed) alsoCharged?.(entry.name, key, cost);
+    else if (decision.allowed) telemetry?.alsoCharged?.(entry.name, key, cost);
   }
   decided?.(decision, ownCost, byUnit);
   return decision;

@@ -185,9 +185,8 @@ function ignore(): void {}
 function candidateContext(context: CallContext): CallContext {
   return {
     ...context,
-    decided: ({ parts: _, ...decision }) => context.candidateDecided?.(decision),
-    alsoCharged: undefined,
-    adapted: undefined,
+    decided: ({ parts: _, ...decision }) => context.telemetry?.candidateDecided?.(decision),
+    telemetry: undefined,
     warn: ignore,
   };
 }

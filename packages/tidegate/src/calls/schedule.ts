@@ -66,20 +66,7 @@ interface Kept {
   isSettled?: Promise<boolean> | undefined;
 }
 
-export function createSchedule(calls: ScheduleCalls, time: ScheduleTime) {
-  const turns = new Turns(calls, time);
-  const schedule = (requests: Requests, work?: Work<unknown>, options: ScheduleOptions = {}) =>
-    turns.schedule(requests, work, options);
-  return {
-    schedule: schedule as Limiter["schedule"],
-    /** Call it when a settlement begins, and use its result. A waiter may need the units or permits. */
-    settling: <Result>(held: Held, result: Promise<Result>) => turns.settling(held, result),
-    /** Call it once the calls reject. Requests without a turn then reject too. */
-    close: () => turns.close(),
-  };
-}
-
-class Turns {
+export class Turns {
   readonly #calls: ScheduleCalls;
   readonly #timer: Timer;
   readonly #clock: Clock;
@@ -94,7 +81,8 @@ class Turns {
     this.#clock = clock;
   }
 
-  async schedule(requests: Requests, work: Work<unknown> | undefined, options: ScheduleOptions) {
+  /** See Limiter.schedule(). */
+  async schedule(requests: Requests, work?: Work<unknown>, options: ScheduleOptions = {}) {
     if (work !== undefined && typeof work !== "function")
       throw requestError("work", "a function, or undefined before the options", work);
     validateCallOptions("schedule", options);
@@ -133,6 +121,7 @@ class Turns {
     }
   }
 
+  /** Call it when a settlement begins, and use its result. A waiter may need the units or permits. */
   settling<Result>(held: Held, result: Promise<Result>): Promise<Result> {
     const kept = this.#kept.size > 0 ? this.#kept.get(held?.id) : undefined;
     if (kept !== undefined && kept.isSettled === undefined) {
@@ -151,6 +140,7 @@ class Turns {
     });
   }
 
+  /** Call it once the calls reject. Requests without a turn then reject too. */
   close(): void {
     this.#lines.wake();
   }

@@ -1,19 +1,9 @@
 import type { Policy } from "../policy/policy.ts";
-import type { SteadyClock } from "./clock.ts";
-import type { Random } from "./random.ts";
-import type { Store } from "./store.ts";
-import type { Telemetry } from "./telemetry.ts";
-import type { Timer } from "./timer.ts";
+import type { Store, StoreContext } from "./store.ts";
 
 /** The parts of a limiter that gossip uses. */
-export interface GossipContext {
+export interface GossipContext extends Omit<StoreContext, "scheduler" | "expectedNodes"> {
   readonly region: string;
-  readonly telemetry: Telemetry | undefined;
-  readonly clock: SteadyClock;
-  readonly timer: Timer;
-  readonly random: Random;
-  /** Maximum size of the node's counts, in bytes; undefined for the default. */
-  readonly maxBytes?: number | undefined;
   /**
    * Returns the limits of a key; undefined if gossip does not decide it, or no limit does. Without a key, returns the
    * policy's own limits.

@@ -51,12 +51,10 @@ export function rateLimitHeaders(
 
 /** Returns only the fields that tell a denied client when to retry, or not to retry. */
 export function retryHeaders(decision: Decision, description: PolicyDescription): RateLimitHeaders {
-  if (decision.allowed) return {};
-  const {
-    RateLimit: _item,
-    "RateLimit-Policy": _policies,
-    ...retry
-  } = writeDraft11(decision, description);
+  return decision.allowed ? {} : withoutQuota(writeDraft11(decision, description));
+}
+
+function withoutQuota({ RateLimit: _, "RateLimit-Policy": __, ...retry }: RateLimitHeaders) {
   return retry;
 }
 
@@ -69,12 +67,9 @@ function writeOlder(
   description: PolicyDescription,
   version: HeaderVersion | "legacy",
 ): RateLimitHeaders {
-  const {
-    RateLimit: item,
-    "RateLimit-Policy": _policies,
-    ...retry
-  } = writeDraft11(decision, description);
-  if (item === undefined || decision.retryAfterMs === null) return retry;
+  const newest = writeDraft11(decision, description);
+  const retry = withoutQuota(newest);
+  if (newest.RateLimit === undefined || decision.retryAfterMs === null) return retry;
   const limit = String(decision.limit);
   const remaining = String(decision.remaining);
   const reset = retry["Retry-After"] ?? String(Math.ceil(decision.resetAfterMs / 1_000));
