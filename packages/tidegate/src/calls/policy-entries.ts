@@ -120,7 +120,6 @@ export class PolicyEntries {
         throw optionError("override", 'an object such as { plan: "pro" }, or undefined', one);
     }
     const { overrides } = compiled;
-    // Without a copy if possible: the service holds the same objects for 100,000 keys.
     const list = given.map((one) => (hasKey(one) ? one : { ...one, key }));
     if (dryRun) {
       overrides.check(key, list);

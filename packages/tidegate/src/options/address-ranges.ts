@@ -30,11 +30,10 @@ export class AddressRanges<Entry> {
   /** By the number of groups in an address. */
   readonly #roots: (Node<Entry> | undefined)[] = [];
 
-  /** Adds a range, or deletes it if there is no entry. Returns false if it was there. */
-  set(range: string, entry?: Entry): boolean {
+  /** Sets the entry of a range; undefined deletes it. */
+  set(range: string, entry: Entry | undefined): void {
     const own = parseRange(range)!;
     const { address } = own;
-    let isNew = true;
     /** Returns the node that takes the place of `old`. */
     const visit = (old: Node<Entry> | undefined): Node<Entry> | undefined => {
       const length = sharedBits(old ?? own, own);
@@ -46,14 +45,10 @@ export class AddressRanges<Entry> {
       if (old && node !== old) below[bitOf(old.address, length)] = old;
       const bit = bitOf(address, length);
       if (length < own.length) below[bit] = visit(below[bit]);
-      else {
-        isNew = node.entry === undefined;
-        if (isNew || entry === undefined) node.entry = entry;
-      }
+      else node.entry = entry;
       return node.entry !== undefined || (below[0] && below[1]) ? node : (below[0] ?? below[1]);
     };
     this.#roots[address.length] = visit(this.#roots[address.length]);
-    return isNew;
   }
 
   /** Returns the entry of the smallest range, among those that `accepts` returns true for. */

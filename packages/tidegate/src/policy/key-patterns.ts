@@ -36,34 +36,13 @@ export class KeyPatterns<Entry> {
   readonly #shapes: Shape<Entry>[] = [];
   #beforeMax = 0;
   #afterMax = 0;
-  #size = 0;
 
-  /** Number of entries. */
-  get size(): number {
-    return this.#size;
-  }
-
-  /**
-   * Adds an entry.
-   * @throws TidegateError INVALID_OPTION naming `field`, if the pattern is empty, is longer than 1,024 characters, has
-   * more than one `*`, is an address range in a wrong notation, or was added before.
-   */
-  add(field: FieldName, pattern: string, entry: Entry): void {
-    validatePattern(field, pattern);
-    const added = isAddressRange(field, pattern)
-      ? this.#ranges.set(pattern, entry)
-      : pattern.includes("*")
-        ? this.#setPattern(pattern, entry)
-        : this.#addExact(pattern, entry);
-    if (!added) throw optionError(field, "unique among the keys and patterns", pattern);
-    this.#size += 1;
-  }
-
-  /** Deletes an entry that was added. */
-  delete(pattern: string): void {
-    if (isAddressRange("key", pattern)) this.#ranges.set(pattern);
-    else if (!this.#exact.delete(pattern)) this.#setPattern(pattern);
-    this.#size -= 1;
+  /** Sets the entry of a key, a range or a pattern that validatePattern() accepts; undefined deletes it. */
+  set(pattern: string, entry: Entry | undefined): void {
+    if (isAddressRange("key", pattern)) this.#ranges.set(pattern, entry);
+    else if (pattern.includes("*")) this.#setPattern(pattern, entry);
+    else if (entry === undefined) this.#exact.delete(pattern);
+    else this.#exact.set(pattern, entry);
   }
 
   /**
@@ -100,42 +79,27 @@ export class KeyPatterns<Entry> {
     return undefined;
   }
 
-  #addExact(key: string, entry: Entry): boolean {
-    if (this.#exact.has(key)) return false;
-    this.#exact.set(key, entry);
-    return true;
-  }
-
-  /** Adds a pattern, or deletes it if there is no entry. Returns false if it was there. */
-  #setPattern(pattern: string, entry?: Entry): boolean {
+  #setPattern(pattern: string, entry: Entry | undefined): void {
     const [before = "", after = ""] = pattern.split("*");
     const shape = this.#shapeOf(before.length, after.length);
     hashPieces(before + after, before.length, after.length);
     const hash = joinedHash(before.length, after.length);
     const same = shape.patterns.get(hash) ?? [];
     const known = findFit(same, before + after);
-    if (entry !== undefined && known === undefined) same.push({ before, after, entry });
-    if (entry === undefined && known !== undefined) same.splice(same.indexOf(known), 1);
+    if (known !== undefined) same.splice(same.indexOf(known), 1);
+    if (entry !== undefined) same.push({ before, after, entry });
     if (same.length > 0) shape.patterns.set(hash, same);
     else shape.patterns.delete(hash);
     if (shape.patterns.size === 0) this.#shapes.splice(this.#shapes.indexOf(shape), 1);
-    return known === undefined;
   }
 
   /** Returns the shape; adds it if it is new. */
   #shapeOf(before: number, after: number): Shape<Entry> {
-    let low = 0;
-    let high = this.#shapes.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const shape = this.#shapes[middle]!;
-      const order = before + after - shape.before - shape.after || before - shape.before;
-      if (order === 0) return shape;
-      if (order < 0) low = middle + 1;
-      else high = middle;
-    }
+    const known = this.#shapes.find((one) => one.before === before && one.after === after);
+    if (known !== undefined) return known;
     const shape = { before, after, patterns: new Map<number, Pattern<Entry>[]>() };
-    this.#shapes.splice(low, 0, shape);
+    this.#shapes.push(shape);
+    this.#shapes.sort((a, b) => b.before + b.after - a.before - a.after || b.before - a.before);
     this.#beforeMax = Math.max(this.#beforeMax, before);
     this.#afterMax = Math.max(this.#afterMax, after);
     return shape;
@@ -175,7 +139,7 @@ function joinedHash(before: number, after: number): number {
   return Math.imul(hashesBefore[before]!, HASH_PRIME) ^ hashesAfter[after]!;
 }
 
-/** @throws TidegateError INVALID_OPTION naming `field`, if the text is no key or pattern. */
+/** @throws TidegateError INVALID_OPTION naming `field`, if the text is no key, address range or pattern. */
 export function validatePattern(field: FieldName, pattern: unknown): void {
   if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_LENGTH) {
     throw optionError(field, `a key or pattern of 1 to ${MAX_LENGTH} characters`, pattern);
@@ -183,4 +147,5 @@ export function validatePattern(field: FieldName, pattern: unknown): void {
   if (pattern.indexOf("*") !== pattern.lastIndexOf("*")) {
     throw optionError(field, 'a key, or a pattern with one "*"', pattern);
   }
+  isAddressRange(field, pattern);
 }

@@ -36,6 +36,8 @@ interface SharedEffect extends OverrideLimits {
 type Compile = (field: FieldName, override: OverrideOptions) => OverrideLimits;
 
 export class OverrideTable {
+  /** Number of keys and patterns. */
+  size = 0;
   /** By suffix: limits that an override has, or had. Keys may still have counts under them. */
   readonly units = new Map<string, Policy>();
   /** By canonical key. */
@@ -50,11 +52,6 @@ export class OverrideTable {
   constructor(policy: string, compile: Compile) {
     this.#path = ["policies", policy, "overrides"];
     this.#compile = compile;
-  }
-
-  /** Number of keys and patterns. */
-  get size(): number {
-    return this.#patterns.size;
   }
 
   /**
@@ -164,20 +161,21 @@ export class OverrideTable {
       const text = effectText(options);
       effect = this.#effects.get(text) ?? { ...this.#compile(field, options), text, users: 0 };
     }
-    return { options, untilUs, effect, next, isOption: false };
+    return { options: frozen(options), untilUs, effect, next, isOption: false };
   }
 
   #replace(key: string, entry: TableEntry | undefined): void {
     const name = canonicalKey(key);
     const before = this.#entries.get(name);
-    if (before !== undefined) this.#patterns.delete(before.options.key);
+    if (before !== undefined) this.#patterns.set(before.options.key, undefined);
     for (const { effect } of listOf(before)) if (effect) this.#release(effect);
     if (entry === undefined) this.#entries.delete(name);
     else {
-      this.#patterns.add("key", entry.options.key, entry);
+      this.#patterns.set(entry.options.key, entry);
       this.#entries.set(name, entry);
     }
     for (const { effect } of listOf(entry)) if (effect) this.#hold(effect);
+    this.size = this.#entries.size;
   }
 
   #hold(effect: SharedEffect): void {
@@ -190,6 +188,13 @@ export class OverrideTable {
     effect.users -= 1;
     if (effect.users === 0) this.#effects.delete(effect.text);
   }
+}
+
+/** Copies an override, which its caller may change later. A frozen one is kept: the service has 100,000 of them. */
+function frozen(override: OverrideOptions): OverrideOptions {
+  if (Object.isFrozen(override)) return override;
+  const limits = override.limits?.map((limit) => ({ ...limit }));
+  return Object.freeze({ ...override, ...(limits && { limits }) });
 }
 
 /** Returns an entry and its successors. */

@@ -2,7 +2,6 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
-import { isAddressRange } from "../options/address-ranges.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { completeShares } from "./fair-shares.ts";
@@ -84,7 +83,6 @@ export function readOverride(field: FieldName, override: OverrideOptions): numbe
   if (only && (limits === undefined || plan !== undefined))
     throw optionError(pathOf(field, "only"), "left out unless there are limits and no plan", only);
   validatePattern(pathOf(field, "key"), key);
-  isAddressRange(pathOf(field, "key"), key);
   return untilUs;
 }
 

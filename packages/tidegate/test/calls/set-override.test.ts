@@ -94,3 +94,23 @@ test("overrides that have ended do not pile up", () => {
   }
   assert.ok(compiled.overrides.size < 100, `${compiled.overrides.size} overrides`);
 });
+
+test("a later change of the caller's object changes no override", () => {
+  for (const isOption of [false, true]) {
+    const limit = { algorithm: "token-bucket" as const, capacity: 7, refill: "1/d" };
+    const [closed, raised] = [
+      { key: "a", blocked: true, unlimited: false },
+      { key: "b", limits: [limit] },
+    ];
+    const { limiter, check } = start(isOption ? { overrides: [closed] } : {});
+    if (!isOption) limiter.setOverride("api", "a", closed);
+    limiter.setOverride("api", "b", raised);
+    Object.assign(closed, { key: "c", blocked: false, unlimited: true });
+    limit.capacity = 9;
+    assert.equal(check("a").allowed, false);
+    limiter.setOverride("api", "a", undefined);
+    assert.equal(check("a").allowed, true);
+    limiter.setPolicy("api", API);
+    assert.equal(check("b").limit, 7);
+  }
+});

@@ -5,12 +5,13 @@ import { test } from "node:test";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { KeyPatterns } from "../../src/policy/key-patterns.ts";
+import { OverrideTable } from "../../src/policy/override-table.ts";
 import { assertRefused } from "../options/spellings.ts";
 
 /** Each entry is its own pattern, so that the result shows which one matched. */
 function patternsOf(patterns: readonly string[]): KeyPatterns<string> {
   const made = new KeyPatterns<string>();
-  for (const pattern of patterns) made.add("overrides", pattern, pattern);
+  for (const pattern of patterns) made.set(pattern, pattern);
   return made;
 }
 
@@ -138,16 +139,17 @@ const wrong: [before: string[], pattern: unknown, message: string][] = [
 
 for (const [before, pattern, message] of wrong) {
   test(`rejects: ${message}`, () => {
-    const patterns = patternsOf(before);
-    const add = () => patterns.add("overrides[3].key", pattern as string, "x");
-    assertRefused(add, "overrides[3].key", `overrides[3].key must be ${message}`);
-    assert.equal(patterns.size, before.length);
+    const table = new OverrideTable("api", assert.fail as never);
+    const keys = [...before, pattern as string];
+    const fill = () => table.fill(keys.map((key) => ({ key, blocked: true })));
+    const field = `policies.api.overrides[${before.length}].key`;
+    assertRefused(fill, field, `${field} must be ${message}`);
+    assert.equal(table.size, before.length);
   });
 }
 
 test("if an entry is not accepted, the next less specific one applies", () => {
   const patterns = patternsOf(["*", "ab", "a*", "*b", "b*"]);
-  assert.equal(patterns.size, 5);
   const asked: string[] = [];
   const found = patterns.find("ab", (entry) => {
     asked.push(entry);
@@ -178,7 +180,6 @@ test("keys of 1,024 characters match patterns of every length", () => {
       `*b${ones.slice(0, length)}`.slice(0, 1_024),
     ]).flat(),
   );
-  assert.equal(patterns.size, 2_046);
   for (let times = 0; times < 100; times += 1) assert.equal(patterns.find(ones), undefined);
   assert.equal(patterns.find(`${ones.slice(1)}b`), "*b");
   assert.equal(patterns.find(`b${ones.slice(1)}`), "b*");
@@ -188,10 +189,9 @@ test("keys of 1,024 characters match patterns of every length", () => {
 test("supports a hundred thousand entries", () => {
   const patterns = new KeyPatterns<number>();
   for (let index = 0; index < 50_000; index += 1) {
-    patterns.add("overrides", `user:${index}`, index);
-    patterns.add("overrides", `tenant:${index}:*`, index);
+    patterns.set(`user:${index}`, index);
+    patterns.set(`tenant:${index}:*`, index);
   }
-  assert.equal(patterns.size, 100_000);
   for (let index = 0; index < 50_000; index += 1) {
     assert.equal(patterns.find(`user:${index}`), index);
     assert.equal(patterns.find(`tenant:${index}:x`), index);
@@ -272,10 +272,10 @@ test("finds the smallest range while ranges are added and deleted", () => {
       const patterns = new KeyPatterns<string>();
       const held = new Set<string>();
       for (const prefix of toggled) {
-        if (held.delete(prefix)) patterns.delete(rangeOf(prefix));
+        if (held.delete(prefix)) patterns.set(rangeOf(prefix), undefined);
         else {
           held.add(prefix);
-          patterns.add("key", rangeOf(prefix), prefix);
+          patterns.set(rangeOf(prefix), prefix);
         }
         const longest = [...held]
           .filter((one) => client.startsWith(one))

@@ -64,6 +64,8 @@ export class LivePolicy {
 
   /** Replaces the overrides of a key. Each applies when the one before it has ended. */
   setOverride(key: string, overrides: readonly OverrideOptions[]): void {
+    // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
+    for (const one of overrides) Object.freeze(one);
     if (this.#limiter === undefined) this.compiled.overrides.set(key, overrides);
     else this.#limiter.setOverride(this.name, key, overrides);
     for (const { limits } of overrides)
