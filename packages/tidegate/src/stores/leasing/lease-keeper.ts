@@ -40,9 +40,8 @@ export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
   readonly #leases = new LeaseTable();
   readonly #requests: LeaseRequests;
-  /** Lease requests in flight, and callbacks to run when there are none. */
-  #inFlight = 0;
-  readonly #whenIdle: (() => void)[] = [];
+  /** The lease requests in flight. Each resolves when its answer has been handled. */
+  readonly #inFlight = new Map<Lease, Promise<void>>();
   /**
    * Leases whose requests wait for a reset of their key. Over several connections, a request could overtake the reset,
    * which would then clear the debit of the new units.
@@ -96,7 +95,7 @@ export class LeaseKeeper {
 
   /** Whether further lease requests may have to wait for their turn at the store. */
   get isCrowded(): boolean {
-    return this.#requests.size + this.#inFlight >= CROWDED;
+    return this.#requests.size + this.#inFlight.size >= CROWDED;
   }
 
   /** Whether another key may come into debt. */
@@ -168,8 +167,8 @@ export class LeaseKeeper {
   async #drain(): Promise<void> {
     do {
       this.#requests.flush();
-      if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
-    } while (this.#inFlight > 0 || this.#requests.size > 0);
+      if (this.#inFlight.size > 0) await Promise.all(this.#inFlight.values());
+    } while (this.#inFlight.size > 0 || this.#requests.size > 0);
   }
 
   #isAway({ policy, key }: Lease): boolean {
@@ -208,15 +207,16 @@ export class LeaseKeeper {
       return;
     }
     const part = { policy: lease.policy, key: lease.key, cost: least };
-    this.#inFlight += 1;
-    Promise.resolve(this.#options.store.run({ kind: "lease", part, ask })).then(
+    const handled = Promise.resolve(this.#options.store.run({ kind: "lease", part, ask })).then(
       (outcome) => this.#onGrant(lease, request, outcome),
       (error) => this.#onFailure(lease, request, error),
     );
+    this.#inFlight.set(lease, handled);
   }
 
   #onGrant(lease: Lease, request: SentLeaseRequest, outcome: Outcome): void {
     const now = this.#options.clock.now();
+    this.#inFlight.delete(lease);
     lease.isRequested = false;
     this.#report(lease, "granted", outcome.lease!.units);
     for (const { units } of request.ask.backs) this.#report(lease, "returned", units);
@@ -226,7 +226,6 @@ export class LeaseKeeper {
     if (lease.isDropped) lease.held.setAside();
     else this.#trackDebt(lease);
     if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#queue(lease);
-    this.#endFlight();
   }
 
   /** Lets the store decide the checks whose grants keep expiring before they arrive. A list does that itself. */
@@ -240,16 +239,11 @@ export class LeaseKeeper {
   }
 
   #onFailure(lease: Lease, request: SentLeaseRequest, error: unknown): void {
+    this.#inFlight.delete(lease);
     lease.isRequested = false;
     // The store may have received these units. They are never returned twice, so count them as expired.
     for (const { units } of request.ask.backs) this.#report(lease, "expired", units);
     for (const check of lease.fail(request)) check.reject(error);
-    this.#endFlight();
-  }
-
-  #endFlight(): void {
-    this.#inFlight -= 1;
-    if (this.#inFlight === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
   }
 
   /** One timer serves all leases. */

@@ -139,9 +139,7 @@ export class LeaseLists {
 
   readonly #lists: CallKind<LeasedList, Outcome> = {
     fallback: (list, error) => this.#decideAlone(list, error),
-    late: (_list, { decision }) => {
-      if (decision.allowed && decision.source === "store") this.#options.store.reportLate(decision);
-    },
+    late: (_list, { decision }) => this.#options.waits.reportLate(decision),
   };
 
   /** Makes a list wait for the leases that it lacks, and decides it again after each of their grants. */

@@ -47,7 +47,9 @@ export class LeaseWaits {
     let waiting = 0;
     for (const { pending } of this.#deadlines.values()) waiting += pending;
     const queue = store.queueOf(policy, key);
-    const call = new PendingCall(this.#deadlineOf(deadlineMs), kind, request, queue);
+    const deadline = this.#deadlines.get(deadlineMs) ?? new Deadline(deadlineMs, this.#options);
+    this.#deadlines.set(deadlineMs, deadline);
+    const call = new PendingCall(deadline, kind, request, queue);
     if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
     else telemetry?.count?.("lease_waits", withoutUnit(policy.name));
     return call;
@@ -55,18 +57,11 @@ export class LeaseWaits {
 
   readonly #checks: CallKind<WaitingCheck, Decision> = {
     fallback: (check, error) => this.#options.store.takeAlone([check], error).decision,
-    late: (_check, decision) => {
-      const isTaken = decision.allowed && decision.source === "store";
-      if (isTaken) this.#options.store.reportLate(decision);
-    },
+    late: (_check, decision) => this.reportLate(decision),
   };
 
-  #deadlineOf(deadlineMs: number): Deadline {
-    let deadline = this.#deadlines.get(deadlineMs);
-    if (deadline === undefined) {
-      deadline = new Deadline(deadlineMs, this.#options);
-      this.#deadlines.set(deadlineMs, deadline);
-    }
-    return deadline;
+  /** Reports a decision that came after the deadline of its call, if the store has taken units for it. */
+  reportLate(decision: Decision): void {
+    if (decision.allowed && decision.source === "store") this.#options.store.reportLate(decision);
   }
 }
