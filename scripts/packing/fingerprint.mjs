@@ -22,14 +22,17 @@ const sha256 = (data) => createHash("sha256").update(data).digest("hex");
 const recordOf = (directory) =>
   join(root, "node_modules", ".cache", "built", sha256(join(root, directory)));
 
+const inputsOf = ({ directory }) => INPUTS_OF_EACH.map((name) => join(directory, name));
+
+/** The same for all packages, and no build changes them. */
+let hashesOfFiles;
+
 /** Returns a hash of everything that the build of a package reads. @param directory such as "packages/server". */
 export function hashInputs(directory) {
   const { repository } = JSON.parse(readFileSync(join(root, directory, "package.json"), "utf8"));
   const variables = repository === undefined ? [] : VARIABLES.map((name) => process.env[name]);
-  const ofEach = listPackages().flatMap((one) =>
-    INPUTS_OF_EACH.map((name) => join(one.directory, name)),
-  );
-  return sha256([variables, [...INPUTS, ...ofEach].map(hashPath)].join());
+  hashesOfFiles ??= [...INPUTS, ...listPackages().flatMap(inputsOf)].map(hashPath);
+  return sha256([variables, hashesOfFiles].join());
 }
 
 /** Whether the last build had these inputs, and nobody has changed its files since. */
