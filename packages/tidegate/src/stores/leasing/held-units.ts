@@ -18,90 +18,69 @@ export interface HeldGrant extends LeaseBack {
   readonly returnsUs: number;
 }
 
-/** Frozen placeholder for a grant without units. */
-const SPENT: HeldGrant = Object.freeze({
-  units: 0,
-  from: 0,
-  lastsUs: 0,
-  renewUs: Number.POSITIVE_INFINITY,
-  returnsUs: 0,
-  takenAt: 0,
-  receipt: { cost: 0, units: [], marks: [] },
-});
-
-/** Shared by most keys, which have nothing to return and nothing lost. */
+/** Shared by all keys without grants, or with nothing to return. */
 const NO_GRANTS: readonly HeldGrant[] = [];
 
 export class HeldUnits {
   /** Number of units at which to request the next lease. */
   low = 0;
-  /** The older grant, which is spent first, and the newer one. */
-  #first = SPENT;
-  #second = SPENT;
+  /** The older grant comes first, and is spent first. */
+  #grants = NO_GRANTS;
   /** Set aside, to be returned to the store or reported as lost. */
   #aside = NO_GRANTS;
 
   /** Returns the number of units that may be spent. */
   unitsAt(now: number): number {
-    const first = isSpendable(this.#first, now) ? this.#first.units : 0;
-    return first + (isSpendable(this.#second, now) ? this.#second.units : 0);
+    let units = 0;
+    for (const grant of this.#grants) if (isSpendable(grant, now)) units += grant.units;
+    return units;
   }
 
   /** Whether to renew: few units or little time left, and no second grant. */
   isLow(now: number): boolean {
-    const { units, from, renewUs } = this.#first;
-    return (units <= this.low || now - from >= renewUs) && this.#second.units === 0;
+    if (this.#grants.length !== 1) return this.#grants.length === 0;
+    const { units, from, renewUs } = this.#grants[0]!;
+    return units <= this.low || now - from >= renewUs;
   }
 
   /** Spends a cost if there are enough units. */
   spend(cost: number, now: number): boolean {
-    const first = this.#first;
-    if (cost <= first.units && isSpendable(first, now)) {
+    // The usual case. Without this path, a check takes a fifth more time.
+    const first = this.#grants[0];
+    if (first !== undefined && cost < first.units && isSpendable(first, now)) {
       first.units -= cost;
       return true;
     }
-    return this.#spendBoth(cost, now);
-  }
-
-  #spendBoth(cost: number, now: number): boolean {
     this.expire(now);
-    const first = this.#first;
-    const second = this.#second;
-    if (cost > first.units + second.units) return false;
-    const ofFirst = Math.min(cost, first.units);
-    // Both may be the frozen placeholder SPENT: do not write to it.
-    if (ofFirst > 0) first.units -= ofFirst;
-    if (cost > ofFirst) second.units -= cost - ofFirst;
-    this.#moveUp();
+    if (cost > this.unitsAt(now)) return false;
+    let left = cost;
+    for (const grant of this.#grants) {
+      const units = Math.min(left, grant.units);
+      grant.units -= units;
+      left -= units;
+      if (grant.units === 0) this.#remove(grant);
+    }
     return true;
   }
 
-  /** Adds a grant. */
   add(grant: HeldGrant): void {
-    this.#moveUp();
-    // Normally empty, since `makeRoom()` ran before the request.
-    if (this.#second.units > 0) this.#setSecondAside();
-    if (this.#first.units === 0) this.#first = grant;
-    else this.#second = grant;
+    this.makeRoom();
+    this.#grants = [...this.#grants, grant];
   }
 
   /** Sets expired grants aside. */
   expire(now: number): void {
-    if (!isSpendable(this.#second, now)) this.#setSecondAside();
-    if (!isSpendable(this.#first, now)) this.#setFirstAside();
-    this.#moveUp();
+    for (const grant of this.#grants) if (!isSpendable(grant, now)) this.#remove(grant);
   }
 
   /** Sets the older of two grants aside, to make room for the next. */
   makeRoom(): void {
-    if (this.#second.units > 0) this.#setFirstAside();
-    this.#moveUp();
+    if (this.#grants.length > 1) this.#remove(this.#grants[0]!);
   }
 
   /** Sets all grants aside. */
   setAside(): void {
-    this.#setSecondAside();
-    this.#setFirstAside();
+    for (const grant of this.#grants.toReversed()) this.#remove(grant);
   }
 
   /** Counts all units as lost, after a reset or if they cannot be returned. */
@@ -134,20 +113,9 @@ export class HeldUnits {
     return this.#aside.length === 0 ? all : all.filter(isTaken);
   }
 
-  #moveUp(): void {
-    if (this.#first.units > 0) return;
-    this.#first = this.#second;
-    this.#second = SPENT;
-  }
-
-  #setFirstAside(): void {
-    if (this.#first.units > 0) this.#aside = [...this.#aside, this.#first];
-    this.#first = SPENT;
-  }
-
-  #setSecondAside(): void {
-    if (this.#second.units > 0) this.#aside = [...this.#aside, this.#second];
-    this.#second = SPENT;
+  #remove(grant: HeldGrant): void {
+    this.#grants = this.#grants.filter((other) => other !== grant);
+    if (grant.units > 0) this.#aside = [...this.#aside, grant];
   }
 }
 
@@ -157,8 +125,8 @@ function isSpendable({ from, lastsUs }: HeldGrant, now: number): boolean {
   return age >= 0 && age < lastsUs;
 }
 
-/** Whether there are units worth returning. */
-function isReturnable({ units, from, returnsUs }: HeldGrant, now: number): boolean {
+/** Whether the units are worth returning. */
+function isReturnable({ from, returnsUs }: HeldGrant, now: number): boolean {
   const age = now - from;
-  return units > 0 && (age < 0 || age < returnsUs);
+  return age < 0 || age < returnsUs;
 }

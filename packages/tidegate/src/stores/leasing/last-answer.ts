@@ -32,12 +32,8 @@ export class LastAnswer {
   readonly #policy: Policy;
   /** Kept only for the denials of a back-off. */
   readonly #state: State | undefined;
-  readonly #key: string;
-  // The key's numbers after the grant, copied here so that an admission needs no look-up.
-  readonly #limitName: string;
-  readonly #limit: number;
-  readonly #remaining: number;
-  readonly #resetAfterMs: number;
+  /** The key's numbers after the grant. */
+  readonly #decision: Decision;
   readonly #nearRemaining: number;
   /** Length of the back-off, in which the store is not asked and costs beyond the held units are denied. */
   #backOffUs = 0;
@@ -47,11 +43,7 @@ export class LastAnswer {
   /** @param backOff factor on the back-off time; 0 if the store granted everything. */
   constructor(policy: Policy, { decision, lease, at }: Outcome, backOff: number, now: number) {
     this.#policy = policy;
-    this.#key = decision.key;
-    this.#limitName = decision.limitName;
-    this.#limit = decision.limit;
-    this.#remaining = decision.remaining;
-    this.#resetAfterMs = decision.resetAfterMs;
+    this.#decision = decision;
     this.receivedAt = now;
     this.#blockedUs = lease!.blockedUs;
     const state = createState(lease!.numbers, at);
@@ -79,16 +71,17 @@ export class LastAnswer {
 
   /** Creates the decision for an admitted cost, with `held` units left on this node. */
   admission(held: number, now: number): Decision {
-    const remaining = Math.min(this.#limit, this.#remaining + held);
+    const { policy, key, limitName, limit, resetAfterMs } = this.#decision;
+    const remaining = Math.min(limit, this.#decision.remaining + held);
     return {
       allowed: true,
-      policy: this.#policy.name,
-      key: this.#key,
-      limitName: this.#limitName,
-      limit: this.#limit,
+      policy,
+      key,
+      limitName,
+      limit,
       remaining,
       retryAfterMs: 0,
-      resetAfterMs: this.#leftOf(this.#resetAfterMs, now),
+      resetAfterMs: this.#leftOf(resetAfterMs, now),
       delayMs: 0,
       soft: false,
       nearLimit: remaining <= this.#nearRemaining,
@@ -134,11 +127,6 @@ export class LastAnswer {
   #costStateFor(cost: number, missing: number): CostState {
     const known = this.#costState;
     if (known !== undefined && known.cost === cost && known.missing === missing) return known;
-    this.#costState = this.#costStateOf(cost, missing);
-    return this.#costState;
-  }
-
-  #costStateOf(cost: number, missing: number): CostState {
     const { limits } = this.#policy;
     const waits = mapLimits(limits, this.#state!, (limit, state) => {
       const waitUs = waitFor(limit, state, missing);
@@ -149,7 +137,8 @@ export class LastAnswer {
     const blockedUs = this.#blockedUs;
     const waitUs = Math.max(...waits, blockedUs);
     const verdict = { cost: missing, wait: waitUs, waits, blockedUs, source: "lease" } as const;
-    const decision = createDecision(this.#policy, this.#key, this.#state!, verdict);
-    return { cost, missing, waitUs, decision };
+    const decision = createDecision(this.#policy, this.#decision.key, this.#state!, verdict);
+    this.#costState = { cost, missing, waitUs, decision };
+    return this.#costState;
   }
 }

@@ -73,7 +73,7 @@ export class LeaseKeeper {
     this.#sweepLater();
     if (known === undefined) return this.#leases.create(policy, key, now);
     // The limits have changed. Held units were debited from the old limits and are returned; debt carries over.
-    const lease = this.#replace(known, policy, known.owed > 0);
+    const lease = this.#replace(known, policy, known.debt.units > 0);
     this.giveBack(known, now);
     if (lease.hasReport(now)) this.renew(lease, now);
     return lease;
@@ -126,15 +126,17 @@ export class LeaseKeeper {
   beginReset(policyName: string, key: string): (isDone: boolean) => void {
     const lease = this.#leases.find(policyName, key);
     if (lease === undefined) return () => {};
-    lease.beginReset();
-    this.#replace(lease, lease.policy, lease.policy.maxOvershoot > 0 || lease.owed > 0);
+    lease.held.setAside();
+    lease.debt.beginReset();
+    this.#replace(lease, lease.policy, lease.policy.maxOvershoot > 0 || lease.debt.units > 0);
     this.#sweepLater();
     return (isDone) => this.#endReset(lease, isDone);
   }
 
   #endReset(old: Lease, isDone: boolean): void {
     const now = this.#options.clock.now();
-    old.endReset(isDone);
+    if (isDone) old.held.forfeit();
+    old.debt.endReset(isDone);
     // If the key of a lease is still being reset, #send delays its request again.
     for (const lease of this.#delayedByReset.splice(0)) {
       lease.isRequested = false;
@@ -193,7 +195,7 @@ export class LeaseKeeper {
   }
 
   #send(lease: Lease, now: number): void {
-    if (lease.isBeingReset) {
+    if (lease.debt.isBeingReset) {
       this.#delayedByReset.push(lease);
       return;
     }

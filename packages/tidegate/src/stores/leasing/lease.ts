@@ -87,7 +87,7 @@ export class Lease {
   #isBusy = false;
   /** When the request for the store's last answer was sent, on this node's clock. */
   requestedAt = Number.NEGATIVE_INFINITY;
-  readonly #debt: Debt;
+  readonly debt: Debt;
   /** Whether a newer lease of this key reports the debt. */
   #isReplaced = false;
   #waiting = NO_CHECKS;
@@ -99,14 +99,9 @@ export class Lease {
   constructor(policy: Policy, key: string, now: number, before?: Lease) {
     this.policy = policy;
     this.key = key;
-    this.#debt = before === undefined ? new Debt() : before.#debt;
+    this.debt = before === undefined ? new Debt() : before.debt;
     if (before !== undefined) before.#isReplaced = true;
     this.demand = new Demand(now);
-  }
-
-  /** Units admitted without a lease that the store has not confirmed yet. */
-  get owed(): number {
-    return this.#debt.units;
   }
 
   /** Whether to renew the lease ahead of need. */
@@ -123,7 +118,7 @@ export class Lease {
   /** Whether the key's debt is unknown. The store must then be asked, even without demand. */
   get isDebtUnknown(): boolean {
     const isUnknown = this.debtEndsAt === Number.POSITIVE_INFINITY;
-    return isUnknown && !this.isDropped && !this.isBeingReset;
+    return isUnknown && !this.isDropped && !this.debt.isBeingReset;
   }
 
   /** Whether checks wait for a grant. */
@@ -164,23 +159,6 @@ export class Lease {
     this.#answer?.endBackOff();
   }
 
-  /** Whether a reset of the key is in flight. */
-  get isBeingReset(): boolean {
-    return this.#debt.isBeingReset;
-  }
-
-  /** Sets the held units aside, before the key is reset. */
-  beginReset(): void {
-    this.held.setAside();
-    this.#debt.beginReset();
-  }
-
-  /** Drops units and debt if the reset succeeded. */
-  endReset(isDone: boolean): void {
-    if (isDone) this.held.forfeit();
-    this.#debt.endReset(isDone);
-  }
-
   /** Creates the decision for a cost that was just spent. */
   admitted(now: number): Decision {
     this.#unspent = this.held.unitsAt(now);
@@ -197,11 +175,11 @@ export class Lease {
 
   /** Admits a cost without held units. The next request to the store charges it. */
   overshoot(cost: number, now: number): Decision {
-    this.#debt.unreported += cost;
+    this.debt.unreported += cost;
     const decision =
       this.#answer?.admission(this.held.unitsAt(now), now) ??
       createFailOpen(this.policy, this.key, cost, now);
-    const remaining = Math.max(decision.remaining - this.owed, 0);
+    const remaining = Math.max(decision.remaining - this.debt.units, 0);
     return { ...decision, remaining, source: "lease" };
   }
 
@@ -225,7 +203,7 @@ export class Lease {
       most: Math.ceil((want * lastsUs) / (HORIZON_S * 1e6)),
       keepUs: 4 * lastsUs,
       // The answer to a charge reports the key's debt. The lease that lends needs that answer.
-      owed: this.#isReplaced ? 0 : this.#debt.beginReport(),
+      owed: this.#isReplaced ? 0 : this.debt.beginReport(),
       backs: this.held.takeReturns(now),
     };
     return {
@@ -238,7 +216,7 @@ export class Lease {
   }
 
   get #unreported(): number {
-    return this.#isReplaced ? 0 : this.#debt.unreported;
+    return this.#isReplaced ? 0 : this.debt.unreported;
   }
 
   #waitingUnits(): number {
@@ -264,12 +242,12 @@ export class Lease {
     const { units, debt, blockedUs } = outcome.lease!;
     const isShort = units < ask.want || units < request.missing;
     const answer = new LastAnswer(this.policy, outcome, isShort ? 1 + JITTER * chance : 0, now);
-    this.#debt.endReport(ask.owed, true);
+    this.debt.endReport(ask.owed, true);
     this.requestedAt = request.requestedAt;
     // A request that wants no units cannot be denied any, so its answer must not end a back-off.
     if (ask.want > 0) this.#answer = answer;
     // An answer that arrives during a reset may describe the key before it.
-    const wasReset = this.debtEndsAt === Number.POSITIVE_INFINITY && this.isBeingReset;
+    const wasReset = this.debtEndsAt === Number.POSITIVE_INFINITY && this.debt.isBeingReset;
     // A block counts as a debt, so that no units are lent.
     const debtUs = Math.max(debt > 0 ? answer.resetUs : 0, blockedUs);
     if (!wasReset) this.debtEndsAt = debt > 0 || blockedUs > 0 ? now + debtUs : 0;
@@ -299,17 +277,15 @@ export class Lease {
 
   /** Removes and returns the checks that MAX_REQUESTS did not serve: windows are shorter than a round trip. */
   takeUnserved(): readonly LeaseWaiter[] {
-    if (this.#waiting.length === 0) return this.#waiting;
     const unserved = this.#waiting.filter(({ request }) => request.requests >= MAX_REQUESTS);
-    if (unserved.length > 0) {
+    if (unserved.length > 0)
       this.#waiting = this.#waiting.filter(({ request }) => request.requests < MAX_REQUESTS);
-    }
     return unserved;
   }
 
   /** Handles a failed request. Its debt will be charged again. Removes and returns all waiting checks. */
   fail({ ask }: SentLeaseRequest): readonly LeaseWaiter[] {
-    this.#debt.endReport(ask.owed, false);
+    this.debt.endReport(ask.owed, false);
     const checks = this.#waiting;
     this.#waiting = NO_CHECKS;
     return checks;

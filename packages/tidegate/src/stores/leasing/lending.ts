@@ -38,7 +38,7 @@ export class Lending {
     const nodes = this.#store.certainNodes;
     if (nodes === undefined || lease.debtEndsAt > 0) return false;
     const mostOwed = Math.floor((policy.maxOvershoot * policy.maxCost) / nodes.count);
-    if (lease.owed + cost > mostOwed || !this.#isPaid(lease, nodes.since, now)) return false;
+    if (lease.debt.units + cost > mostOwed || !this.#isPaid(lease, nodes.since, now)) return false;
     return !this.#store.isAway(policy, key);
   }
 
