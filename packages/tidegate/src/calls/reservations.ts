@@ -144,15 +144,10 @@ function permitTtlUs(parts: readonly CallPart[]): number {
   return least;
 }
 
-/** The last duration that was read. Most calls have the same. */
-let lastTtl = { ttl: "1s", us: 1_000_000 };
-
 /** Reads a duration of a call, in microseconds. */
 export function readTtl(ttl: unknown, standardMs: number, field = "ttl"): number {
   try {
-    if (typeof ttl !== "string") return recordUs(field, ttl, standardMs);
-    if (ttl !== lastTtl.ttl) lastTtl = { ttl, us: recordUs(field, ttl, standardMs) };
-    return lastTtl.us;
+    return recordUs(field, ttl, standardMs);
   } catch {
     throw requestError(field, 'a duration such as "30s", of at most 1d', ttl);
   }

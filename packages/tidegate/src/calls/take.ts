@@ -21,23 +21,13 @@ export type TakeOptions = Pick<
 
 /** Takes all parts or none, and writes their decisions into them. Returns the outcome of each group. */
 export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[]> {
-  const { record, permit, freshPermit, isOnce, chargeDenied } = options;
+  const { record } = options;
   // A record is stored with the first part. Sorting makes this the same part if a repeated call has another order.
   if (record !== undefined && !record.fresh) parts.sort(inOrder);
   const receiptUs = record?.ttlUs ?? 0;
   const run = (groups: readonly Group[]) => {
     if (groups.length > 1) return shedEarly(parts, options) ?? takeGroups(parts, groups, options);
-    const group = groups[0]!;
-    return runOne(group, {
-      kind: "take",
-      parts: group,
-      record,
-      permit,
-      freshPermit,
-      isOnce,
-      chargeDenied,
-      receiptUs,
-    });
+    return runOne(groups[0]!, { kind: "take", parts: groups[0]!, receiptUs, ...options });
   };
   return inGroups(parts, run, isPlainTake(options));
 }

@@ -17,10 +17,9 @@ export interface Rate {
   readonly periodUs: number;
 }
 
-type RateReading =
-  | { readonly kind: "rate"; readonly rate: Rate }
-  | { readonly kind: "out-of-range" }
-  | { readonly kind: "unread"; readonly remark: string };
+const EXPECTED = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
+const IN_RANGE =
+  'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 
 /**
  * Parses a rate: whole units, "/" or "per", and a duration. A duration of one unit needs no number: "10/s", "100/15m",
@@ -32,52 +31,34 @@ type RateReading =
  * @throws TidegateError INVALID_OPTION naming `field` and, if a part of the text is valid, that part.
  */
 export function parseRate(field: FieldName, value: unknown): Rate {
-  const reading = readRate(value);
-  if (reading.kind === "rate") return reading.rate;
-  if (reading.kind === "out-of-range") {
-    const expected =
-      'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
-    throw optionError(field, expected, value);
-  }
-  const expected = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
-  throw optionError(field, expected, value, reading.remark);
-}
-
-function unread(remark: string): RateReading {
-  return { kind: "unread", remark };
-}
-
-function readRate(value: unknown): RateReading {
+  const unread = (remark: string) => optionError(field, EXPECTED, value, remark);
   const text = typeof value === "string" ? value.trim() : "";
   const match =
     text.length > MAX_TEXT_LENGTH ? null : /^(\d[\d.,_]*)(?![\d.,_])\s*(.+)$/s.exec(text);
-  if (match === null) return unread("");
+  if (match === null) throw unread("");
   const [, amount = "", rest = ""] = match;
   const number = readNumber(amount);
-  if (number === undefined) return unread(problemOfAmount(amount));
+  if (number === undefined) throw unread(problemOfAmount(amount));
   const period = periodIn(rest);
   if (period === undefined) {
-    return unread(`read ${amount}, but ${show(rest)} does not start with "/" or the word "per"`);
+    throw unread(`read ${amount}, but ${show(rest)} does not start with "/" or the word "per"`);
   }
   const { text: per, named } = period;
-  if (per === "") return unread(`read ${amount}, but no duration after ${show(rest)}`);
+  if (per === "") throw unread(`read ${amount}, but no duration after ${show(rest)}`);
   const reading = readDuration(/^[a-zµμ]+$/i.test(per) ? `1${per}` : per);
-  if (reading.kind === "out-of-range") return reading;
+  if (reading.kind === "out-of-range") throw optionError(field, IN_RANGE, value);
   if (reading.kind === "unread") {
     const why = reading.problem === "" ? "" : `: ${reading.problem}`;
-    return unread(`read ${amount} per ${show(per)}, which is not a duration${why}`);
+    throw unread(`read ${amount} per ${show(per)}, which is not a duration${why}`);
   }
   const { milliseconds } = reading;
-  if (number.digits === 0n) return unread(BLOCKED_OR_UNLIMITED);
+  if (number.digits === 0n) throw unread(BLOCKED_OR_UNLIMITED);
   if (named || number.decimals > 0) {
     const problem = named ? "units have no name" : "units are whole";
-    return unread(`${problem}${suggestion(number, milliseconds)}`);
+    throw unread(`${problem}${suggestion(number, milliseconds)}`);
   }
-  if (number.digits > MAX_UNITS) return unread(`units are at most ${MAX_UNITS}`);
-  return {
-    kind: "rate",
-    rate: { units: Number(number.digits), periodUs: milliseconds * 1_000 },
-  };
+  if (number.digits > MAX_UNITS) throw unread(`units are at most ${MAX_UNITS}`);
+  return { units: Number(number.digits), periodUs: milliseconds * 1_000 };
 }
 
 function problemOfAmount(amount: string): string {

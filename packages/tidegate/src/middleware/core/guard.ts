@@ -80,11 +80,19 @@ export class Guard<Request extends object, Response> {
       !plan &&
       !limits &&
       !priority;
-    this.decide =
+    const decide: Decide<Request, Response> =
       isSimple && !limiter.connecting
         ? this.#createFastPath(policy, key ?? framework.clientAddress)
-        : (request, response) =>
-            this.#orFail(request, response, this.#decideAny(request, response));
+        : this.#decideAny.bind(this);
+    this.decide = (request, response) => {
+      try {
+        const verdict = decide(request, response);
+        if (!(verdict instanceof Promise)) return verdict;
+        return verdict.catch((error) => this.#fail(request, response, error));
+      } catch (error) {
+        return this.#fail(request, response, error);
+      }
+    };
   }
 
   /**
@@ -96,29 +104,20 @@ export class Guard<Request extends object, Response> {
     const { publish } = this.#framework;
     const settings = this.#settings;
     return (request, response) => {
-      try {
-        const visit = this.#begin(request);
-        const key = keyOf(request);
-        const cost = typeof key === "string" ? this.#costOf(request) : undefined;
-        if (typeof key !== "string" || typeof cost !== "number")
-          return this.#orFail(
-            request,
-            response,
-            this.#count(request, response, [policy], [key], cost),
-          );
-        const question = createQuestion(limiter, { policy, key: validateKey(key), cost });
-        const questions = [question];
-        const decision = question.isPlain ? limiter.checkNow(question.request) : undefined;
-        if (decision === undefined)
-          return this.#orFail(request, response, this.#decideLater(request, response, questions));
-        if (visit.checks.length > 0) return this.#conclude(request, response, questions, decision);
-        const headers = formatHeaders(settings, question.description, decision);
-        visit.checks = [{ limiter, questions, decision, headers }];
-        publish?.(request, response, decision, headers);
-        return decision.allowed ? "proceed" : decision;
-      } catch (error) {
-        return this.#fail(request, response, error);
-      }
+      const visit = this.#begin(request);
+      const key = keyOf(request);
+      const cost = typeof key === "string" ? this.#costOf(request) : undefined;
+      if (typeof key !== "string" || typeof cost !== "number")
+        return this.#count(request, response, [policy], [key], cost);
+      const question = createQuestion(limiter, { policy, key: validateKey(key), cost });
+      const questions = [question];
+      const decision = question.isPlain ? limiter.checkNow(question.request) : undefined;
+      if (decision === undefined) return this.#decideLater(request, response, questions);
+      if (visit.checks.length > 0) return this.#conclude(request, response, questions, decision);
+      const headers = formatHeaders(settings, question.description, decision);
+      visit.checks = [{ limiter, questions, decision, headers }];
+      publish?.(request, response, decision, headers);
+      return decision.allowed ? "proceed" : decision;
     };
   }
 
@@ -127,14 +126,6 @@ export class Guard<Request extends object, Response> {
     const visit = { settings: this.#settings, checks: visitOf(request)?.checks ?? NO_CHECKS };
     setVisit(request, visit);
     return visit;
-  }
-
-  #orFail(
-    request: Request,
-    response: Response,
-    verdict: Promise<GuardResult>,
-  ): Promise<GuardResult> {
-    return verdict.catch((error) => this.#fail(request, response, error));
   }
 
   async #decideAny(request: Request, response: Response): Promise<GuardResult> {

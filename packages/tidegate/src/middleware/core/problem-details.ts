@@ -30,22 +30,14 @@ export interface ReducedCapacityProblem {
 export function denialProblem(decision: Decision): QuotaExceededProblem | ReducedCapacityProblem {
   const { retryAfterMs } = decision;
   // A denial is "fail-open" only if another part of its request was, so a limit has denied it.
-  return !isCounted(decision) && decision.source !== "fail-open" && retryAfterMs !== null
-    ? reducedCapacityProblem(retryAfterMs)
-    : quotaExceededProblem(decision);
-}
-
-function reducedCapacityProblem(retryAfterMs: number): ReducedCapacityProblem {
-  return {
-    type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
-    title: "Request cannot be satisfied due to temporary server capacity constraints",
-    status: 503,
-    detail: `The rate limiter is temporarily unavailable; ${helps(retryAfterMs)}.`,
-  };
-}
-
-/** The seconds in `detail` are those of `Retry-After`. */
-function quotaExceededProblem(decision: Decision): QuotaExceededProblem {
+  if (!isCounted(decision) && decision.source !== "fail-open" && retryAfterMs !== null) {
+    return {
+      type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
+      title: "Request cannot be satisfied due to temporary server capacity constraints",
+      status: 503,
+      detail: `The rate limiter is temporarily unavailable; ${helps(retryAfterMs)}.`,
+    };
+  }
   return {
     type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
     title: "Request cannot be satisfied as assigned quota has been exceeded",
@@ -55,6 +47,7 @@ function quotaExceededProblem(decision: Decision): QuotaExceededProblem {
   };
 }
 
+/** The seconds are those of `Retry-After`. */
 function detailOf({ limitName, limit, remaining, retryAfterMs }: Decision): string {
   // Only a blocked key has a limit of 0.
   if (limit === 0) return `Requests of this caller are blocked; ${helps(retryAfterMs)}.`;

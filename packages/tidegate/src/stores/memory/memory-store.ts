@@ -80,7 +80,6 @@ export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
   return new InMemory(options, grantLease);
 }
 
-/** Returns the default of `maxBytes`. */
 export function defaultMaxBytes(): number {
   return Math.min(2 ** 27, Math.floor(maxHeapBytes() / 8));
 }

@@ -18,6 +18,12 @@ interface RecordedRequest {
   readonly parts: readonly Pick<Part, "policy" | "key">[];
 }
 
+interface NewRecord extends RecordedRequest {
+  readonly parts: readonly Part[];
+  readonly ttlUs: number;
+  readonly isShort?: boolean;
+}
+
 /** A part of a record, with its answer. */
 export interface RecordedPart extends Part {
   readonly answer: PartAnswer;
@@ -59,20 +65,9 @@ export class Recorded {
   /** The expiry, the ttl, the instant of the answer, and for each part its cost and its answer. */
   readonly #numbers: number[];
 
-  /**
-   * @param answers by part. Their states must not have changed since `now`.
-   */
-  constructor(
-    id: string,
-    {
-      asked,
-      parts,
-      ttlUs,
-      isShort,
-    }: { asked: string; parts: readonly Part[]; ttlUs: number; isShort?: boolean },
-    answers: readonly PartAnswer[],
-    now: number,
-  ) {
+  /** @param answers by part. Their states must not have changed since `now`. */
+  constructor(id: string, request: NewRecord, answers: readonly PartAnswer[], now: number) {
+    const { asked, parts, ttlUs, isShort } = request;
     const first = parts[0]!;
     this.name = isShort ? shortName(id) : nameOfRecord(first, id);
     this.#id = isShort ? id : undefined;

@@ -4,15 +4,13 @@ export const CHUNK_BITS = 10;
 export const CHUNK_SLOTS = 1 << CHUNK_BITS;
 export const CHUNK_MASK = CHUNK_SLOTS - 1;
 
-type Chunk = Uint8Array | Float64Array;
+type ChunkType = typeof Uint8Array | typeof Float64Array;
 
 export class SlotNumbers {
-  readonly #Chunk: new (
-    length: number,
-  ) => Chunk;
-  #chunks: (Chunk | undefined)[] = [];
+  readonly #Chunk: ChunkType;
+  #chunks: (Uint8Array | Float64Array | undefined)[] = [];
 
-  constructor(Chunk: new (length: number) => Chunk) {
+  constructor(Chunk: ChunkType) {
     this.#Chunk = Chunk;
   }
 
