@@ -15,7 +15,7 @@ import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/vali
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
-import { decideUncounted, failOpen, RETRY_MS } from "./uncounted.ts";
+import { decideUncounted, failClosed, failOpen } from "./uncounted.ts";
 
 /** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
 const MAX_OVERRIDES = 10_000;
@@ -50,15 +50,8 @@ export class Mirror {
   decide(request: CheckRequest): Decision | undefined {
     const { onServiceFailure } = this.#settings;
     if (this.lacks(request.policy)) {
-      const open = failOpen(request);
-      if (onServiceFailure !== "deny" || request.cost === 0) return open;
-      return {
-        ...open,
-        allowed: false,
-        remaining: 0,
-        retryAfterMs: RETRY_MS,
-        source: "fail-closed",
-      };
+      const isClosed = onServiceFailure === "deny" && request.cost !== 0;
+      return isClosed ? failClosed(request) : failOpen(request);
     }
     if (this.#limiter !== undefined) return undefined;
     const policy = this.#describeCommon(request.policy, request.key, request);
@@ -153,11 +146,8 @@ export class Mirror {
     this.#telemetry.warned?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
   }
 
-  #openLimiter({
-    policies,
-    defaultPolicy,
-    region,
-  }: Omit<PolicyCatalog, "version" | "limits">): void {
+  #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
+    const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
     const entries = Object.entries(policies).map(([name, one]) => [
       name,

@@ -53,18 +53,15 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
   return {
     post: (body, signal) =>
       new Promise((resolve, reject) => {
-        const request = http.request(
-          url,
-          { ...options, method: "POST", agent, signal },
-          (response) => {
-            let text = "";
-            response.setEncoding("utf8").on("data", (part) => {
-              text += part;
-            });
-            response.on("end", () => resolve({ status: response.statusCode!, text }));
-            response.on("error", reject);
-          },
-        );
+        const request = http.request(url, { ...options, method: "POST", agent, signal });
+        request.on("response", (response) => {
+          let text = "";
+          response.setEncoding("utf8").on("data", (part) => {
+            text += part;
+          });
+          response.on("end", () => resolve({ status: response.statusCode!, text }));
+          response.on("error", reject);
+        });
         request.on("error", reject).end(body);
       }),
     close: () => agent.destroy(),

@@ -14,6 +14,12 @@ export function failOpen({ policy = "", key }: CheckRequest): Decision {
   return { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
 }
 
+/** Denies a request without a count, and without the numbers of a limit. */
+export function failClosed(request: CheckRequest): Decision {
+  const denial = { allowed: false, remaining: 0, retryAfterMs: RETRY_MS };
+  return { ...failOpen(request), ...denial, source: "fail-closed" };
+}
+
 /** Decides as if no unit were in use, for "fail-open", or else as if none were left. */
 export function decideUncounted(
   { name: policy, limits, shadow }: PolicyDescription,
