@@ -9,6 +9,10 @@ export function about<S extends v.GenericSchema>(schema: S, notes: string | obje
   return v.pipe(schema, v.metadata(keywords)) as v.GenericSchema as S;
 }
 
+/** An optional field with a description, or with other keywords. */
+export const optionalOf = <S extends v.GenericSchema>(schema: S, notes: string | object) =>
+  v.optional(about(schema, notes));
+
 /** An object with a name of its own in the OpenAPI document. */
 export function resource<Entries extends v.ObjectEntries>(
   title: string,

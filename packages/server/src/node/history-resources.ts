@@ -1,7 +1,16 @@
-// The JSON of GET /admin/v1/history, for the service, the commands and the dashboard.
+// The JSON of GET /admin/v1/history, for the service, the commands and the dashboard. The status shares its traffic.
 
 import * as v from "valibot";
-import { about, count, flag, listOf, resource, text, time } from "../base/json-schemas.ts";
+import {
+  about,
+  count,
+  flag,
+  listOf,
+  optionalOf,
+  resource,
+  text,
+  time,
+} from "../base/json-schemas.ts";
 
 const shadowDenied = count("Admitted only by shadow mode; they also count as allowed");
 
@@ -15,7 +24,7 @@ const totals = {
     v.record(text(), v.number()),
     'Denied requests by the name of the limit. Without a limit, the reason: "(fail-closed)"',
   ),
-  distinctKeys: count("An estimate"),
+  distinctKeys: count("An estimate, with a standard error of 9 %"),
 };
 
 const keyTotals = {
@@ -28,28 +37,33 @@ const keyTotals = {
   shadowDenied,
 };
 
-const keyHistory = resource(
-  "HistoryKey",
-  {
-    key: text("With history.keys: hashed, a hash, except for the key of the request"),
-    ...keyTotals,
-    limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
-    isMixed: v.optional(about(v.boolean(), "True if some denials had another limit or reason")),
-    cost: v.optional(
-      about(v.number(), "The cost of the last request that this limit denied, in its unit"),
-    ),
-    since: v.optional(time("The first denial in the range")),
-  },
+const keyEntries = {
+  key: text("In a history with history.keys: hashed, a hash, except for the key of the request"),
+  ...keyTotals,
+  limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
+  isMixed: v.optional(flag("True if some denials had another limit or reason")),
+  cost: optionalOf(v.number(), "The cost of the last request that this limit denied, in its unit"),
+  since: v.optional(time("Only in a history: the first denial in the range")),
+};
+
+export const rankedKey = resource(
+  "RankedKey",
+  { ...keyEntries, count: count("The count by which this list is ranked") },
   "A key, while it was among the top ones. Its counts may be too low, never too high",
 );
 
-const policyHistory = resource("PolicyHistory", {
+/** The traffic of a policy in some period. */
+export const trafficEntries = {
   policy: text(),
   ...totals,
-  mostDenied: listOf(keyHistory, "Up to 20 keys, by denied requests"),
-  mostShadowDenied: listOf(keyHistory, "By requests that only shadow mode admitted"),
+  mostDenied: listOf(rankedKey, "Up to 20 keys, by denied requests"),
+  mostShadowDenied: listOf(rankedKey, "By requests that only shadow mode admitted"),
+  mostUsed: listOf(rankedKey, "By units taken"),
+};
+
+const policyHistory = resource("PolicyHistory", {
+  ...trafficEntries,
   deniedWithoutKey: count("Denials, also those of shadow mode, whose keys were not kept"),
-  mostUsed: listOf(keyHistory, "By units taken"),
   points: listOf(
     resource("HistoryPoint", { at: time("The start of the step"), ...totals }),
     "One for each step, oldest first. These are counts, not rates",
@@ -77,20 +91,18 @@ export const history = resource("History", {
   keys: about(v.picklist(["plain", "hashed", "off"]), "The setting history.keys"),
   isOn: flag("False if history is switched off; all lists are then empty"),
   policies: listOf(policyHistory, "The policies with requests in the range"),
-  key: v.optional(
-    about(
-      v.strictObject({
-        ...keyHistory.entries,
-        points: listOf(v.strictObject({ at: time(), ...keyTotals }), "One for each step"),
-      }),
-      "The key of the request. Absent if it was never among the top ones in the range",
-    ),
+  key: optionalOf(
+    v.strictObject({
+      ...keyEntries,
+      points: listOf(v.strictObject({ at: time(), ...keyTotals }), "One for each step"),
+    }),
+    "The key of the request. Absent if it was never among the top ones in the range",
   ),
   events: listOf(historyEvent, "Oldest first"),
   gaps: listOf(text(), "Sentences about missing parts, for example while Redis is down"),
 });
 
-export type HistoryKey = v.InferOutput<typeof keyHistory>;
+export type RankedKey = v.InferOutput<typeof rankedKey>;
 export type PolicyHistory = v.InferOutput<typeof policyHistory>;
 export type HistoryEvent = v.InferOutput<typeof historyEvent>;
 export type History = v.InferOutput<typeof history>;

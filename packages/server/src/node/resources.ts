@@ -4,9 +4,19 @@ import type { Limit } from "tidegate";
 import { COORDINATIONS } from "tidegate/validation";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
 import * as v from "valibot";
-import { about, count, flag, listOf, resource, text, time } from "../base/json-schemas.ts";
+import {
+  about,
+  count,
+  flag,
+  listOf,
+  optionalOf,
+  resource,
+  text,
+  time,
+} from "../base/json-schemas.ts";
 import { cost } from "../calls/requests.ts";
 import { decisionEntries, limitStatus } from "../calls/results.ts";
+import { rankedKey, trafficEntries } from "./history-resources.ts";
 
 const circuit = v.strictObject({
   node: text("Address of the node; empty if there is only one"),
@@ -42,7 +52,7 @@ export const readiness = resource("Readiness", {
   reason: v.optional(text("Why the store, or a node of it, is unavailable")),
   draining: flag(),
   circuits: listOf(circuit, "Circuits to the nodes of a shared store"),
-  gossip: v.optional(about(gossip, "Present if a policy uses gossip")),
+  gossip: optionalOf(gossip, "Present if a policy uses gossip"),
 });
 
 const { overrides: _, ...ownEntries } = policyEntries;
@@ -133,7 +143,7 @@ const policyEntry = resource("Policy", {
   coordination: v.picklist(COORDINATIONS),
   definition: policyDefinition,
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
-  planSummaries: v.optional(about(v.record(text(), text()), "The same for each plan")),
+  planSummaries: optionalOf(v.record(text(), text()), "The same for each plan"),
   candidateSummary: v.optional(text()),
   origin: v.optional(origin),
   overrideCount: count(),
@@ -144,30 +154,11 @@ export const policyList = resource("PolicyList", {
   policies: listOf(policyEntry),
 });
 
-const outcomes = v.strictObject({
-  allowed: v.number(),
-  denied: v.number(),
-  degraded: about(v.number(), "Answered by onStoreFailure; they also count as allowed or denied"),
-  candidateDenied: v.number(),
-  shadowDenied: about(v.number(), "Admitted only by shadow mode; they also count as allowed"),
-});
-
-const keyCount = resource("KeyCount", {
-  key: text(),
-  count: count("Among very many keys it may be too low, never too high"),
-  limitName: v.optional(text("Only in mostDenied: the limit that denied most of the requests")),
-});
-
 const policyTraffic = resource(
   "Traffic",
   {
-    policy: text(),
-    ...outcomes.entries,
-    distinctKeys: count("An estimate, with a standard error of 9 %"),
-    mostDenied: listOf(keyCount, "Up to 20 keys, by denied requests"),
-    mostUsed: listOf(keyCount, "By units taken"),
-    mostCandidateDenied: listOf(keyCount, "By requests that the candidate would deny"),
-    mostShadowDenied: listOf(keyCount, "By requests that only shadow mode admitted"),
+    ...trafficEntries,
+    mostCandidateDenied: listOf(rankedKey, "By requests that the candidate would deny"),
   },
   "The traffic of a policy on all nodes: of the last 60 to 70 seconds",
 );
@@ -182,7 +173,7 @@ const nodeStatus = resource("Node", {
   revision: count(),
   fileHash: text("Hash of the policies in the node's file"),
   problems: listOf(text(), "Sentences, for example about a wrong file"),
-  problemsSince: v.optional(about(time(), "The start of the oldest problem")),
+  problemsSince: optionalOf(time(), "The start of the oldest problem"),
 });
 
 export const serviceStatus = resource("Status", {
@@ -208,11 +199,9 @@ const outlook = resource(
       resource("LimitState", {
         ...limitStatus.entries,
         summary: text(),
-        windowMs: v.optional(
-          about(
-            v.number(),
-            "The time in which all units come back. Absent for permits, shares, candidates and all but the first unit",
-          ),
+        windowMs: optionalOf(
+          v.number(),
+          "The time in which all units come back. Absent for permits, shares, candidates and all but the first unit",
         ),
         fairShare: v.optional(
           flag("True if all keys share the limit. Then remaining is an estimate for this key"),

@@ -185,7 +185,7 @@ test("without a history, top shows the last minute", async (context) => {
   await send("a", 6, 5);
   assert.match(
     await run("top"),
-    /^The last minute\n\napi: 2 admitted, 4 denied.*Most denied +4 {2}"a" by yearly\n/s,
+    /^The last minute\n\napi: 2 admitted, 4 denied.*Most denied +4 {2}"a" by yearly, at a cost of 5\n/s,
   );
   assert.match(await run(`top ${NIGHT}`), /the history is switched off/);
 });

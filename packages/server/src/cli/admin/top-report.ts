@@ -1,7 +1,7 @@
 // Formats the traffic and the nodes of a service for a terminal.
 
 import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
-import type { History, HistoryKey, PolicyHistory } from "../../node/history-resources.ts";
+import type { History, PolicyHistory, RankedKey } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
 import { quote, sayTime } from "./admin-report.ts";
@@ -17,20 +17,9 @@ export function lastMinute(
   { traffic, degraded }: ServiceStatus,
   policy: string | undefined,
 ): TopTraffic {
-  const none = { units: 0, allowed: 0, denied: 0, shadowDenied: 0 };
-  const policies = traffic
-    .filter((one) => one.policy === (policy ?? one.policy) && one.allowed + one.denied > 0)
-    .map((one) => ({
-      ...one,
-      deniedBy: {},
-      mostDenied: one.mostDenied.map(({ count, ...key }) => ({ ...none, ...key, denied: count })),
-      mostShadowDenied: one.mostShadowDenied.map(({ key, count }) => ({
-        ...none,
-        key,
-        shadowDenied: count,
-      })),
-      mostUsed: one.mostUsed.map(({ key, count }) => ({ ...none, key, units: count })),
-    }));
+  const policies = traffic.filter(
+    (one) => one.policy === (policy ?? one.policy) && one.allowed + one.denied > 0,
+  );
   return { title: "The last minute", policies, events: [], gaps: degraded };
 }
 
@@ -49,13 +38,14 @@ export function writeTop({ title, policies, events, gaps }: TopTraffic, first: n
 }
 
 function writePolicy(traffic: TopTraffic["policies"][number], first: number): string {
-  const { policy, allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys, mostUsed } =
-    traffic;
-  const ranking = (keys: readonly HistoryKey[], count: "denied" | "shadowDenied") => {
-    const rows = keys
-      .slice(0, first)
-      .map((one) => [one[count], count === "denied" ? sayDenied(one) : quote(one.key)] as const);
-    const rest = rows.reduce((left, [listed]) => left - listed, traffic[count]);
+  const { policy, allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys } = traffic;
+  const ranking = (
+    keys: readonly RankedKey[],
+    total = 0,
+    say = (one: RankedKey) => quote(one.key),
+  ) => {
+    const rows = keys.slice(0, first).map((one) => [one.count, say(one)] as const);
+    const rest = rows.reduce((left, [listed]) => left - listed, total);
     return align(
       rest > 0 ? [...rows, [rest, "more, of keys that are not listed or were not kept"]] : rows,
     );
@@ -70,13 +60,13 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
   const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
   return `${policy}: ${figures.join(", ")}\n${writeTable([
     ["Denied by", align(limits.map(([name, count]) => [count, name]))],
-    ["Most denied", ranking(traffic.mostDenied, "denied")],
-    ["Shadow would deny", ranking(traffic.mostShadowDenied, "shadowDenied")],
-    ["Most units", align(mostUsed.slice(0, first).map(({ units, key }) => [units, quote(key)]))],
+    ["Most denied", ranking(traffic.mostDenied, denied, sayDenied)],
+    ["Shadow would deny", ranking(traffic.mostShadowDenied, shadowDenied)],
+    ["Most units", ranking(traffic.mostUsed)],
   ])}`;
 }
 
-function sayDenied({ key, limitName, cost = 1, since }: HistoryKey): string {
+function sayDenied({ key, limitName, cost = 1, since }: RankedKey): string {
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
   const start = since ? `, since ${sayTime(since)}` : "";
   return limitName ? `${quote(key)} by ${limitName}${costs}${start}` : quote(key);
@@ -92,15 +82,8 @@ export function writeNodes({ nodes, degraded }: Omit<ServiceStatus, "traffic">):
   return `${warnings}${warnings && "\n"}${writeTable(nodes.map((node) => [node.name, sayNode(node)]))}`;
 }
 
-function sayNode({
-  version,
-  startedAt,
-  store,
-  readiness,
-  revision,
-  fileHash,
-  problems,
-}: NodeStatus): string[] {
+function sayNode(node: NodeStatus): string[] {
+  const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
   const { ready, draining, gossip, reason } = readiness;
   const state = draining ? "stopping" : ready ? "ready" : "not ready";
   return [

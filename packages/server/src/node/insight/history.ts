@@ -4,18 +4,18 @@ import { toIso, toMs } from "../../base/dates.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
 import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
 import { addSpans, addSteps, type Step, startOf, TIERS, unpack } from "../history/step.ts";
-import type { History, HistoryKey, PolicyHistory } from "../history-resources.ts";
+import type { History, PolicyHistory } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import {
   addKeys,
   addTallies,
   emptyTally,
-  highestKeys,
   type KeyTally,
   type PolicyTally,
   sumOf,
   totalsOf,
 } from "../traffic/tally.ts";
+import { showKey, showTraffic } from "./show-traffic.ts";
 
 const MAX_STEPS = 180;
 /** Steps in one call to Redis or to a peer. */
@@ -131,35 +131,19 @@ async function collect(
   return steps;
 }
 
-function showTotals(tally: PolicyTally) {
-  return { ...totalsOf(tally), deniedBy: Object.fromEntries(tally.deniedBy) };
-}
-
 type TallyByStep = readonly (PolicyTally | undefined)[];
 
 function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistory {
   const total = addTallies(series.filter((one) => one !== undefined));
   const denialsOf = ({ denied, shadowDenied = 0 }: KeyTally | PolicyTally) => denied + shadowDenied;
   return {
-    policy: total.policy,
-    ...showTotals(total),
-    mostDenied: highestKeys(total, "denied").map(showKey),
-    mostShadowDenied: highestKeys(total, "shadowDenied").map(showKey),
+    ...showTraffic(total),
     deniedWithoutKey: denialsOf(total) - sumOf(total.keys, denialsOf),
-    mostUsed: highestKeys(total, "units").map(showKey),
     points: times.map((at, index) => ({
       at,
-      ...showTotals(series[index] ?? emptyTally(total.policy)),
+      ...totalsOf(series[index] ?? emptyTally(total.policy)),
     })),
   };
-}
-
-function showKey(tally: KeyTally): HistoryKey {
-  const { key, units, allowed, denied, shadowDenied = 0, denials, sinceMs } = tally;
-  const { limitName, cost } = denials ?? {};
-  const since = sinceMs === undefined ? undefined : toIso(sinceMs);
-  const isMixed = (denials && denials.lead < denied) || undefined;
-  return { key, units, allowed, denied, shadowDenied, limitName, isMixed, cost, since };
 }
 
 function findKey(series: TallyByStep, times: readonly string[], key: string): History["key"] {

@@ -2,7 +2,7 @@
 
 import type { Cost } from "tidegate";
 import { sayCost, sayNumber } from "../../base/words.ts";
-import type { History, HistoryKey } from "../history-resources.ts";
+import type { History, RankedKey } from "../history-resources.ts";
 import type { RecentDenials } from "../resources.ts";
 
 /** A limit of the key as it is now. */
@@ -29,7 +29,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
 
 /** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.decided`. */
 export function deniedCost(
-  { limitName, cost = 1 }: Pick<HistoryKey, "limitName" | "cost">,
+  { limitName, cost = 1 }: Pick<RankedKey, "limitName" | "cost">,
   limits: readonly Pick<PresentLimit, "name" | "unit">[],
 ): Cost {
   const { unit } =

@@ -4,16 +4,10 @@ import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
 import { sayFirst } from "../../base/words.ts";
 import { hasOutage } from "../readiness.ts";
-import type { ClusterStatus, NodeStatus, PolicyTraffic } from "../resources.ts";
+import type { ClusterStatus, NodeStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
-import {
-  addTallies,
-  emptyTally,
-  highestKeys,
-  type KeyCountName,
-  type PolicyTally,
-  totalsOf,
-} from "../traffic/tally.ts";
+import { addTallies, emptyTally } from "../traffic/tally.ts";
+import { rankKeys, showTraffic } from "./show-traffic.ts";
 
 type IsShown = (policy: string) => boolean;
 
@@ -39,9 +33,10 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     reports.flatMap((one) => one.tallies),
     (one) => one.policy,
   );
-  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) =>
-    showTraffic(addTallies(tallies.get(policy) ?? [emptyTally(policy)])),
-  );
+  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) => {
+    const tally = addTallies(tallies.get(policy) ?? [emptyTally(policy)]);
+    return { ...showTraffic(tally), mostCandidateDenied: rankKeys(tally, "candidateDenied") };
+  });
   const traffic = await inSlices(steps, node.timers);
   if (unknownNodes.length > 0)
     degraded.push(
@@ -66,23 +61,6 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
       );
     }
     return { ...common, degraded: [...outage, ...degraded], traffic: shown };
-  };
-}
-
-export function showTraffic(tally: PolicyTally): PolicyTraffic {
-  const highest = (count: KeyCountName) =>
-    highestKeys(tally, count).map((one) => ({
-      key: one.key,
-      count: one[count]!,
-      ...(count === "denied" && { limitName: one.denials!.limitName }),
-    }));
-  return {
-    policy: tally.policy,
-    ...totalsOf(tally),
-    mostDenied: highest("denied"),
-    mostUsed: highest("units"),
-    mostCandidateDenied: highest("candidateDenied"),
-    mostShadowDenied: highest("shadowDenied"),
   };
 }
 

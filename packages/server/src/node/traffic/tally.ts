@@ -150,7 +150,8 @@ export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 2
 export function totalsOf(tally: PolicyTally) {
   const { allowed, denied, degraded, candidateDenied, shadowDenied = 0 } = tally;
   const distinctKeys = tally.sketch === "" ? 0 : estimateOf(sketchFromText(tally.sketch));
-  return { allowed, denied, degraded, candidateDenied, shadowDenied, distinctKeys };
+  const deniedBy = Object.fromEntries(tally.deniedBy);
+  return { allowed, denied, degraded, candidateDenied, shadowDenied, deniedBy, distinctKeys };
 }
 
 /** Each register becomes a character, from "0" upwards. */

@@ -88,7 +88,7 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
     limitName: "api",
     cost: 5,
   };
-  assert.deepEqual(mostDenied, [{ ...greedy, since: at("03:00") }]);
+  assert.deepEqual(mostDenied, [{ ...greedy, count: 10, since: at("03:00") }]);
   assert.deepEqual(
     events.map((one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |:.*/, "")}`),
     [

@@ -58,8 +58,17 @@ test("keys leave the lists after a minute", async (context) => {
   };
   const recent = await after(60_000);
   assert.deepEqual(recent.mostUsed, [
-    { key: "a", count: 70 },
-    { key: "b", count: 5 },
+    {
+      key: "a",
+      count: 70,
+      units: 70,
+      allowed: 1,
+      denied: 1,
+      shadowDenied: 0,
+      limitName: "api",
+      cost: 70,
+    },
+    { key: "b", count: 5, units: 5, allowed: 1, denied: 0, shadowDenied: 0 },
   ]);
   assert.deepEqual([recent.allowed, recent.denied], [2, 1]);
   const { mostDenied, denied, distinctKeys } = await after(10_000);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { showTraffic } from "../../../src/node/insight/status.ts";
+import { showTraffic } from "../../../src/node/insight/show-traffic.ts";
 import { MAX_OWN_SERIES } from "../../../src/node/traffic/busiest-policies.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";

@@ -108,14 +108,14 @@ export function Rows({ items, row, empty, size = 25 }) {
   return html`<ul class="rows">${items.slice(0, shown).map(row)}</ul>${items.length > shown && more}`;
 }
 
-/** Returns a search field, and a test for its text. @param {string} label */
+/** Returns a search field, its text, and a test for it. @param {string} label */
 export function useFilter(label) {
   const [text, setText] = useState("");
   return {
+    text,
     field: html`<input type="search" class="filter" aria-label=${label} placeholder=${label}
       value=${text} onInput=${withValue(setText)} />`,
-    matches: (/** @type {(string | undefined)[]} */ ...values) =>
-      values.some((value) => value?.toLowerCase().includes(text.toLowerCase())),
+    matches: (/** @type {string} */ value) => value.toLowerCase().includes(text.toLowerCase()),
   };
 }
 
@@ -128,13 +128,11 @@ const MAX_PAGE = 1_000;
  * @param {string} path @param {unknown} version @param {string} label @param {object} filter further parameters
  */
 export function useSearch(path, version, label, filter = {}) {
-  const [search, setSearch] = useState("");
+  const { text: search, field } = useFilter(label);
   const [limit, setLimit] = useState(25);
   const query = new URLSearchParams({ ...filter, search, limit: String(limit) });
   /** @type {ReturnType<typeof useResource<Page>>} */
   const resource = useResource(`${path}?${query}`, version, 10_000);
-  const field = html`<input type="search" class="filter" aria-label=${label} placeholder=${label}
-    value=${search} onInput=${withValue(setSearch)} />`;
   /** @param {readonly Children[]} items @param {string} empty */
   const rows = (items, empty) => {
     if (items.length === 0) return html`<p class="empty">${empty}</p>`;

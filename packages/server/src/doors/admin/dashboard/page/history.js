@@ -21,24 +21,14 @@ export function useHistory(filter = {}) {
   const query = new URLSearchParams({ ...filter, ...(range ?? lastMinutes(60)) });
   /** @type {ReturnType<typeof useResource<History>>} */
   const { data: history, problem } = useResource(`history?${query}`, version, 10_000);
-  const isHashed = history?.keys === "hashed";
-  const past = (history?.policies ?? []).map((one) => ({
-    ...one,
-    mostDenied: one.mostDenied.map((entry) => ({ ...entry, count: entry.denied, isHashed })),
-    mostShadowDenied: one.mostShadowDenied.map((entry) => ({
-      key: entry.key,
-      count: entry.shadowDenied,
-      isHashed,
-    })),
-    mostUsed: one.mostUsed.map((entry) => ({ ...entry, count: entry.units, isHashed })),
-  }));
   const span = history ? `from ${localTime(history.from)} to ${localTime(history.to)}` : "…";
   const step = duration(history?.stepMs ?? 60_000).replace("60 s", "minute");
   return {
     history,
     problem,
     isLive: range === undefined,
-    traffic: range ? past : status.traffic,
+    isHashed: range !== undefined && history?.keys === "hashed",
+    traffic: range ? (history?.policies ?? []) : status.traffic,
     isPartial: range ? !history?.isOn || history.gaps.length > 0 : status.unknownNodes.length > 0,
     note: range ? `Traffic ${span}` : "Traffic of the last minute",
     perStep: `per ${step}${history?.gaps.length ? ", partly unknown" : ""}`,

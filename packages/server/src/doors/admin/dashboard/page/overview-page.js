@@ -51,7 +51,7 @@ export function OverviewPage() {
     <div class="split mirrored">
       <div class="stack">
         <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
-          total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} />
+          total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} isHashed=${past.isHashed} />
         <${Events} past=${past} />
       </div>
       <div class="cards">

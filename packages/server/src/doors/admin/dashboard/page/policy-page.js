@@ -34,7 +34,7 @@ export function PolicyPage({ query }) {
   const candidateKeys = html`<${TopKeys} title="Candidate would deny" unit="last minute" tone="candidate"
     policy=${name} keys=${live?.mostCandidateDenied} />`;
   const shadowKeys = html`<${TopKeys} title="Shadow would deny" unit="requests" tone="warn"
-    policy=${name} keys=${traffic?.mostShadowDenied} total=${traffic?.shadowDenied} />`;
+    policy=${name} keys=${traffic?.mostShadowDenied} total=${traffic?.shadowDenied} isHashed=${past.isHashed} />`;
   return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · ${past.note}" />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts([traffic], past.isPartial)} />
@@ -42,9 +42,10 @@ export function PolicyPage({ query }) {
     <div class="columns"><${Charts} past=${past} /></div>
     <div class="columns">
       <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied}
-        total=${traffic?.denied} />
+        total=${traffic?.denied} isHashed=${past.isHashed} />
       ${traffic?.shadowDenied ? shadowKeys : undefined}
-      <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed} />
+      <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed}
+        isHashed=${past.isHashed} />
       ${policy.definition.candidate && past.isLive && candidateKeys}
     </div>
     <${Events} past=${past} />

@@ -34,8 +34,7 @@ export function SearchPage({ query }) {
   const matches = (ranking) =>
     past.traffic
       .flatMap((traffic) => traffic[ranking].map((entry) => ({ ...entry, policy: traffic.policy })))
-      .filter((entry) => !("isHashed" in entry && entry.isHashed))
-      .filter((entry) => entry.key.toLowerCase().includes(key.toLowerCase()))
+      .filter((entry) => !past.isHashed && entry.key.toLowerCase().includes(key.toLowerCase()))
       .sort((first, second) => second.count - first.count);
   /** @param {PolicyEntry} policy */
   const row = ({ name }) => html`<${Result} key=${name} target=${{ policy: name, key }} />`;

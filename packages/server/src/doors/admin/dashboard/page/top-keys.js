@@ -5,14 +5,14 @@ import { Bar, Card, Key, KeyLink, Rows } from "./components.js";
 import { exact, plural } from "./format.js";
 import { html } from "./html.js";
 
-/** @typedef {{ key: string, count: number, policy?: string, limitName?: string, isHashed?: boolean }} Ranked */
+/** @typedef {{ key: string, count: number, policy?: string, limitName?: string }} Ranked */
 
 /**
  * Either the ranking has a policy, or each key has one. `total` includes the keys that the ranking lacks.
  * @param {{ title: string, unit: string, tone: string, policy?: string, keys?: readonly Ranked[],
- *   total?: number }} props
+ *   total?: number, isHashed?: boolean }} props
  */
-export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
+export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHashed }) {
   const element = useRef(/** @type {HTMLElement | null} */ (null));
   const shown = useRef(keys);
   const isPaused = element.current?.querySelector("li:hover, li:focus-within");
@@ -23,12 +23,12 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
   const row = (entry) => html`<li key=${`${entry.policy} ${entry.key}`}>
     <div class="line">
       ${
-        entry.isHashed
+        isHashed
           ? html`<${Key} value=${entry.key} />`
           : html`<${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />`
       }
       ${entry.policy && !isLong(entry.policy) && html`<span class="badge cut">${entry.policy}</span>`}
-      ${entry.limitName && !repeatsLongPolicy(entry) && html`<span class="badge bad cut">by ${entry.limitName}</span>`}
+      ${unit === "denials" && showsLimit(entry) && html`<span class="badge bad cut">by ${entry.limitName}</span>`}
       <span class="number">${exact(entry.count)}</span>
     </div>
     ${isLong(entry.policy) && html`<div class="badge whole">${entry.policy}</div>`}
@@ -45,4 +45,5 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0 }) {
 /** A long name has a line of its own, because the names of Envoy's rules differ only at their ends. */
 const isLong = (name = "") => name.length > 20;
 /** @param {Ranked} entry */
-const repeatsLongPolicy = ({ policy, limitName }) => isLong(policy) && limitName === policy;
+const showsLimit = ({ policy, limitName }) =>
+  limitName && !(isLong(policy) && limitName === policy);

@@ -1,0 +1,33 @@
+// Turns tallies into the JSON that the status and the history share.
+
+import { toIso } from "../../base/dates.ts";
+import type { RankedKey } from "../history-resources.ts";
+import {
+  highestKeys,
+  type KeyCountName,
+  type KeyTally,
+  type PolicyTally,
+  totalsOf,
+} from "../traffic/tally.ts";
+
+export function showTraffic(tally: PolicyTally) {
+  return {
+    policy: tally.policy,
+    ...totalsOf(tally),
+    mostDenied: rankKeys(tally, "denied"),
+    mostShadowDenied: rankKeys(tally, "shadowDenied"),
+    mostUsed: rankKeys(tally, "units"),
+  };
+}
+
+export function rankKeys(tally: PolicyTally, count: KeyCountName): RankedKey[] {
+  return highestKeys(tally, count).map((one) => ({ ...showKey(one), count: one[count]! }));
+}
+
+export function showKey(tally: KeyTally): Omit<RankedKey, "count"> {
+  const { key, units, allowed, denied, shadowDenied = 0, denials, sinceMs } = tally;
+  const { limitName, cost } = denials ?? {};
+  const since = sinceMs === undefined ? undefined : toIso(sinceMs);
+  const isMixed = (denials && denials.lead < denied) || undefined;
+  return { key, units, allowed, denied, shadowDenied, limitName, isMixed, cost, since };
+}
