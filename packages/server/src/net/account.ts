@@ -23,7 +23,6 @@ const SMALL_CHUNK = 2_048;
 /** If memory is short, lower ranks lose their connections first. A stranger has made no accepted call yet. */
 export const RANK = { stranger: 0, anonymous: 1, named: 2 } as const;
 
-/** The rules of one port. */
 export interface PortRules {
   /** Returns whether a connection needs no token: the port is open, or the client's certificate is enough. */
   readonly admits: (socket: Socket) => boolean;

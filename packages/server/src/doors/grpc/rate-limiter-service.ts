@@ -5,6 +5,7 @@ import type { CallInput } from "../../calls/requests.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { Method, ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
+import { writer } from "../../net/protobuf/wire-writer.ts";
 import type { EndSpan } from "../../telemetry/tracing.ts";
 import type { DoorContext, GrpcService } from "../door.ts";
 import {
@@ -17,27 +18,26 @@ import {
   decodeStatusRequest,
 } from "./read-requests.ts";
 import {
-  encodeDecision,
-  encodeDecisions,
-  encodeDone,
-  encodeReservation,
-  encodeSettlement,
-  encodeStatus,
+  writeDecision,
+  writeDecisions,
+  writeDone,
+  writeReservation,
+  writeSettlement,
+  writeStatus,
 } from "./write-responses.ts";
 
 const SERVICE = "tidegate.v1.RateLimiter";
-const EMPTY = Buffer.alloc(0);
 
 const METHODS = {
-  CheckLimit: method(decodeCheckRequest, CALLS.check, encodeDecision),
-  GetStatus: method(decodeStatusRequest, CALLS.peek, encodeStatus),
-  CheckLimits: method(decodeBatchRequest, CALLS.checkAll, encodeDecisions),
-  Reserve: method(decodeReserveRequest, CALLS.reserve, encodeReservation),
-  Settle: method(decodeHeldRequest, CALLS.settle, encodeSettlement),
-  Extend: method(decodeHeldRequest, CALLS.extend, encodeDone),
-  Refund: method(decodeRefundRequest, CALLS.refund, (decision) => encodeDecisions([decision])),
-  Reset: method(decodeStatusRequest, CALLS.reset, () => EMPTY),
-  Block: method(decodeBlockRequest, CALLS.block, () => EMPTY),
+  CheckLimit: method(decodeCheckRequest, CALLS.check, writeDecision),
+  GetStatus: method(decodeStatusRequest, CALLS.peek, writeStatus),
+  CheckLimits: method(decodeBatchRequest, CALLS.checkAll, writeDecisions),
+  Reserve: method(decodeReserveRequest, CALLS.reserve, writeReservation),
+  Settle: method(decodeHeldRequest, CALLS.settle, writeSettlement),
+  Extend: method(decodeHeldRequest, CALLS.extend, writeDone),
+  Refund: method(decodeRefundRequest, CALLS.refund, (decision) => writeDecisions([decision])),
+  Reset: method(decodeStatusRequest, CALLS.reset),
+  Block: method(decodeBlockRequest, CALLS.block),
 };
 
 export function createRateLimiterService(context: DoorContext): GrpcService {
@@ -49,7 +49,7 @@ export function createRateLimiterService(context: DoorContext): GrpcService {
 function method<Input extends CallInput, Result>(
   decode: (bytes: Buffer) => NoInfer<Input>,
   serviceCall: ServiceCall<Input, Promise<Result>>,
-  encode: (result: Result) => Buffer,
+  write?: (result: Result) => void,
 ) {
   return (context: DoorContext, name: string): Method => {
     const { access, metrics, tracing, timers, unexpected } = context;
@@ -71,7 +71,7 @@ function method<Input extends CallInput, Result>(
           runCall(context, caller, serviceCall, decode(message)).then((result) => {
             observe(timers.now() - startedMs);
             endSpan?.(STATUS.ok, result);
-            call.reply(encode(result));
+            call.reply(writer.encode(() => write?.(result)));
           }, fail);
         } catch (error) {
           fail(error);

@@ -59,13 +59,11 @@ export function decodeStatusRequest(bytes: Buffer): CheckRequest {
   return singleOf(readFields(new WireReader(bytes)));
 }
 
-/** Reads a ReserveRequest. */
 export function decodeReserveRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
   return { ...inputOf(fields), ttl: fields.milliseconds };
 }
 
-/** Reads a RefundRequest. */
 export function decodeRefundRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
   return { ...singleOf(fields), id: fields.id };

@@ -4,51 +4,36 @@
 import type { CheckRequest, Decision, KeyStatus, Reservation, Settlement } from "tidegate";
 import { writer } from "../../net/protobuf/wire-writer.ts";
 
-/** Writes a CheckLimitResponse. */
-export function encodeDecision(decision: Decision): Buffer {
-  return writer.encode(() => writeDecision(decision));
-}
-
-/** Writes a GetStatusResponse. */
-export function encodeStatus(status: KeyStatus): Buffer {
-  return writer.encode(() => writeStatus(status));
-}
-
 /** Writes a CheckLimitsResponse or, with one decision, a RefundResponse. */
-export function encodeDecisions(decisions: readonly Decision[]): Buffer {
-  return writer.encode(() => {
-    for (const decision of decisions) writer.nested(1, () => writeDecision(decision));
-  });
+export function writeDecisions(decisions: readonly Decision[]): void {
+  for (const decision of decisions) writer.nested(1, () => writeDecision(decision));
 }
 
 /** Writes a SettleResponse. */
-export function encodeSettlement(settlement: Settlement): Buffer {
-  return writer.encode(() => {
-    writer.nested(1, () => writeDecision(settlement));
-    writer.bool(2, settlement.settled);
-    writer.bool(3, settlement.pending);
-  });
+export function writeSettlement(settlement: Settlement): void {
+  writer.nested(1, () => writeDecision(settlement));
+  writer.bool(2, settlement.settled);
+  writer.bool(3, settlement.pending);
 }
 
 /** Writes an ExtendResponse. */
-export function encodeDone(done: boolean): Buffer {
-  return writer.encode(() => writer.bool(1, done));
+export function writeDone(done: boolean): void {
+  writer.bool(1, done);
 }
 
 /** Writes a ReserveResponse. */
-export function encodeReservation(reservation: Reservation): Buffer {
-  return writer.encode(() => {
-    writer.nested(1, () => writeDecision(reservation));
-    writer.int64(3, reservation.permitTtlMs);
-    writer.nested(2, () => {
-      writer.string(4, reservation.id);
-      writer.presentInt64(5, reservation.ttlMs);
-      for (const request of reservation.requests) writer.nested(9, () => writeRequest(request));
-    });
+export function writeReservation(reservation: Reservation): void {
+  writer.nested(1, () => writeDecision(reservation));
+  writer.int64(3, reservation.permitTtlMs);
+  writer.nested(2, () => {
+    writer.string(4, reservation.id);
+    writer.presentInt64(5, reservation.ttlMs);
+    for (const request of reservation.requests) writer.nested(9, () => writeRequest(request));
   });
 }
 
-function writeDecision(decision: Decision): void {
+/** Writes a CheckLimitResponse. */
+export function writeDecision(decision: Decision): void {
   writer.bool(1, decision.allowed);
   writer.string(2, decision.policy);
   writer.string(3, decision.key);
@@ -67,7 +52,8 @@ function writeDecision(decision: Decision): void {
     for (const part of decision.parts) writer.nested(15, () => part && writeDecision(part));
 }
 
-function writeStatus(status: KeyStatus): void {
+/** Writes a GetStatusResponse. */
+export function writeStatus(status: KeyStatus): void {
   const { limits, plan, override, candidate } = status;
   writeDecision(status);
   for (const { name, limit, remaining, resetAfterMs, unit } of limits) {

@@ -25,7 +25,7 @@ export interface CallOwner {
   hold(bytes: number): void;
   /** Sends WINDOW_UPDATE if the call needs it. */
   acknowledge(call: Http2Stream): void;
-  /** Sends RST_STREAM. */
+  /** Sends RST_STREAM, and cancels the call unless it is over. */
   reset(id: number, code: number): void;
   /** Sends a PING. `answered` runs when the client has answered it. */
   ping(answered: () => void): void;
@@ -238,7 +238,6 @@ export class Http2Stream implements ServerCall, Outgoing {
     const { bodyBytes } = this.head;
     if (bodyBytes === undefined || bodyBytes === this.#bodyBytes) return true;
     this.#owner.reset(this.id, ERROR.protocol);
-    this.cancel();
     return false;
   }
 

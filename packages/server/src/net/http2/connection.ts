@@ -5,7 +5,7 @@ import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, type Tenant } from "../account.ts";
 import type { Http2Stream } from "./call.ts";
 import { ControlFrames, checkControlFrame } from "./control-frames.ts";
-import { FrameReader } from "./frame-reader.ts";
+import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { ERROR, FLAG, FRAME, Http2Error, MAX_WINDOW, protocolError } from "./frames.ts";
 import { FrameOutput } from "./output.ts";
 import { CONNECTION_WINDOW, INITIAL_SETTINGS, readInitialWindow } from "./settings.ts";
@@ -110,10 +110,8 @@ export class Connection implements Tenant {
   #checkTime(call: Http2Stream, ageMs: number): void {
     if (ageMs > call.head.timeoutMs)
       call.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
-    else if (call.isTransferring && ageMs > (this.#state === "leaving" ? LEAVE_MS : ARRIVAL_MS)) {
+    else if (call.isTransferring && ageMs > (this.#state === "leaving" ? LEAVE_MS : ARRIVAL_MS))
       this.#streams.reset(call.id, ERROR.cancel);
-      call.cancel();
-    }
   }
 
   #read(chunk: Buffer): void {
@@ -129,14 +127,7 @@ export class Connection implements Tenant {
     }
   }
 
-  readonly #receive = (
-    type: number,
-    flags: number,
-    id: number,
-    buffer: Buffer,
-    from: number,
-    end: number,
-  ): void => {
+  readonly #receive: FrameSink = (type, flags, id, buffer, from, end) => {
     if (this.#state === "ended" || this.#socket.destroyed) return;
     if (!this.#hasSettings && type !== FRAME.settings)
       throw protocolError("SETTINGS must come first");

@@ -125,12 +125,7 @@ export class HeaderDecoder {
   }
 
   #evict(): void {
-    let evicted = 0;
-    while (this.#tableBytes > this.#maxBytes) {
-      this.#tableBytes -= sizeOf(this.#table[evicted]!);
-      evicted += 1;
-    }
-    if (evicted > 0) this.#table.splice(0, evicted);
+    while (this.#tableBytes > this.#maxBytes) this.#tableBytes -= sizeOf(this.#table.shift()!);
   }
 
   /** Reads an integer whose first bits are in the byte at the cursor, below `mask`. */

@@ -81,6 +81,7 @@ export class Streams implements CallOwner {
     this.#control.reset(id, code);
     this.#reset.add(id);
     if (this.#reset.size > MAX_RESET) this.#reset.delete(this.#reset.values().next().value!);
+    this.calls.get(id)?.cancel();
   }
 
   ping(answered: () => void): void {
@@ -116,7 +117,7 @@ export class Streams implements CallOwner {
     if (first === last && !isLast) this.#control.count();
     const call = this.calls.get(id);
     if (call === undefined || call.isReceived) {
-      this.#late(id, call);
+      this.#late(id);
       return;
     }
     call.isReceived = isLast;
@@ -136,12 +137,10 @@ export class Streams implements CallOwner {
   }
 
   /** A frame for a stream that accepts no more. */
-  #late(id: number, call: Http2Stream | undefined): void {
+  #late(id: number): void {
     if (id === 0 || id > this.lastId) throw protocolError(`stream ${id} is not open`);
     this.#control.count();
-    if (this.#reset.has(id)) return;
-    this.reset(id, ERROR.streamClosed);
-    call?.cancel();
+    if (!this.#reset.has(id)) this.reset(id, ERROR.streamClosed);
   }
 
   receiveHeaders(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
@@ -172,14 +171,11 @@ export class Streams implements CallOwner {
     const call = this.calls.get(id);
     if (call === undefined && !this.#reset.has(id))
       throw new Http2Error(ERROR.streamClosed, `stream ${id} is closed`);
-    if (call === undefined || call.isReceived) this.#late(id, call);
+    if (call === undefined || call.isReceived) this.#late(id);
     else if (isLast && fields !== undefined && areTrailers(fields)) {
       call.isReceived = true;
       this.#deliver(call, buffer, end, end);
-    } else {
-      this.reset(id, ERROR.protocol);
-      call.cancel();
-    }
+    } else this.reset(id, ERROR.protocol);
   }
 
   receiveWindowUpdate(id: number, buffer: Buffer, from: number, end: number): void {
@@ -202,7 +198,6 @@ export class Streams implements CallOwner {
     if (!(target instanceof Http2Stream))
       throw new Http2Error(code, `a window cannot grow by ${bytes}`);
     this.reset(id, code);
-    target.cancel();
   }
 
   receiveReset(id: number): void {

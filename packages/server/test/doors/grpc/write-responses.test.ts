@@ -5,16 +5,20 @@ import { fc } from "../../../../../test/support/fast-check.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { decodeHeldRequest } from "../../../src/doors/grpc/read-requests.ts";
 import {
-  encodeDecision,
-  encodeDecisions,
-  encodeDone,
-  encodeReservation,
-  encodeSettlement,
-  encodeStatus,
+  writeDecision,
+  writeDecisions,
+  writeDone,
+  writeReservation,
+  writeSettlement,
+  writeStatus,
 } from "../../../src/doors/grpc/write-responses.ts";
+import { writer } from "../../../src/net/protobuf/wire-writer.ts";
 import { decisionWith } from "../../service-support.ts";
 import { decode, encode, text } from "./proto-oracle.ts";
 import { withoutUndefined } from "./without-undefined.ts";
+
+const bytesOf = <Result>(write: (result: Result) => void, result: Result) =>
+  writer.encode(() => write(result));
 
 const count = fc.oneof(
   fc.nat({ max: 300 }),
@@ -69,9 +73,9 @@ test("protobufjs reads a written decision", () => {
       fc.array(fc.option(decision, { nil: undefined }), { maxLength: 3 }),
       (one, parts) => {
         const given = { ...one, parts };
-        const bytes = encodeDecision(given);
+        const bytes = bytesOf(writeDecision, given);
         assert.deepEqual({ ...decode("CheckLimitResponse", bytes) }, onTheWire(given));
-        assert.deepEqual(read("RefundResponse", encodeDecisions([given])), {
+        assert.deepEqual(read("RefundResponse", bytesOf(writeDecisions, [given])), {
           decision: onTheWire(given),
         });
       },
@@ -101,7 +105,7 @@ test("protobufjs reads a written status with all its limits", () => {
         }));
         const expected = { ...own, limits: written, plan, override, candidate: null };
         assert.deepEqual(
-          decode("GetStatusResponse", encodeStatus({ ...status, candidate: status })),
+          decode("GetStatusResponse", bytesOf(writeStatus, { ...status, candidate: status })),
           { ...expected, candidate: expected },
         );
       },
@@ -113,9 +117,9 @@ test("protobufjs reads a written status with all its limits", () => {
 test("protobufjs reads written decisions, and messages share no bytes", () => {
   fc.assert(
     fc.property(fc.array(decision, { maxLength: 20 }), decision, (given, next) => {
-      const bytes = encodeDecisions(given);
+      const bytes = bytesOf(writeDecisions, given);
       const before = Buffer.from(bytes);
-      encodeDecision(next);
+      bytesOf(writeDecision, next);
       assert.deepEqual(bytes, before);
       const { decisions } = decode("CheckLimitsResponse", bytes) as { decisions: object[] };
       assert.deepEqual(
@@ -149,7 +153,7 @@ test("a written reservation can be sent back to settle it", () => {
     fc.property(decision, held, count, (given, own, permitTtlMs) => {
       const { reservation, ...rest } = decode(
         "ReserveResponse",
-        encodeReservation({ ...given, ...own, permitTtlMs }),
+        bytesOf(writeReservation, { ...given, ...own, permitTtlMs }),
       );
       assert.deepEqual(rest, { decision: onTheWire(given), permit_ttl_ms: permitTtlMs });
       assert.deepEqual(
@@ -166,10 +170,13 @@ test("protobufjs reads written settlements and extensions", () => {
     fc.property(decision, fc.boolean(), fc.boolean(), (given, settled, pending) => {
       const expected = { decision: onTheWire(given), settled, pending };
       assert.deepEqual(
-        read("SettleResponse", encodeSettlement({ ...given, settled, pending })),
+        read("SettleResponse", bytesOf(writeSettlement, { ...given, settled, pending })),
         expected,
       );
-      assert.deepEqual({ ...decode("ExtendResponse", encodeDone(settled)) }, { extended: settled });
+      assert.deepEqual(
+        { ...decode("ExtendResponse", bytesOf(writeDone, settled)) },
+        { extended: settled },
+      );
     }),
   );
 });
@@ -190,7 +197,10 @@ const LARGEST = decisionWith({
 });
 
 test("a batch of 1,000 decisions with the longest keys is complete", () => {
-  const bytes = encodeDecisions(Array.from({ length: 1_000 }, () => LARGEST));
+  const bytes = bytesOf(
+    writeDecisions,
+    Array.from({ length: 1_000 }, () => LARGEST),
+  );
   const { decisions } = decode("CheckLimitsResponse", bytes) as { decisions: object[] };
   assert.equal(decisions.length, 1_000);
   assert.deepEqual({ ...decisions[999] }, onTheWire(LARGEST));
@@ -201,7 +211,13 @@ test("the buffer has room for the longest decision after any message", () => {
   const requests = [{ key: LARGEST.key, cost: { [id]: MOST } }];
   for (let parts = 0; parts < 20; parts += 1) {
     const given = { ...LARGEST, parts: Array(parts).fill(LARGEST) };
-    const bytes = encodeReservation({ ...given, id, requests, ttlMs: MOST, permitTtlMs: MOST });
+    const bytes = bytesOf(writeReservation, {
+      ...given,
+      id,
+      requests,
+      ttlMs: MOST,
+      permitTtlMs: MOST,
+    });
     assert.deepEqual(decode("ReserveResponse", bytes), {
       decision: onTheWire(given),
       reservation: {
