@@ -31,12 +31,7 @@ const RELOADED = Object.entries(configurationSchema.entries).flatMap(([key, sche
 );
 
 /** Both return the configuration that is in force now. Call them one at a time. */
-export interface Reloads {
-  /** Applies the policies of a file. A file that is wrong or cut off changes nothing, and returns undefined. */
-  reload(loaded: Reloaded): Promise<Configuration | undefined>;
-  /** See `Amend`. */
-  amend(amendment: Amendment<Configuration>): Promise<Configuration>;
-}
+export type Reloads = ReturnType<typeof createReloads>;
 
 /** @param open the doors that have opened at the start. The others need a restart. */
 export function createReloads(
@@ -44,7 +39,7 @@ export function createReloads(
   open: ReadonlyMap<string, unknown>,
   node: Pick<ServiceNode, "control" | "recorder">,
   around: Surroundings,
-): Reloads {
+) {
   const { problems } = node.control;
   const apply = createApply(running, node, around);
   let applied = running;
@@ -66,6 +61,7 @@ export function createReloads(
     accepted = undefined;
     return undefined;
   };
+  /** Applies the policies of a file. A file that is wrong or cut off changes nothing, and returns undefined. */
   async function reload(loaded: Reloaded) {
     if ("problems" in loaded)
       return refuse(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
@@ -85,6 +81,7 @@ export function createReloads(
     problems.set("restart", restarts);
     return amended;
   }
+  /** See `Amend`. */
   async function amend(next: Amendment<Configuration>) {
     const amended = await apply({ ...applied, ...next(applied) });
     amendment = next;

@@ -62,19 +62,13 @@ export class ProblemError extends Error {
 /** Converts an error for the caller. Internal errors and store failures also go to `unexpected`, with their details. */
 export function problemOf(error: unknown, unexpected: (error: unknown) => void): ProblemError {
   if (error instanceof ProblemError) return error;
-  if (error instanceof TidegateError) {
-    if (error.code === "INVALID_REQUEST")
-      return new ProblemError("invalid-request", error.message, error.field);
-    if (error.code === "UNKNOWN_POLICY")
-      return new ProblemError("unknown-policy", error.message, error.field);
-    if (error.code === "STORE_UNAVAILABLE") {
-      unexpected(error);
-      return STORE_UNAVAILABLE;
-    }
-    if (error.code === "LIMITER_CLOSED")
-      return new ProblemError("stopping", "The service is stopping; try another node.");
-  }
+  const { code, message = "", field } = error instanceof TidegateError ? error : {};
+  if (code === "INVALID_REQUEST") return new ProblemError("invalid-request", message, field);
+  if (code === "UNKNOWN_POLICY") return new ProblemError("unknown-policy", message, field);
+  if (code === "LIMITER_CLOSED")
+    return new ProblemError("stopping", "The service is stopping; try another node.");
   unexpected(error);
+  if (code === "STORE_UNAVAILABLE") return STORE_UNAVAILABLE;
   return new ProblemError(
     "internal-error",
     "Internal error; the log of the service has the cause.",

@@ -64,7 +64,8 @@ export const CALLS = {
   settle: call("hold", settleRequest, (limiter, input) =>
     limiter.settle(
       heldOf(input),
-      Array.isArray(input.used) ? input.used.map(orUndefined) : input.used,
+      // A list in JSON has null for undefined.
+      Array.isArray(input.used) ? input.used.map((one) => one ?? undefined) : input.used,
       { outcome: input.outcome, latencyMs: input.latencyMs },
     ),
   ),
@@ -151,11 +152,6 @@ function oneOrList(input: CallInput): Requests {
 function heldOf(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
   const { id, ttlMs, requests } = input;
   return requests === undefined ? { ...singleOf(input), id, ttlMs } : { requests, id, ttlMs };
-}
-
-/** A list in JSON has null for undefined. */
-function orUndefined<Value>(value: Value | null): Value | undefined {
-  return value ?? undefined;
 }
 
 /** The pattern of an override may name other customers, so it needs the right `read`, as the candidate does. */

@@ -1,6 +1,7 @@
 // Counts the calls and connections that are refused because there are too many. Logs when that begins and ends.
 
 import { by } from "../telemetry/exposition.ts";
+import { createConditionLog } from "../telemetry/fault-log.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 
@@ -9,13 +10,13 @@ const RECENT_INTERVALS = 6;
 
 export class Overload {
   readonly refused = { calls: 0, connections: 0 };
-  readonly #logger: Logger;
+  readonly #log: (fields: object | undefined) => void;
   #before = { ...this.refused };
-  #isRefusing = false;
   #recentIntervals = 0;
 
   constructor(logger: Logger, metrics: MetricRegistry) {
-    this.#logger = logger;
+    const begun = "overloaded: refused calls or connections";
+    this.#log = createConditionLog(logger, begun, "no longer overloaded");
     metrics.add(() => [
       {
         name: "rate_limiter_refused_total",
@@ -41,10 +42,6 @@ export class Overload {
     const connections = this.refused.connections - this.#before.connections;
     this.#before = { ...this.refused };
     this.#recentIntervals -= 1;
-    if (calls + connections > 0 === this.#isRefusing) return;
-    this.#isRefusing = !this.#isRefusing;
-    if (this.#isRefusing)
-      this.#logger.warn({ calls, connections }, "overloaded: refused calls or connections");
-    else this.#logger.info({}, "no longer overloaded");
+    this.#log(calls + connections > 0 ? { calls, connections } : undefined);
   }
 }

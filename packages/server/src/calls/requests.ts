@@ -11,7 +11,7 @@ import {
   OUTCOMES,
 } from "tidegate/validation";
 import * as v from "valibot";
-import { about, flag, resource } from "../base/json-schemas.ts";
+import { about, flag, optionalOf, resource } from "../base/json-schemas.ts";
 
 /** The most requests in one call of `checkAll`, or in one batch of calls. */
 export const MAX_BATCH = 1_000;
@@ -88,27 +88,21 @@ const duration = (description: string) =>
   >;
 
 export const keyRequest = resource("KeyRequest", {
-  policy: v.optional(
-    about(
-      v.string("a policy's name"),
-      "If missing or unknown, the default policy of the service is used, if it has one",
-    ),
+  policy: optionalOf(
+    v.string("a policy's name"),
+    "If missing or unknown, the default policy of the service is used, if it has one",
   ),
   key,
-  plan: v.optional(
-    about(v.string("a plan's name"), "A plan of the policy. Needs the right choose"),
-  ),
-  limits: v.optional(about(limits, "Limits instead of a plan. Needs the right choose")),
+  plan: optionalOf(v.string("a plan's name"), "A plan of the policy. Needs the right choose"),
+  limits: optionalOf(limits, "Limits instead of a plan. Needs the right choose"),
 });
 
 export const plainRequest = resource("PlainRequest", {
   ...keyRequest.entries,
   cost: v.optional(cost),
-  priority: v.optional(
-    about(
-      v.picklist(["normal", "high"], '"normal" or "high"'),
-      "Adaptive limits shed high priority last. It needs the right choose",
-    ),
+  priority: optionalOf(
+    v.picklist(["normal", "high"], '"normal" or "high"'),
+    "Adaptive limits shed high priority last. It needs the right choose",
   ),
 });
 
@@ -146,9 +140,7 @@ export const reserveRequest = resource(
       ),
     ),
     willRetry: v.optional(flag("The caller waits after a denial, which then starts no `blockFor`")),
-    newId: v.optional(
-      about(id, "Without `id`: a random id, to settle a call whose answer is lost"),
-    ),
+    newId: optionalOf(id, "Without `id`: a random id, to settle a call whose answer is lost"),
   },
   ONE_OR_LIST,
 );
@@ -171,7 +163,7 @@ const ECHOED = (
   "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " +
   "permitTtlMs"
 ).split(" ");
-const ignored = v.optional(about(v.unknown(), "Ignored"));
+const ignored = optionalOf(v.unknown(), "Ignored");
 
 const HELD =
   "The response of /v1/reserve; or its `id` with its `requests`, or with the fields of its only request";
@@ -208,18 +200,14 @@ export const settleRequest = resource(
   {
     ...heldRequest.entries,
     used: v.optional(used),
-    outcome: v.optional(
-      about(
-        v.picklist(OUTCOMES, '"success", "overload" or "other"'),
-        "For adaptive limits. overload: a timeout, 429, 503 or 504. other: another error, or the caller left. " +
-          "Default: success, or other if used is 0",
-      ),
+    outcome: optionalOf(
+      v.picklist(OUTCOMES, '"success", "overload" or "other"'),
+      "For adaptive limits. overload: a timeout, 429, 503 or 504. other: another error, or the caller left. " +
+        "Default: success, or other if used is 0",
     ),
-    latencyMs: v.optional(
-      about(
-        v.number("a number"),
-        "For adaptive limits: replaces the time that the service measures",
-      ),
+    latencyMs: optionalOf(
+      v.number("a number"),
+      "For adaptive limits: replaces the time that the service measures",
     ),
   },
   HELD,

@@ -2,7 +2,7 @@
 
 import type { Decision, LimitStatus, Source } from "tidegate";
 import * as v from "valibot";
-import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
+import { about, count, flag, listOf, optionalOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
 import { limits, requests, ttlMs } from "./requests.ts";
 
@@ -103,9 +103,7 @@ export const status = resource(
   {
     ...keyStatus.entries,
     plan: v.optional(text("The plan of these limits")),
-    ownLimits: v.optional(
-      about(limits, "The `limits` of the request, or of the key's last charge"),
-    ),
+    ownLimits: optionalOf(limits, "The `limits` of the request, or of the key's last charge"),
     override: v.optional(
       text("Only with the right `read`: the key or pattern of the override that applies"),
     ),

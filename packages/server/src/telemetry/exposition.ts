@@ -24,9 +24,12 @@ export interface Metric {
   readonly samples: Iterable<Sample> | number;
 }
 
-/** Returns a series for each count, with its name as the value of `label`. */
-export function by(label: string, counts: object): Sample[] {
-  return Object.entries(counts).map(([name, value]) => ({ labels: { [label]: name }, value }));
+/** Returns a series for each count, with its name as the value of `label`, after the `common` labels. */
+export function by(label: string, counts: object, common?: Labels): Sample[] {
+  return Object.entries(counts).map(([name, value]) => ({
+    labels: { ...common, [label]: name },
+    value,
+  }));
 }
 
 /** Returns the lines of one metric. */

@@ -39,3 +39,13 @@ export function seldom<Fault>(timers: Timers, log: (fault: Fault, leftOut: numbe
     leftOut = 0;
   };
 }
+
+/** Returns a function that logs when a condition begins and when it ends. Pass it fields while the condition holds. */
+export function createConditionLog(logger: Logger, begun: string, ended: string) {
+  let held = false;
+  return (fields: object | undefined): void => {
+    if (fields !== undefined && !held) logger.warn(fields, begun);
+    if (fields === undefined && held) logger.info({}, ended);
+    held = fields !== undefined;
+  };
+}

@@ -28,7 +28,6 @@ const STANDARD_ERROR = {
   },
 };
 
-/** Creates the logger of the service. */
 export function createLogger(level: LogLevel): Logger {
   const options = {
     level,

@@ -20,6 +20,7 @@ import { type Timers, within } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import type { HeaderField } from "../net/http2/hpack.ts";
 import { STATUS } from "../net/http2/status.ts";
+import { createConditionLog } from "./fault-log.ts";
 import type { Logger } from "./logger.ts";
 
 /** Ends a span with the status of HTTP or gRPC, and the result of the limiter. */
@@ -114,19 +115,13 @@ function attributesOf(result: unknown): Attributes {
 
 /** Logs when exports begin to fail, and when they succeed again. */
 function withFailureLog(exporter: SpanExporter, logger: Logger): SpanExporter {
-  let wasFailing = false;
+  const failed = "the export to tracing.url failed; dropping spans";
+  const log = createConditionLog(logger, failed, "the export to tracing.url works again");
   return {
     shutdown: () => exporter.shutdown(),
     export(spans, done) {
       exporter.export(spans, (result) => {
-        const { error } = result;
-        if (error && !wasFailing)
-          logger.warn(
-            { reason: error.message },
-            "the export to tracing.url failed; dropping spans",
-          );
-        if (!error && wasFailing) logger.info({}, "the export to tracing.url works again");
-        wasFailing = error !== undefined;
+        log(result.error && { reason: result.error.message });
         done(result);
       });
     },

@@ -17,26 +17,21 @@ import { writeTable } from "../summary.ts";
 export function writeExplanation(explanation: Explanation): string {
   const { summary, policy, key, plan, override, candidate, denial, node, revision, fileHash } =
     explanation;
-  return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${writeTable(
+  const outlook = candidate && `would ${candidate.allowed ? "admit" : "deny"} it`;
+  const table = writeTable([
+    ["Key", [`${quote(key)} in ${policy}`]],
+    ["History", explanation.historyNote ? [explanation.historyNote] : []],
+    ["Plan", plan === undefined ? [] : [plan]],
+    ["Limits", sayLimits(explanation)],
     [
-      ["Key", [`${quote(key)} in ${policy}`]],
-      ["History", explanation.historyNote ? [explanation.historyNote] : []],
-      ["Plan", plan === undefined ? [] : [plan]],
-      ["Limits", sayLimits(explanation)],
-      [
-        "Override",
-        override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
-      ],
-      [
-        "Candidate",
-        candidate
-          ? [`would ${candidate.allowed ? "admit" : "deny"} it`, ...sayLimits(candidate)]
-          : [],
-      ],
-      ["Denial", denial ? sayDenial(denial) : []],
-      ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
+      "Override",
+      override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
     ],
-  )}`;
+    ["Candidate", outlook ? [outlook, ...sayLimits(candidate)] : []],
+    ["Denial", denial ? sayDenial(denial) : []],
+    ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
+  ]);
+  return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${table}`;
 }
 
 function sayRecent({ summary }: Explanation, recent: RecentDenials): string {

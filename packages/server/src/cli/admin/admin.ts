@@ -177,14 +177,10 @@ export class AdminActions {
   async listOverrides(policy?: string): Promise<string> {
     const { revision, policies } = await this.#findPolicies(policy);
     const pages = [];
-    for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0))
-      pages.push({
-        name,
-        ...(await this.#getPages<"overrides", OverridePage>(
-          `${pathOf(name)}/overrides`,
-          "overrides",
-        )),
-      });
+    for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0)) {
+      const page = await this.#getPages<OverridePage>(`${pathOf(name)}/overrides`, "overrides");
+      pages.push({ name, ...page });
+    }
     return this.#show({ revision, policies: pages }, writeOverrides);
   }
 
@@ -208,10 +204,7 @@ export class AdminActions {
   }
 
   async listChanges(): Promise<string> {
-    return this.#show(
-      await this.#getPages<"changes", ChangeList>("/changes", "changes"),
-      writeChanges,
-    );
+    return this.#show(await this.#getPages<ChangeList>("/changes", "changes"), writeChanges);
   }
 
   undo(number: string): Promise<string> {
@@ -247,10 +240,7 @@ export class AdminActions {
   }
 
   /** Returns the first items as one page. */
-  async #getPages<
-    Name extends string,
-    Page extends Record<Name, readonly object[]> & { next?: string | undefined },
-  >(path: string, name: Name): Promise<Page> {
+  async #getPages<Page extends ChangeList | OverridePage>(path: string, name: keyof Page) {
     const { search = "", first = 100 } = this.#options;
     const items: object[] = [];
     let page: Page | undefined;
@@ -258,7 +248,7 @@ export class AdminActions {
       const limit = `${Math.min(first - items.length, 1_000)}`;
       const query = new URLSearchParams({ search, limit, ...(page && { after: page.next! }) });
       page = await this.#get<Page>(`${path}?${query}`);
-      items.push(...page[name]);
+      items.push(...(page[name] as object[]));
     } while (page.next !== undefined && items.length < first);
     return { ...page, [name]: items };
   }

@@ -41,9 +41,8 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
   }
   const { policy, key, cost, plan: chosen, ...denial } = denied;
   // The plan may have been removed since.
-  const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find(
-    (name) => name === chosen,
-  );
+  const { plans = {} } = findPolicy(call, policy).definition;
+  const plan = chosen && Object.hasOwn(plans, chosen) ? chosen : undefined;
   const history = await loadHistory(call, {
     policy,
     key,

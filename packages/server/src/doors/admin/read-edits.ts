@@ -24,7 +24,7 @@ import {
 } from "tidegate-schema";
 import * as v from "valibot";
 import { toIso, toMs } from "../../base/dates.ts";
-import { about, parameter } from "../../base/json-schemas.ts";
+import { about, optionalOf, parameter } from "../../base/json-schemas.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { requestQuery } from "../../calls/requests.ts";
 import { policyDefinition } from "../../node/resources.ts";
@@ -98,22 +98,17 @@ export const batchRequest = changeBody("BatchRequest", {
   remove: batchOf(key, "keys", "Keys whose overrides are removed"),
 });
 
+const isPageSize = (size: unknown) =>
+  Number.isInteger(size) && Number(size) >= 1 && Number(size) <= MAX_OVERRIDES;
+
 const pageEntries = {
   after: parameter("The `next` of the page before"),
-  limit: v.optional(
-    about(
-      v.custom<number>(
-        (limit) => Number.isInteger(limit) && Number(limit) >= 1 && Number(limit) <= MAX_OVERRIDES,
-        `a whole number from 1 to ${MAX_OVERRIDES}`,
-      ),
-      {
-        type: "integer",
-        minimum: 1,
-        maximum: MAX_OVERRIDES,
-        description: "Size of the page; default 100",
-      },
-    ),
-  ),
+  limit: optionalOf(v.custom<number>(isPageSize, `a whole number from 1 to ${MAX_OVERRIDES}`), {
+    type: "integer",
+    minimum: 1,
+    maximum: MAX_OVERRIDES,
+    description: "Size of the page; default 100",
+  }),
 };
 
 export const changesQuery = v.strictObject({
@@ -127,11 +122,9 @@ export const overridesQuery = v.strictObject({
   search: parameter('A part of the key or of the plan, in any case; or "blocked", or "unlimited"'),
   key: parameter("Only the override with this key or pattern"),
   ...pageEntries,
-  format: v.optional(
-    about(
-      v.picklist(["json", "csv"], '"json" or "csv"'),
-      "csv: the `overridesFile` of the export, without pages",
-    ),
+  format: optionalOf(
+    v.picklist(["json", "csv"], '"json" or "csv"'),
+    "csv: the `overridesFile` of the export, without pages",
   ),
 });
 

@@ -5,7 +5,7 @@ import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
 import { hasTrait, joinWords, requestError } from "tidegate/validation";
 import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
-import { about, flag, listOf, resource, text } from "../../base/json-schemas.ts";
+import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
 import { problemDetails, problemOf } from "../../base/problem.ts";
 import { CALLS, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
@@ -39,7 +39,7 @@ const body = resource("BatchRequest", {
 });
 
 const batchAnswer = v.strictObject({
-  result: v.optional(about(v.unknown(), "The return value of the library's method")),
+  result: optionalOf(v.unknown(), "The return value of the library's method"),
   overrides: v.optional(
     listOf(
       v.nullable(
@@ -53,8 +53,8 @@ const batchAnswer = v.strictObject({
     ),
   ),
   problem: v.optional(problemDetails),
-  headers: v.optional(about(v.record(text(), text()), "The rate-limit headers of the decision")),
-  denial: v.optional(about(v.unknown(), "The problem details that a middleware sends")),
+  headers: optionalOf(v.record(text(), text()), "The rate-limit headers of the decision"),
+  denial: optionalOf(v.unknown(), "The problem details that a middleware sends"),
 });
 
 export const BATCH_ROUTE: LimiterRoute = {

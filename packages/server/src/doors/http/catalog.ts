@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
 import * as v from "valibot";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
-import { about, resource, text } from "../../base/json-schemas.ts";
+import { about, optionalOf, resource, text } from "../../base/json-schemas.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
 export const catalog = resource(
@@ -15,7 +15,7 @@ export const catalog = resource(
       v.record(text(), v.unknown()),
       "By name, in the form of the configuration file",
     ),
-    limits: v.optional(about(v.unknown(), 'By policy and plan, "" for none: as in describe()')),
+    limits: optionalOf(v.unknown(), 'By policy and plan, "" for none: as in describe()'),
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
   },

@@ -3,7 +3,7 @@
 import type { Server as HttpListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
-import type { Timers } from "../../base/timers.ts";
+import { type Timers, within } from "../../base/timers.ts";
 import { KEEP_ALIVE_MS } from "../../net/http/lane.ts";
 import type { Router } from "../../net/http/router.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
@@ -78,15 +78,10 @@ export function createServer(
  * Stops listening. Resolves when all connections are closed, or after `graceMs`. Until then, open connections still
  * answer a request that is already on its way. If they were closed immediately, its caller would get a reset.
  */
-function leave(server: HttpListener, graceMs: number, timers: Timers): Promise<void> {
-  return new Promise((resolve) => {
-    const cancel = timers.after(graceMs, resolve);
-    // Not server.close(): for HTTP, it closes idle connections immediately.
-    Server.prototype.close.call(server, () => {
-      cancel();
-      resolve();
-    });
-  });
+function leave(server: HttpListener, graceMs: number, timers: Timers): Promise<boolean> {
+  // Not server.close(): for HTTP, it closes idle connections immediately.
+  const closed = new Promise((resolve) => Server.prototype.close.call(server, resolve));
+  return within(graceMs, timers, closed);
 }
 
 const CLIENT_ERRORS: Readonly<Record<string, readonly [ProblemName, string]>> = {

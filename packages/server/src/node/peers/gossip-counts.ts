@@ -2,7 +2,6 @@
 
 import type { GossipMessage, GossipStatus } from "tidegate";
 
-/** Counts of the gossip. */
 export class GossipCounts {
   readonly messages = { sent: 0, received: 0 };
   readonly bytes = { sent: 0, received: 0 };

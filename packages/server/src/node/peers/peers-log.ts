@@ -12,13 +12,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   malformed: "probably not a Tidegate node",
 };
 
-export interface PeersLog {
-  changed(change: PeerChange): void;
-  /** A message was refused. */
-  refused(reason: string): void;
-  /** Lookups of peers.dns began to fail, with this error, or succeed again, without one. */
-  resolved(error: Error | undefined, members: readonly string[]): void;
-}
+export type PeersLog = ReturnType<typeof createPeersLog>;
 
 /**
  * Creates the log.
@@ -28,7 +22,7 @@ export function createPeersLog(
   logger: Logger,
   timers: Timers,
   whyAway: (address: string) => string | undefined,
-): PeersLog {
+) {
   const refusalLogs = new Map<string, (reason: string) => void>();
   const logRefusal = (reason: string, leftOut: number) => {
     logger.warn(
@@ -37,18 +31,20 @@ export function createPeersLog(
     );
   };
   return {
-    changed({ peer, reachable, nodes }) {
+    changed({ peer, reachable, nodes }: PeerChange): void {
       const { address, region, state } = peer;
       const fields = { peer: address, region: region || undefined, reachable, nodes };
       if (state === "reachable") logger.info(fields, "peer is reachable");
       else if (state === "left") logger.info(fields, "peer left");
       else logger.warn({ ...fields, reason: whyAway(address) }, "peer is away");
     },
-    refused(reason) {
+    /** A message was refused. */
+    refused(reason: string): void {
       if (!refusalLogs.has(reason)) refusalLogs.set(reason, seldom(timers, logRefusal));
       refusalLogs.get(reason)!(reason);
     },
-    resolved(error, { length: nodes }) {
+    /** Lookups of peers.dns began to fail, with this error, or succeed again, without one. */
+    resolved(error: Error | undefined, { length: nodes }: readonly string[]): void {
       if (error === undefined) logger.info({ nodes }, "DNS lookup of peers.dns succeeded again");
       else {
         const message = "DNS lookup of peers.dns failed; keeping the last known members";

@@ -1,20 +1,12 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
 import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
-import {
-  type Gossip,
-  gossip,
-  type HttpTransport,
-  httpTransport,
-  type PeerTls,
-} from "tidegate/gossip";
+import { gossip, type HttpTransport, httpTransport, type PeerTls } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
-import type { Timers } from "../../base/timers.ts";
 import { readPemFiles } from "../../config/pem-files.ts";
 import { RANK } from "../../net/account.ts";
-import type { ConnectionBudget } from "../../net/connection-budget.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
-import { type Address, ListenError } from "../../net/listen-error.ts";
+import { ListenError } from "../../net/listen-error.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { Surroundings } from "../../telemetry/surroundings.ts";
 import type { GossipReadiness, PeerReadiness } from "../resources.ts";
@@ -26,38 +18,17 @@ import type { PeersSettings } from "./peers-settings.ts";
 /** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
 const CHECK_EVERY_MS = 1_000;
 
-/** The gossip of a service. */
-export interface ServiceGossip {
-  /** The option of the limiter. */
-  readonly gossip: Gossip;
-  readonly transport: HttpTransport;
-  readonly address: Address;
-  readonly counts: GossipCounts;
-  /** Logs the change of another node. */
-  changed(change: PeerChange): void;
-  /** Whether the node has the counts of the others, or found that there are no others. */
-  readonly hasJoined: boolean;
-  /**
-   * Resolves once the node has joined, or stops. Call it once.
-   * @param ping the ping of the limiter, which resolves after that.
-   */
-  whenJoined(ping: () => Promise<void>): Promise<void>;
-  readiness(): GossipReadiness;
-  /** Ends the wait of `whenJoined`. */
-  stop(): void;
-}
+export type ServiceGossip = Awaited<ReturnType<typeof openGossip>>;
 
 /** @throws ListenError if the port is not available. */
-export async function openGossip(
-  settings: PeersSettings,
-  { budget, timers, logger, metrics }: Surroundings,
-): Promise<ServiceGossip> {
+export async function openGossip(settings: PeersSettings, surroundings: Surroundings) {
+  const { timers, logger, metrics } = surroundings;
   const peers = { host: settings.host, ...settings.peers! };
   let transport: HttpTransport | undefined;
   const whyAway = (address: string) => transport?.whyAway(address);
   const log = createPeersLog(logger, timers, whyAway);
   const counts = new GossipCounts(log.refused);
-  transport = await openTransport(peers, { budget, timer: timers, counts, log });
+  transport = await openTransport(settings, surroundings, counts, log);
   metrics.add(() => gossipMetrics(counts, timers));
   const { maxMessageSize: maxMessageBytes, ...rounds } = settings.gossip;
   // The library reports the age of a peer's state. A time computed from it differs in each call, so the first is kept.
@@ -69,18 +40,25 @@ export async function openGossip(
   let endWait = (): void => undefined;
   let hasJoined = false;
   return {
+    /** The option of the limiter. */
     gossip: gossip({ ...rounds, maxMessageBytes, transport, secret: peers.secret }),
     transport,
     address: { host: peers.host, port: transport.port },
     counts,
-    changed(change) {
+    /** Logs the change of another node. */
+    changed(change: PeerChange): void {
       times.delete(change.peer.address);
       log.changed(change);
     },
+    /** Whether the node has the counts of the others, or found that there are no others. */
     get hasJoined() {
       return hasJoined;
     },
-    whenJoined(ping) {
+    /**
+     * Resolves once the node has joined, or stops. Call it once.
+     * @param ping the ping of the limiter, which resolves after that.
+     */
+    whenJoined(ping: () => Promise<void>): Promise<void> {
       return new Promise((resolve) => {
         const check = () => {
           const status = counts.status();
@@ -97,32 +75,24 @@ export async function openGossip(
         ping().then(check, () => undefined);
       });
     },
-    readiness() {
+    readiness(): GossipReadiness {
       const status = counts.status();
       if (status !== undefined) return readinessOf(status, sinceOf, whyAway);
       const { address } = transport;
       return { joined: false, address, region: "", reachable: 1, nodes: 1, lagMs: 0, peers: [] };
     },
+    /** Ends the wait of `whenJoined`. */
     stop: () => endWait(),
   };
 }
 
 async function openTransport(
-  {
-    host,
-    port,
-    members,
-    dns,
-    advertise,
-    tls: files,
-  }: NonNullable<PeersSettings["peers"]> & { host: string },
-  {
-    budget,
-    timer,
-    counts,
-    log,
-  }: { budget: ConnectionBudget; timer: Timers; counts: GossipCounts; log: PeersLog },
+  settings: PeersSettings,
+  { budget, timers: timer }: Surroundings,
+  counts: GossipCounts,
+  log: PeersLog,
 ): Promise<HttpTransport> {
+  const { host = settings.host, port, members, dns, advertise, tls: files } = settings.peers!;
   const tls = files.cert === undefined ? undefined : (readPemFiles(files) as PeerTls);
   try {
     return await httpTransport({
@@ -166,15 +136,9 @@ function readinessOf(
   whyAway: HttpTransport["whyAway"],
 ): GossipReadiness {
   const shown = peers.map((peer): PeerReadiness => {
-    const reason = joined && peer.state === "away" ? whyAway(peer.address) : undefined;
-    return {
-      address: peer.address,
-      region: peer.region,
-      state: peer.state,
-      since: sinceOf(peer),
-      lagMs: peer.lagMs ?? null,
-      reason,
-    };
+    const { address, region, state, lagMs = null } = peer;
+    const reason = joined && state === "away" ? whyAway(address) : undefined;
+    return { address, region, state, since: sinceOf(peer), lagMs, reason };
   });
   const reachable = 1 + peers.filter(({ state }) => state === "reachable").length;
   return { joined, address, region, reachable, nodes: 1 + peers.length, lagMs, peers: shown };

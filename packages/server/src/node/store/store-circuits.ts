@@ -55,7 +55,8 @@ export class StoreCircuits {
     const last = this.#nodes.get(node);
     const states = last?.states ?? new Map<number, CircuitState>();
     states.set(deadlineMs, own);
-    const state = worstOf(states.values());
+    // The worst circuit decides.
+    const state = [...states.values()].sort((a, b) => CIRCUIT_LEVELS[b] - CIRCUIT_LEVELS[a])[0]!;
     const known = last?.circuit;
     const before = known?.state ?? "closed";
     const same = known !== undefined && (before === "closed") === (state === "closed");
@@ -88,10 +89,4 @@ export class StoreCircuits {
     const oldest = circuits.find(({ state }) => state === "closed") ?? circuits[0]!;
     this.#nodes.delete(oldest.node);
   }
-}
-
-function worstOf(states: Iterable<CircuitState>): CircuitState {
-  let worst: CircuitState = "closed";
-  for (const state of states) if (CIRCUIT_LEVELS[state] > CIRCUIT_LEVELS[worst]) worst = state;
-  return worst;
 }

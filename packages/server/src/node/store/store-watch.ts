@@ -15,16 +15,7 @@ const MAX_REASONS = 10;
 /** "unknown" until the first ping succeeds, fails or misses its deadline. */
 export type StoreState = "unknown" | "reachable" | "unavailable";
 
-export interface StoreWatch {
-  readonly state: StoreState;
-  /** Time of the last change of state. */
-  readonly since: string;
-  /** Why the last ping failed; undefined if it did not. */
-  readonly reason: string | undefined;
-  /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time. */
-  check(): Promise<boolean>;
-  stop(): void;
-}
+export type StoreWatch = Readonly<ReturnType<typeof watchStore>>;
 
 export interface StoreWatchOptions {
   /** Resolves if the store can decide; rejects otherwise. */
@@ -35,10 +26,12 @@ export interface StoreWatchOptions {
 }
 
 /** Starts the pings; the first one is sent immediately. */
-export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreWatch {
+export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
   const watch = {
     state: "unknown" as StoreState,
+    /** Time of the last change of state. */
     since: timers.timestamp(),
+    /** Why the last ping failed; undefined if it did not. */
     reason: undefined as string | undefined,
     check,
     stop,
@@ -79,6 +72,7 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreW
     return reachable;
   }
 
+  /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time. */
   function check(): Promise<boolean> {
     const sentMs = timers.now();
     if (pending !== undefined && sentMs - pending.sentMs < PING_ABANDONED_MS) return pending.answer;

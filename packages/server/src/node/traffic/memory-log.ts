@@ -1,5 +1,6 @@
 // Logs when new keys find no room in memory, and when they find room again.
 
+import { createConditionLog } from "../../telemetry/fault-log.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { ServiceTelemetry } from "./service-telemetry.ts";
 
@@ -9,20 +10,14 @@ export function createMemoryLog(
   telemetry: Pick<ServiceTelemetry, "policies">,
 ): () => void {
   const known = new Map<string, number>();
-  let isFull = false;
+  const full = "memory is full of limited keys: new keys share counts; raise maxMemory";
+  const log = createConditionLog(logger, full, "memory has room for new keys again");
   return () => {
     const policies: string[] = [];
     for (const [policy, { overflows }] of telemetry.policies) {
       if (overflows > (known.get(policy) ?? 0)) policies.push(policy);
       known.set(policy, overflows);
     }
-    const wasFull = isFull;
-    isFull = policies.length > 0;
-    if (isFull && !wasFull) {
-      logger.warn(
-        { policies },
-        "memory is full of limited keys: new keys share counts; raise maxMemory",
-      );
-    } else if (wasFull && !isFull) logger.info({}, "memory has room for new keys again");
+    log(policies.length > 0 ? { policies } : undefined);
   };
 }

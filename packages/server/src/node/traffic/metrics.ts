@@ -3,11 +3,10 @@
 import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/validation";
 import { lastOf, type Timers } from "../../base/timers.ts";
 import { SOURCES } from "../../calls/results.ts";
-import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
+import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 import {
   isStored,
-  LEASE_EVENTS,
   type PolicyCounts,
   type PolicyFacts,
   type ServiceTelemetry,
@@ -91,10 +90,9 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   yield {
     name: "rate_limiter_redis_operations_total",
     help: "Calls to Redis. One script call can decide many requests.",
-    samples: Array.from(storeCalls).flatMap(([operation, { ok, error }]) => [
-      { labels: { operation, status: "ok" }, value: ok },
-      { labels: { operation, status: "error" }, value: error },
-    ]),
+    samples: Array.from(storeCalls).flatMap(([operation, calls]) =>
+      by("status", calls, { operation }),
+    ),
   };
   yield {
     name: "rate_limiter_store_circuit_state",
@@ -118,16 +116,12 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
 }
 
 function* adaptiveMetrics(policies: CountsByLabel): Generator<Metric> {
-  const all = Array.from(policies).flatMap(([policy, { adaptation }]) =>
-    adaptation ? [{ policy, ...adaptation }] : [],
-  );
   yield {
     name: "rate_limiter_adaptive_limit",
     help: "Requests that the adaptive limit allows in flight on this node, for the key that was settled last.",
-    samples: all.flatMap(({ policy, normal, high }) => [
-      { labels: { policy, priority: "normal" }, value: normal },
-      { labels: { policy, priority: "high" }, value: high },
-    ]),
+    samples: Array.from(policies).flatMap(([policy, { adaptation: last }]) =>
+      last ? by("priority", { normal: last.normal, high: last.high }, { policy }) : [],
+    ),
   };
 }
 
@@ -136,24 +130,17 @@ function* leaseMetrics(
   held: ReadonlyMap<PolicyCounts | undefined, number>,
 ): Generator<Metric> {
   const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
-    return facts.source === "lease" || leases.some((count) => count !== 0);
+    return facts.source === "lease" || Object.values(leases).some((count) => count !== 0);
   });
-  const ofEvents = (read: (counts: PolicyCounts) => Float64Array) => {
-    return leasing.flatMap(([policy, counts]) => {
-      return LEASE_EVENTS.map((event, index) => {
-        return { labels: { policy, event }, value: read(counts)[index]! };
-      });
-    });
-  };
   yield {
     name: "rate_limiter_lease_events_total",
     help: "Leases by event: granted to this node, returned with unspent units, or expired with unspent units.",
-    samples: ofEvents(({ leases }) => leases),
+    samples: leasing.flatMap(([policy, { leases }]) => by("event", leases, { policy })),
   };
   yield {
     name: "rate_limiter_lease_units_total",
     help: "Units of leases, by the same events.",
-    samples: ofEvents(({ leaseUnits }) => leaseUnits),
+    samples: leasing.flatMap(([policy, { leaseUnits }]) => by("event", leaseUnits, { policy })),
   };
   yield {
     name: "rate_limiter_lease_held_units",

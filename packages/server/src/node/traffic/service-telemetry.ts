@@ -84,9 +84,6 @@ export function factsOf(policy: PolicyOptions, coordination: CoordinationName): 
   };
 }
 
-/** All kinds of lease events, in the order of the counters. */
-export const LEASE_EVENTS: readonly LeaseEvent["kind"][] = ["granted", "returned", "expired"];
-
 /** Returns whether the policy uses the store in normal operation, for each decision or for leases. */
 export function isStored({ source }: PolicyFacts): boolean {
   return source === "store" || source === "lease";
@@ -117,9 +114,9 @@ export class PolicyCounts {
   readonly allowed = new Float64Array(SOURCES.length);
   readonly denied = new Float64Array(SOURCES.length);
   readonly remaining = new PlainHistogram(REMAINING_BOUNDS);
-  /** Lease events, and below them their units, in the order of LEASE_EVENTS. */
-  readonly leases = new Float64Array(LEASE_EVENTS.length);
-  readonly leaseUnits = new Float64Array(LEASE_EVENTS.length);
+  /** Lease events, and below them their units. */
+  readonly leases = { granted: 0, returned: 0, expired: 0 };
+  readonly leaseUnits = { ...this.leases };
   /** The adaptive limit that received the last answer. */
   adaptation: Adaptation | undefined;
 
@@ -290,12 +287,8 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   storeCalled(operation: string, status: "ok" | "error"): void {
-    let calls = this.storeCalls.get(operation);
-    if (calls === undefined) {
-      calls = { ok: 0, error: 0 };
-      this.storeCalls.set(operation, calls);
-    }
-    calls[status] += 1;
+    if (!this.storeCalls.has(operation)) this.storeCalls.set(operation, { ok: 0, error: 0 });
+    this.storeCalls.get(operation)![status] += 1;
   }
 
   count(name: CounterName, policy: string): void {
@@ -322,9 +315,8 @@ export class ServiceTelemetry implements Telemetry {
 
   leased({ policy, kind, units }: LeaseEvent): void {
     const counts = this.#find(policy).counts;
-    const index = LEASE_EVENTS.indexOf(kind);
-    counts.leases[index] = counts.leases[index]! + 1;
-    counts.leaseUnits[index] = counts.leaseUnits[index]! + units;
+    counts.leases[kind] += 1;
+    counts.leaseUnits[kind] += units;
   }
 
   leasesHeld(unitsHeld: () => Iterable<ReadonlyMap<string, number>>): void {

@@ -43,10 +43,9 @@ export class QuotaTelemetry {
     yield {
       name: "rate_limiter_quota_requests_total",
       help: "Requests that Envoys have decided by their shares, and reported.",
-      samples: series.flatMap(([policy, { quota }]) => [
-        { labels: { policy, allowed: "true" }, value: quota.allowed },
-        { labels: { policy, allowed: "false" }, value: quota.denied },
-      ]),
+      samples: series.flatMap(([policy, { quota }]) =>
+        by("allowed", { true: quota.allowed, false: quota.denied }, { policy }),
+      ),
     };
     yield {
       name: "rate_limiter_quota_messages_total",
