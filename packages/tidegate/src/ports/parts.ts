@@ -25,7 +25,6 @@ export function nameOfKey({ policy, key }: Part): string {
   return `${withoutUnit(policy.name)}:${key}`;
 }
 
-/** Returns the parts of a command. */
 export function partsOf(command: Command): readonly Part[] {
   return "parts" in command ? command.parts : [command.part];
 }

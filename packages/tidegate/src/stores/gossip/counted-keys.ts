@@ -6,7 +6,6 @@ import { CountedKey } from "./register.ts";
 /** Largest number of keys over all policies. */
 const MAX_KEYS = 1_000_000;
 
-/** The keys of one node. */
 export class CountedKeys {
   readonly #byPolicy = new Map<string, Map<string, CountedKey>>();
   readonly #max: number;

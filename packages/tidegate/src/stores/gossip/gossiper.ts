@@ -12,7 +12,6 @@ import type { ReceivedMessage, Replica } from "./replica.ts";
 import { RequestQueue } from "./request-queue.ts";
 import type { SignedTransport } from "./signed-transport.ts";
 
-/** Options of a gossiper. */
 export interface GossiperOptions {
   readonly gossip: CheckedGossip;
   readonly replica: Replica;
@@ -50,7 +49,6 @@ const ASK_AGAIN_US = 50_000;
 /** Range of the random zero of the timestamps: 142 years, so that the timestamps of two runs practically never meet. */
 const TIMESTAMP_RANGE_US = 2 ** 52;
 
-/** Runs the gossip rounds of one node. */
 export class Gossiper {
   readonly #context: NodeContext;
   readonly #options: GossiperOptions;

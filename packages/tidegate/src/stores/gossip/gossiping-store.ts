@@ -22,7 +22,6 @@ import { Replica } from "./replica.ts";
 import { addRefill, estimateWaitUs, Shares } from "./shares.ts";
 import { withSignatures } from "./signed-transport.ts";
 
-/** Options of a node. */
 export interface GossipingOptions extends GossipContext {
   readonly gossip: CheckedGossip;
   readonly store: CountingStore;

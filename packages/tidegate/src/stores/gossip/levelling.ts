@@ -20,7 +20,6 @@ const STEP = 0.1;
 /** A bucket counts as used up if it contains no more than the refill of this many rounds. */
 const REFILL_ROUNDS = 2;
 
-/** Levels the buckets of one node. */
 export class Levelling {
   readonly #context: NodeContext;
   readonly #units = createRemoteUnits(MAX_LIMITS);

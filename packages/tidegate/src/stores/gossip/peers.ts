@@ -6,7 +6,6 @@ import type { ClusterView, GroupView } from "./node-context.ts";
 import type { NodeState } from "./register.ts";
 import type { Replica } from "./replica.ts";
 
-/** Options of `Peers`. */
 export interface PeersOptions {
   readonly replica: Replica;
   readonly cluster: ClusterView;
@@ -41,7 +40,6 @@ interface PeerRecord {
   isFresh: boolean;
 }
 
-/** The other nodes. */
 export class Peers {
   readonly #options: PeersOptions;
   /** Addresses under which this node reaches itself, and when each must be checked again. */

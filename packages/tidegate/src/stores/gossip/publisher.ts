@@ -16,7 +16,6 @@ const DEMAND_FACTOR = 1.5;
 /** A register with this total is replaced by a new one, long before the total is too large for a message. */
 const MAX_REGISTER_UNITS = MAX_SENT_UNITS / 2;
 
-/** Publishes the counts of one node. */
 export class Publisher {
   /** Changed keys that the last round had no room for. */
   waiting = 0;

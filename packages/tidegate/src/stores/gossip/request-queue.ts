@@ -4,7 +4,6 @@
 
 import type { Timer } from "../../ports/timer.ts";
 
-/** Options of `RequestQueue`. */
 export interface RequestQueueOptions {
   readonly timer: Timer;
   /** Steady clock, in microseconds. */
@@ -13,7 +12,6 @@ export interface RequestQueueOptions {
   readonly timeoutMs: number;
   /** The longest wait if answers are slow. More requests would only add to the load. */
   readonly maxTimeoutMs: number;
-  /** Sends a request. */
   readonly send: (address: string) => void;
 }
 
@@ -26,7 +24,6 @@ const LARGE_BYTES = 4_096;
 /** The size of a large message counts for less with each later one, by this factor. */
 const KEPT = 0.9;
 
-/** The requests of one node. */
 export class RequestQueue {
   readonly #options: RequestQueueOptions;
   /** Addresses from which an answer is due, and since when; the oldest first. */

@@ -24,7 +24,6 @@ import { createAvailability, createRemoteUnits, isWindow } from "./remote-units.
 /** A key refills soon if that takes less than this many times the age of the other nodes' counts. */
 const SOON = 10;
 
-/** Calculates the shares of one node. */
 export class Shares {
   readonly #context: NodeContext;
   readonly #levelling: Levelling;

@@ -9,7 +9,6 @@ export const LOOKUP_INTERVAL_MS = 5_000;
 /** How long a start waits for the first answer. */
 const FIRST_ANSWER_MS = 2_000;
 
-/** Options of watchDns(). */
 export interface DnsMembersOptions {
   /** The name, and the port of all members. */
   readonly name: PeerAddress;

@@ -21,7 +21,6 @@ const BACK_OFF_MS_MAX = 1_000;
  */
 export type LossReason = "queue" | "unreachable" | "refused" | "too-large";
 
-/** Options of a link. */
 export interface PeerLinkOptions {
   /** Opens a request to the peer, without its body. */
   readonly post: () => ClientRequest;
@@ -30,7 +29,6 @@ export interface PeerLinkOptions {
   readonly lost: (reason: LossReason) => void;
 }
 
-/** Sends messages to one peer. */
 export class PeerLink {
   /** Why the last message did not arrive; undefined if it did. */
   reason: string | undefined;

@@ -59,7 +59,6 @@ export interface PeerConnections {
   trust(socket: Socket): void;
 }
 
-/** Options of a server. */
 export interface PeerServerOptions {
   /** Port 0 is any free port. */
   readonly listen: PeerAddress;
