@@ -266,7 +266,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     const client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
     t.after(() => client.disconnect());
     const limiter = createLimiter({ store: bareStore(redisStore({ client })), policies });
-    const requests = Array.from({ length: 60 }, (_, key) => ({ policy: "api", key: `w${key}` }));
+    const requests = Array.from({ length: 18 }, (_, key) => ({ policy: "api", key: `w${key}` }));
     // The first calls connect, and load the script.
     await limiter.checkAll(requests);
     const spies = client.nodes("master").map(({ stream }) => {

@@ -157,7 +157,7 @@ function adapt(client: RedisClient): RedisCommands {
     return {
       cluster: true,
       ordered: false,
-      send,
+      send: (_key, args) => ioredis.call(commandName(args), ...args.slice(1)),
       holdWrites,
       nodeOf: (slot) => ioredis.slots?.[slot]?.[0] ?? "",
     };
@@ -185,6 +185,11 @@ function adapt(client: RedisClient): RedisCommands {
   const expected = "a client of the package ioredis, redis or @upstash/redis";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
+}
+
+/** ioredis turns a name into lower case many times. That matters in a Cluster, where each check is a command. */
+export function commandName([name]: readonly string[]): string {
+  return name === "EVALSHA" ? "evalsha" : name!;
 }
 
 /** What ioredis shows of its connections. */

@@ -1,6 +1,6 @@
-// Implements the store with Redis commands. The commands of one turn of the event loop go out as one script call, one
-// for each group of keys if Redis has shards. Commands for one key keep their order. A call that Redis may have
-// executed is never sent again.
+// Implements the store with Redis commands. The commands of one turn of the event loop go out as one or two script
+// calls, for each group of keys if Redis has shards. Commands for one key keep their order. A call that Redis may
+// have executed is never sent again.
 
 import type { Decision } from "../../decision.ts";
 import { OVERLOADED } from "../../errors.ts";
@@ -36,6 +36,12 @@ import { REPEAT_US, type ShardOptions, Shards } from "./shards.ts";
 
 /** Group of all batches if Redis has no shards. */
 const ANY_GROUP = -1;
+
+/**
+ * Commands in a turn from which the next turn sends its first half early. Redis then works while this process does,
+ * instead of after it. With fewer, a second call would cost Redis more than a tenth of its time.
+ */
+const MIN_SPLIT = 20;
 
 /** Maximum of commands in flight. One process makes fewer in a second, and they take tens of megabytes. */
 const MAX_WAITING_COMMANDS = 100_000;
@@ -82,6 +88,8 @@ export class InRedis implements Store {
   readonly nodeOf?: (policy: Policy, key: string) => string;
   readonly #calls: ScriptCalls;
   #waitingCommands = 0;
+  /** Number of commands that are sent before the end of their turn, if Redis has nothing to do. */
+  #half = Number.POSITIVE_INFINITY;
   #users = 0;
   /** Whether the last limiter has closed the connection. */
   closed = false;
@@ -161,14 +169,22 @@ export class InRedis implements Store {
       batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
-      if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
+      if (this.#batches.size === 0) scheduler.afterTurn(this.#endTurn);
       this.#batches.set(group, batch);
     }
     this.#waitingCommands += batch === last ? batch.size - before : batch.size;
-    if (batch.size < maxBatch) return;
-    this.#batches.delete(group);
-    this.#send(batch);
+    if (this.#waitingCalls === 0 && this.#waitingCommands >= this.#half) this.#flush();
+    else if (batch.size >= maxBatch) {
+      this.#batches.delete(group);
+      this.#send(batch);
+    }
   }
+
+  readonly #endTurn = (): void => {
+    this.#half =
+      this.#waitingCommands >= MIN_SPLIT ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
+    this.#flush();
+  };
 
   /** Sends all batches. */
   readonly #flush = (): void => {

@@ -152,3 +152,31 @@ test("if a call cannot be written, the check that filled it is rejected too", as
   await settled();
   assert.equal(errors.length, 128);
 });
+
+test("after a busy turn, an idle Redis gets half of the next turn's checks at once", async () => {
+  const { store, calls, endTurn } = createHung();
+  let keys = 0;
+  /** Returns the number of calls that these checks have caused before the end of their turn. */
+  const ask = (count: number) => {
+    const before = calls.length;
+    for (let index = 0; index < count; index += 1)
+      Promise.resolve(store.decide(bucket, `k${keys++}`, 1, true)).catch(() => undefined);
+    return calls.length - before;
+  };
+  const answerAll = async () => {
+    endTurn();
+    await settled();
+    for (const fail of calls.splice(0)) fail(new Error("gone"));
+    await settled();
+  };
+  // The first turn waits for the connection.
+  ask(1);
+  await answerAll();
+  await answerAll();
+  assert.equal(ask(16), 0);
+  await answerAll();
+  assert.equal(ask(64), 0, "the turn before was quiet");
+  await answerAll();
+  assert.deepEqual([ask(31), ask(1), ask(60)], [0, 1, 0]);
+  await answerAll();
+});
