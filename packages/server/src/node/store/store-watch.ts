@@ -9,8 +9,8 @@ export const PING_EVERY_MS = 1_000;
 export const PING_DEADLINE_MS = 1_000;
 /** Time after which a ping without an answer is abandoned and the next one is sent. */
 const PING_ABANDONED_MS = 5_000;
-/** The most reasons that are reported in one outage. */
-const MAX_REASONS = 10;
+/** Tells reasons apart, such as WRONGPASS, OOM or TLS. Timeouts and errors of the network are one reason. */
+const REPLY_CODE = /\b(?!E[A-Z]{3})[A-Z]{3,}\b/;
 
 /** "unknown" until the first ping succeeds, fails or misses its deadline. */
 export type StoreState = "unknown" | "reachable" | "unavailable";
@@ -38,7 +38,7 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
   };
   let stopped = false;
   let lastPing = 0;
-  /** The reasons that were reported since the last change of state. */
+  /** The codes that were reported since the last change of state. */
   const reported = new Set<string | undefined>();
   let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
 
@@ -50,8 +50,9 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
       watch.since = timers.timestamp();
       reported.clear();
     }
-    if (reported.has(watch.reason) || reported.size === MAX_REASONS) return;
-    reported.add(watch.reason);
+    const code = REPLY_CODE.exec(watch.reason ?? "")?.[0];
+    if (reported.has(code)) return;
+    reported.add(code);
     changed(next, cause);
   }
 

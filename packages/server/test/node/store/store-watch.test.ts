@@ -54,7 +54,7 @@ test("a ping times out after a second; a late answer still counts", async () => 
   assert.equal(changes.length, 2);
 });
 
-test("each reason of an outage is reported once, up to a bound", async () => {
+test("each reason of an outage is reported once, whatever details change", async () => {
   const { timers, pings, changes } = createWatch();
   const fail = async (reason: string) => {
     pings.at(-1)!.reject(new Error(reason));
@@ -63,15 +63,15 @@ test("each reason of an outage is reported once, up to a bound", async () => {
   };
   const reasons = () => changes.map(([, cause]) => (cause as Error | undefined)?.message);
   timers.advance(1_001);
-  for (const reason of ["WRONGPASS", "WRONGPASS", "refused", "WRONGPASS"]) await fail(reason);
-  assert.deepEqual(reasons(), ["no answer within 1000 ms", "WRONGPASS", "refused"]);
-  for (let count = 0; count < 20; count += 1) await fail(`reason ${count}`);
-  assert.equal(changes.length, 10);
+  for (const reason of ["WRONGPASS", "WRONGPASS", "OOM", "WRONGPASS"]) await fail(reason);
+  assert.deepEqual(reasons(), ["no answer within 1000 ms", "WRONGPASS", "OOM"]);
+  for (let ms = 0; ms < 20; ms += 1) await fail(`ECONNREFUSED; next probe in at most ${ms} ms`);
+  assert.equal(changes.length, 3);
   pings.at(-1)!.resolve();
   await turn();
   timers.advance(1_000);
   await fail("WRONGPASS");
-  assert.deepEqual(reasons().slice(10), [undefined, "WRONGPASS"]);
+  assert.deepEqual(reasons().slice(3), [undefined, "WRONGPASS"]);
 });
 
 test("an answer that arrives together with the deadline counts", async () => {
