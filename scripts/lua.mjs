@@ -38,19 +38,22 @@ for (const { path, inputs } of modules) {
   if (missing.length > 0) throw new Error(`${path}: no file returns ${missing}`);
 }
 
+const constants = new Map(modules.flatMap((module) => module.constants));
 const others = new Set(modules);
 
 function link(_line, name) {
   const module = modules.find(({ path }) => path === join(directory, "lua", `${name}.lua`));
   if (module === undefined) throw new Error(`main.lua links ${name}.lua, which does not exist`);
-  const late = module.inputs.filter((input) => others.has(owners.get(input)));
+  const late = module.inputs.filter(
+    (input) => others.has(owners.get(input)) && !constants.has(input),
+  );
   if (late.length > 0) throw new Error(`${module.path}: no earlier file returns ${late}`);
   others.delete(module);
   return inlineCalls(withoutFunctions(module), modules);
 }
 
 const linked = readCode(MAIN)
-  .replaceAll(/^local [\w, ]+ = link\('([\w-]+)'\)$/gm, link)
+  .replaceAll(/^(?:local [\w, ]+ = )?link\('([\w-]+)'\)$/gm, link)
   .replace(/^ *local (\w+) = linkOthers\(\)$/m, (_line, name) =>
     defineOnFirstUse(
       [...others],
@@ -58,7 +61,6 @@ const linked = readCode(MAIN)
       name,
     ),
   );
-const constants = new Map(modules.flatMap((module) => module.constants));
 const text = replaceNames(linked, constants).replaceAll(/^ +/gm, "");
 const sha = createHash("sha1").update(text).digest("hex");
 const module = `// Written by \`npm run lua\` from the files in lua/ and algorithms/. Do not edit.

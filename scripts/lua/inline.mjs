@@ -19,13 +19,15 @@ export function inlineCalls(code, modules) {
     .filter(({ body }) => body.includes("isPlain = true"))
     .map(({ body }) => readKind(body, functions))
     .sort((a, b) => ORDER.toReversed().indexOf(b.name) - ORDER.toReversed().indexOf(a.name));
-  return inlineAll(code, functions).replaceAll(
+  const inlined = inlineAll(code, functions).replaceAll(
     new RegExp(FOR_KINDS, "gm"),
     (_all, _indent, name, body) => {
       const branches = kinds.map((kind) => `if ${testOf(kind)} then\n${branchOf(kind, body)}`);
       return `local kind = ${name}\n${branches.join("\nelse")}\nelse error(kind) end`;
     },
   );
+  // Lua would test these conditions in each run.
+  return inlined.replaceAll(/^ *if false\b.* end\n/gm, "").replaceAll(/\bnot false and /g, "");
 }
 
 /** A leaky bucket has the arithmetic of a token bucket. */
@@ -60,7 +62,7 @@ function inline({ parameters, body }, args, results) {
     (all, _indent, _name, _body, value, at, whole) => {
       if (value === undefined) return all;
       const isLast = at + all.length === whole.length;
-      return `${targets.length > 0 ? `${targets} =${value}` : ""}${isLast ? "" : " break"}`;
+      return `${targets.length > 0 ? `${targets} =${firstOf(value, targets.length)}` : ""}${isLast ? "" : " break"}`;
     },
   );
   return [
@@ -73,6 +75,11 @@ function inline({ parameters, body }, args, results) {
   ]
     .filter(Boolean)
     .join("\n");
+}
+
+/** Drops the last results of a function if its caller does not take them, and they are variables. */
+function firstOf(results, count) {
+  return /^[\w, ]+$/.test(results) ? results.split(",").slice(0, count).join(",") : results;
 }
 
 /** Reads the table of a kind: its name, its numbers and its functions. */

@@ -20,8 +20,9 @@ export function openManualRedis(
   server: RedisServer,
   clock: { now(): number },
   prefix: string,
+  script = SCRIPT.text,
 ): InRedis {
-  return new InRedis(adaptClient(server.client), onManualClock(SCRIPT.text), {
+  return new InRedis(adaptClient(server.client), onManualClock(script), {
     prefix,
     nameOf: createKeyNames(prefix, undefined),
     maxBatch: 128,

@@ -47,7 +47,7 @@ test("memory and Redis grant the same leases after many refunds", {
   });
 });
 
-test("memory and Redis decide lists of short policies alike", {
+test("memory and Redis decide lists of plain policies alike", {
   skip: withoutRedis,
 }, async (context) => {
   await holdEqual(await startOwnRedis(context), withEdges(withPlainLists(BUSY_LEASES)), {

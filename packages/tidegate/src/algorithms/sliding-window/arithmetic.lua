@@ -2,9 +2,9 @@
 
 local ceil, max, min, now, NEVER, takeCount = ...
 
--- Returns the units of the window before that still count.
-local function weighed(limit, s, at)
-  return min(ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
+-- Returns the units of this window, and those of the window before that still count.
+local function consumedOfWindow(limit, s, at)
+  return s[at + 1] + min(ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
 end
 
 local function slidingWindow()
@@ -43,7 +43,7 @@ local function slidingWindow()
     end,
     take = takeCount,
     charge = function(limit, s, at, units)
-      local most = 2 * limit.capacity - s[at + 1] - weighed(limit, s, at)
+      local most = 2 * limit.capacity - consumedOfWindow(limit, s, at)
       s[at + 1] = s[at + 1] + max(min(units, most), 0)
     end,
     give = function(limit, s, at, units, takenAt)
@@ -57,7 +57,7 @@ local function slidingWindow()
       end
       s[at + 2] = max(s[at + 2] - left, 0)
     end,
-    consumed = function(limit, s, at) return s[at + 1] + weighed(limit, s, at) end,
+    consumed = consumedOfWindow,
     unusedFrom = function(limit, s, at)
       if s[at + 1] > 0 then return s[at] + 2 * limit.window end
       return s[at + 2] > 0 and s[at] + limit.window or 0

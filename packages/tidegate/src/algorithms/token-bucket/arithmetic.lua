@@ -10,20 +10,18 @@ local function unitsMax(limit)
   return max(limit.capacity, min(floor(MAX_EXACT / limit.units), floor(MAX_FILL_US / (limit.period / limit.units))))
 end
 
-local function covers(limit, used, untilFullUs, part)
-  local product = used * limit.part
-  local usedPart = product % limit.units
-  local usedUs = used * limit.whole + (product - usedPart) / limit.units
-  return usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= part)
-end
-
 local function consumedOfBucket(limit, s, at)
   local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
   if untilFullUs < 0 then return 0 end
   if limit.part == 0 then return ceil(untilFullUs / limit.whole) end
-  local used = ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units))
-  while not covers(limit, used, untilFullUs, rest) do used = used + 1 end
-  while used > 0 and covers(limit, used - 1, untilFullUs, rest) do used = used - 1 end
+  -- The fewest units that take this long to return. The estimate may be rounded up, so the search begins below it.
+  local used = max(ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units)) - 4, -1)
+  repeat
+    used = used + 1
+    local product = used * limit.part
+    local usedPart = product % limit.units
+    local usedUs = used * limit.whole + (product - usedPart) / limit.units
+  until usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= rest)
   return used
 end
 

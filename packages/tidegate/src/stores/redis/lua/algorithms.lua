@@ -14,9 +14,9 @@
 --   unusedFrom(limit, s, at)              the instant from which the state is as if never used, or any past one
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 --   isPlain                               whether plain-checks.lua decides it
--- The linker pastes a plain kind's `create`, `advance`, `wait`, `take` and `unusedFrom` into plain-checks.lua. So
--- these call no function of ours, and return from no loop. Each field of its limit is a variable of the same name in
--- `create`.
+-- The linker pastes a plain kind's `create`, `advance`, `wait`, `take`, `consumed` and `unusedFrom` into
+-- plain-checks.lua. So these call no function of ours, and return from no loop. Each field of its limit is a variable
+-- of the same name in `create`.
 
 local tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare = ...
 

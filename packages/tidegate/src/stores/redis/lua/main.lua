@@ -60,6 +60,7 @@ if expected and expected ~= '' then
   local ahead = expected - now / 1e6
   if ahead > 3600 or ahead < -3600 then return { now } end
 end
+link('leases')
 local nextKey, nextCommand = link('plain-checks')
 if nextKey or list and list[nextCommand] then
   local runCommands = linkOthers()

@@ -1,15 +1,17 @@
--- The first stage: checks and takes of plain limits, as long as the values of their keys are missing or of the same
--- limits. Most calls have nothing else. Twin of algorithms/decide.ts.
+-- The first stage: checks, takes and leases of plain limits, as long as the values of their keys are missing or of the
+-- same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
-local pack, unpackNumbers, find, LARGEST, now, given, list, values, reply, filled, write = ...
+local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, NODE_SIZE,
+  readLeaseRequest, noteDemand, grantOf, historyEnd = ...
 
 -- Brings the limits of the policy at given[from] to now, and takes the cost from each that admits it, if `isTaking`.
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
 -- admit; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
--- a block, another choice or other limits, or if it is malformed.
-local function decideKey(from, value, cost, isTaking, isCheck)
+-- a block, another choice or other limits, or if it is malformed. With `isLease`, the reply has the form for leases,
+-- and the new value no history; it then also returns the units that were left, and the position of the old history.
+local function decideKey(from, value, cost, isTaking, isCheck, isLease)
   local header, at, last = given[from], from + 3, from + given[from + 2]
-  local size, offset = value and #value, #header + 1
+  local size, offset, room = value and #value, #header + 1, NEVER
   local new, isAdmitted, old, later = (not value or find(value, header, 1, true) == 1) and header, true, 0, now
   while new and at < last do
     forPlainKind(given[at], function(kind)
@@ -25,6 +27,10 @@ local function decideKey(from, value, cost, isTaking, isCheck)
         if ends > old then old = ends end
       end
       kind.advance(limit, s, 1)
+      if isLease and not isTaking then
+        local used = kind.consumed(limit, s, 1)
+        if limit.capacity - used < room then room = limit.capacity - used end
+      end
       local us = kind.wait(limit, s, 1, cost)
       if us > 0 then isAdmitted = false elseif isTaking then
         kind.take(limit, s, 1, cost)
@@ -33,36 +39,31 @@ local function decideKey(from, value, cost, isTaking, isCheck)
       if ends > later then later = ends end
       new = pack(kind.width == 2 and '<c0dd' or '<c0ddd', new, s[1], s[2], s[3])
       filled, at = filled + 1, at + (1 + kind.arity)
-      reply[filled] = isCheck and 2 * (s[1] - now) or s[1]
+      reply[filled] = isCheck and 2 * (s[1] - now) or isLease and s[1] - now or s[1]
       if not (isCheck and limit.part == 0) then
         reply[filled + 1], filled = s[2], filled + (kind.width - 1)
         if kind.width == 3 then reply[filled] = s[3] end
       end
     end)
   end
-  if new and value and size >= offset then
+  if not isLease and new and value and size >= offset then
     -- A history stays as it is. It begins with its end, see history.lua.
     local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
     new = ends and ends >= 0 and ends < LARGEST and new .. string.sub(value, offset)
     if new and ends > old then old = ends end
     if new and ends > later then later = ends end
   end
-  return new, isAdmitted, old, later
+  return new, isAdmitted, old, later, room, offset
 end
 
--- Runs the checks of one key, and writes it once. Returns false, and does nothing, for a lease request, or if
--- decideKey() cannot read the value.
+-- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it.
 local function checkKey(from, position, costs)
   local stored, n, cost = values[position], 1, costs
   local value, isWhole, isList, before, unused = stored, true, false, nil, nil
-  if costs ~= 1 then
-    local form = type(costs)
-    if form == 'string' then return false end
-    if form == 'table' then isList, cost = true, costs[1] end
-  end
+  if costs ~= 1 and type(costs) == 'table' then isList, cost = true, costs[1] end
   while cost do
     local start, isTaking = filled, cost > 0 and isWhole
-    local new, isAdmitted, old, later = decideKey(from, value, cost, isTaking, true)
+    local new, isAdmitted, old, later = decideKey(from, value, cost, isTaking, true, false)
     if not new then
       filled, value = start, nil
       break
@@ -82,6 +83,41 @@ local function checkKey(from, position, costs)
   return value ~= nil
 end
 
+-- Grants a lease, as lease() in commands.lua does. Returns false, and does nothing, if decideKey() cannot read the key,
+-- or if its history has refunds.
+local function leaseKey(from, position, text)
+  local value, start = values[position], filled
+  local request = readLeaseRequest(text)
+  filled, reply[start + 1] = start + 1, 0
+  local new, _, before, unused, room, offset = decideKey(from, value, 0, false, false, true)
+  local ends, resetAt, first, last = 0, 0, offset + 24, 0
+  if new and value and #value >= offset then
+    local nodes = -1
+    if #value >= first - 1 then ends, resetAt, nodes = unpackNumbers('<ddd', value, offset) end
+    last = first + NODE_SIZE * nodes - 1
+    local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST
+    if not (isRead and last == #value) then new = nil end
+    if ends > before then before = ends end
+    if ends <= now then ends, resetAt, last = 0, 0, 0 end
+  end
+  if not new then filled = start return false end
+  local demand, demands = noteDemand(value, first, last, request)
+  local granted = grantOf(room, request, demand)
+  if granted > 0 then
+    filled = start + 1
+    local taken, isAdmitted, _, later = decideKey(from, value, granted, true, false, true)
+    if not isAdmitted then filled = start return false end
+    new, unused, reply[start + 1] = taken, later, 2 * granted
+  end
+  local lasts = historyEnd(ends, request, granted)
+  if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #demands / NODE_SIZE) .. demands end
+  if lasts > unused then unused = lasts end
+  if new ~= value and (value or unused > now) then
+    write(KEYS[position], new, unused, before)
+  end
+  return true
+end
+
 -- Takes the costs of the parts from index `first` to `last` of the list, if all are admitted. Returns whether they are.
 local function takeParts(first, last, starts)
   local start, writes = filled, { nil, nil, nil, nil, nil, nil }
@@ -90,7 +126,7 @@ local function takeParts(first, last, starts)
   for i = first, last, 3 do
     filled = filled + 1
     reply[filled] = 1
-    local new, isAdmitted, old, later = decideKey(starts[list[i]], values[list[i]], list[i + 1], true, false)
+    local new, isAdmitted, old, later = decideKey(starts[list[i]], values[list[i]], list[i + 1], true, false, false)
     if not (new and isAdmitted) then
       filled = start
       break
@@ -118,10 +154,12 @@ do
       position = position + 1
       if starts then starts[position] = from end
       if costs then
-        local isDone = checkKey(from, position, costs)
-        if not isDone then
-          nextKey = position
-          break
+        if costs ~= 1 and type(costs) == 'string' then
+          local isDone = leaseKey(from, position, costs)
+          if not isDone then nextKey = position break end
+        else
+          local isDone = checkKey(from, position, costs)
+          if not isDone then nextKey = position break end
         end
       end
     end

@@ -1,0 +1,84 @@
+// Both stages of the Redis script give the same answers, and store the same bytes with the same expiries. The
+// differential test compares only answers, and replaces the expiries.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
+import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { Store } from "../../../packages/tidegate/src/ports/store.ts";
+import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
+import { fc } from "../../support/fast-check.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { sized } from "../../support/size.ts";
+
+const LIMITS = [
+  tokenBucket({ capacity: 20, refill: "10/s" }),
+  tokenBucket({ capacity: 20, refill: "7/s" }),
+  fixedWindow({ limit: 20, window: "2s" }),
+  slidingWindow({ limit: 20, window: "2s" }),
+  calendarWindow({ limit: 60, per: "day" }),
+];
+
+const steps = fc.array(
+  fc.record({
+    passUs: fc.constantFrom(0, 1, 300_000, 999_999, 1_000_000, 3_000_000, 6_000_000),
+    call: fc.constantFrom("check", "check", "list", "lease", "lease", "lease", "reset"),
+    units: fc.integer({ min: 0, max: 21 }),
+    node: fc.constantFrom("a", "b"),
+  }),
+  { minLength: 10, maxLength: 25 },
+);
+type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
+
+function run(store: Store, policy: Policy, key: string, { call, units, node }: Step) {
+  const part = { policy, key, cost: units };
+  if (call === "check") return store.decide(policy, key, units, true);
+  if (call === "list") return store.run({ kind: "take", parts: [part] });
+  if (call === "reset") return store.run({ kind: "reset", part });
+  const ask = { node, want: units, spare: 0.25, keepUs: 4_000_000, owed: 0, backs: [] };
+  return store.run({ kind: "lease", part: { ...part, cost: 1 }, ask });
+}
+
+function replace(text: string, old: string, by: string): string {
+  assert.ok(text.includes(old), `the script has ${old}`);
+  return text.replaceAll(old, by);
+}
+
+test("both stages of the script agree", { skip: withoutRedis }, async (context) => {
+  const server = await startRedis();
+  context.after(() => server.stop());
+  let nowUs = 1_767_225_600_000_000;
+  const expire = "call('PEXPIREAT', key, lastExpiryText)";
+  const both = replace(
+    SCRIPT.text,
+    expire,
+    `call('SET', key .. ':ends', lastExpiryText) ${expire}`,
+  );
+  const second = replace(
+    both,
+    "while given[from] and not nextKey do",
+    "nextKey = 1 while false do",
+  );
+  const open = (prefix: string, text: string) => {
+    return { prefix, store: openManualRedis(server, { now: () => nowUs }, prefix, text) };
+  };
+  const sides = [open("both", both), open("second", second)];
+  let keys = 0;
+  const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 });
+  const property = fc.asyncProperty(limits, steps, async (own, history) => {
+    const policy = createPolicy("api", { limits: own });
+    const key = `k${keys++}`;
+    for (const step of history) {
+      nowUs += step.passUs;
+      await setRedisClock(server, nowUs);
+      const seen = sides.map(async ({ prefix, store }) => {
+        const answer = await run(store, policy, key, step);
+        const name = `${prefix}:v2:{api:${key}}`;
+        return [answer, ...(await server.client.mgetBuffer(name, `${name}:ends`))];
+      });
+      assert.deepEqual(await seen[0], await seen[1]);
+    }
+  });
+  await fc.assert(property, { numRuns: sized(400, 40) });
+});
