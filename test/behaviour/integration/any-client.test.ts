@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
+import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { extendDeadlines, patiently } from "../../support/patient.ts";
@@ -44,15 +44,48 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.equal((await check()).limitName, "blocked");
   });
 
-  test("a lost script is sent again if send renames the error, as Valkey GLIDE does", async (t) => {
-    const renamed = "An error was signalled by the server: - NoScriptError:";
-    const { check } = open(t, {
-      send: (command, args) =>
-        send(command, args).catch(({ message }) => new Error(message.replace("NOSCRIPT", renamed))),
+  for (const renamed of [
+    "An error was signalled by the server: - NoScriptError:",
+    "redis: -NOSCRIPT",
+  ]) {
+    test(`a lost script is sent again if send renames the error to "${renamed}"`, async (t) => {
+      const { check } = open(t, {
+        send: (command, args) =>
+          send(command, args).catch(
+            ({ message }) => new Error(message.replace("NOSCRIPT", renamed)),
+          ),
+      });
+      await check();
+      await redis.client.script("FLUSH");
+      assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
     });
-    await check();
-    await redis.client.script("FLUSH");
-    assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
+  }
+
+  test("a turn's checks stay in one call if the client may reorder two", async (t) => {
+    const spy = t.mock.fn(send);
+    const { limiter } = open(t, { send: spy });
+    const checkMany = (round: number) => {
+      const keys = Array.from({ length: 40 }, (_, index) => `${t.name}:${round}:${index}`);
+      return limiter.checkAll(keys.map((key) => ({ policy: "api", key })));
+    };
+    await checkMany(1);
+    spy.mock.resetCalls();
+    await checkMany(2);
+    assert.equal(spy.mock.calls.filter((call) => call.arguments[0] === "EVALSHA").length, 1);
+  });
+
+  test("a node whose clock is hours off repeats no call with a calendar", async (t) => {
+    t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 6 * 3_600_000 });
+    const spy = t.mock.fn(send);
+    const policies = { api: patiently({ limits: [calendarWindow({ limit: 3, per: "day" })] }) };
+    const { check } = open(t, { send: spy }, { policies });
+    assert.equal((await check()).source, "store");
+    assert.equal(
+      spy.mock.calls.filter(
+        (call) => call.arguments[1][2]!.includes("{api:") && call.arguments[0] === "EVALSHA",
+      ).length,
+      1,
+    );
   });
 
   test("trap 24: a ping fails if send forgets to return the reply", async (t) => {

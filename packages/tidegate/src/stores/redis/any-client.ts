@@ -13,6 +13,9 @@ export type RedisSend = (command: string, args: string[]) => Promise<unknown>;
 /** Valkey GLIDE renames the errors of Redis: "NOSCRIPT" becomes "An error was … - NoScriptError:". */
 const GLIDE_ERROR = /^An error was signalled by the server:? - (\w+?)(?:Error)?:/;
 
+/** Words that a client puts before a lost script's error. They have no brace, so they end before any key. */
+const BEFORE_NOSCRIPT = /^[^{]*?(?=\bNOSCRIPT\b)/;
+
 const decoder = new TextDecoder();
 
 export function adaptSend(send: RedisSend): RedisCommands {
@@ -25,7 +28,8 @@ export function adaptSend(send: RedisSend): RedisCommands {
       try {
         return plainReply(await send(args[0]!, args.slice(1)));
       } catch (cause) {
-        throw new Error(messageOf(cause).replace(GLIDE_ERROR, codeOf), { cause });
+        const message = messageOf(cause).replace(GLIDE_ERROR, codeOf).replace(BEFORE_NOSCRIPT, "");
+        throw new Error(message, { cause });
       }
     },
   };

@@ -16,6 +16,7 @@ export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
+  readonly options?: { readonly keyPrefix?: string | undefined };
   /** Cluster only: the addresses of each slot's nodes, the master first. */
   readonly slots?: readonly (readonly string[] | undefined)[];
 }
@@ -154,10 +155,12 @@ function adapt(client: RedisClient): RedisCommands {
     const send: RedisCommands["send"] = (_key, args) => ioredis.call(args[0]!, ...args.slice(1));
     const holdWrites = () => corkAll(ioredis);
     if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, holdWrites };
+    const sendFast: typeof send = (_key, args) => ioredis.call(commandName(args), ...args.slice(1));
     return {
       cluster: true,
       ordered: false,
-      send: (_key, args) => ioredis.call(commandName(args), ...args.slice(1)),
+      // ioredis 5 adds its prefix only to the keys of commands in lower case, so all names must be written alike.
+      send: ioredis.options?.keyPrefix ? send : sendFast,
       holdWrites,
       nodeOf: (slot) => ioredis.slots?.[slot]?.[0] ?? "",
     };

@@ -59,6 +59,8 @@ export interface InRedisOptions {
   readonly nameOf: KeyNames;
   /** Maximum number of commands in one call. */
   readonly maxBatch: number;
+  /** Whether a turn's commands may go out in two halves. The second must neither overtake the first nor wait for it. */
+  readonly splitsTurns?: boolean;
   readonly scheduler: Scheduler;
   readonly timer: Timer;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
@@ -181,8 +183,8 @@ export class InRedis implements Store {
   }
 
   readonly #endTurn = (): void => {
-    this.#half =
-      this.#waitingCommands >= MIN_SPLIT ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
+    const isBusy = this.#options.splitsTurns && this.#waitingCommands >= MIN_SPLIT;
+    this.#half = isBusy ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
     this.#flush();
   };
 

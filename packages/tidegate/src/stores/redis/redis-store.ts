@@ -132,6 +132,7 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
     prefix,
     nameOf: createKeyNames(prefix, hashTag),
     maxBatch,
+    splitsTurns: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
     timer: systemTimer,
     clock: createSystemClock(),

@@ -125,7 +125,10 @@ export class ScriptCalls {
   async sendAlone(operation: string, args: string[]): Promise<unknown> {
     const askedAt = this.#clock.now();
     try {
-      return await this.#call({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
+      const reply = await this.#call({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
+      // The ping that opens a connection brings the time, so that the first checks need not be repeated.
+      if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;
+      return reply;
     } catch (error) {
       throw storeUnavailable(error, this.#commands.cluster);
     }

@@ -22,6 +22,7 @@ function createHung({ cluster = false, hashTag = undefined as HashTag | undefine
       nameOf: createKeyNames("tidegate", hashTag),
       prefix: "tidegate",
       maxBatch: 128,
+      splitsTurns: true,
       scheduler: { afterTurn: (work) => void turns.push(work) },
       timer: { after: () => () => {} },
       clock: createManualClock(),
