@@ -171,25 +171,21 @@ export class InRedis implements Store {
       batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
-      if (this.#batches.size === 0) scheduler.afterTurn(this.#endTurn);
+      if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
       this.#batches.set(group, batch);
     }
     this.#waitingCommands += batch === last ? batch.size - before : batch.size;
-    if (this.#waitingCalls === 0 && this.#waitingCommands >= this.#half) this.#flush();
+    if (this.#waitingCalls === 0 && this.#waitingCommands >= this.#half) this.#flush(true);
     else if (batch.size >= maxBatch) {
       this.#batches.delete(group);
       this.#send(batch);
     }
   }
 
-  readonly #endTurn = (): void => {
+  /** Sends all batches, at the end of their turn or earlier. */
+  readonly #flush = (isEarly = false): void => {
     const isBusy = this.#options.splitsTurns && this.#waitingCommands >= MIN_SPLIT;
-    this.#half = isBusy ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
-    this.#flush();
-  };
-
-  /** Sends all batches. */
-  readonly #flush = (): void => {
+    if (!isEarly) this.#half = isBusy ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
     if (this.#batches.size === 0) return;
     const batches = this.#batches;
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
