@@ -1,5 +1,5 @@
 // Nodes that decide by their share while the store is away. For every limit and load, all of them together admit at
-// most the limit, plus one unit for each node.
+// most the limit, plus one unit for each node. Units that the store admits come on top.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -123,3 +123,55 @@ test("a node that started during the outage has the expected share", async () =>
   const decision = await one.limiter.check({ policy: "api", key: "k" });
   assert.deepEqual([decision.limit, decision.remaining], [5, 4]);
 });
+
+/** The rows of docs/outages.md. A step has the number of connected nodes, and how many of them are then cut off. */
+const OUTAGES = [
+  { name: "one of two nodes", nodes: 2, steps: [[2, 1]], most: 1.5 },
+  { name: "two of three nodes", nodes: 3, steps: [[3, 2]], most: 1 + 2 / 3 },
+  { name: "all nodes", nodes: 3, steps: [[3, 3]], most: 2 },
+  {
+    name: "one node after another",
+    nodes: 3,
+    steps: [
+      [3, 1],
+      [2, 1],
+      [1, 1],
+    ],
+    most: 1 + 1 / 3 + 1 / 2 + 1,
+  },
+] as const;
+
+for (const { name, nodes, steps, most } of OUTAGES) {
+  test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
+    const limits = [fixedWindow({ limit: 60, window: "1h" })];
+    const policies = { api: { limits, onStoreFailure: "local" } } as const;
+    const shared = memoryStore({ clock: createManualClock() });
+    const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
+    for (const { store } of all) {
+      const { decide } = store;
+      // The node's own store only decides whether the call fails.
+      store.decide = async (policy, key, cost, consume) => {
+        await decide(policy, key, 0, false);
+        return shared.decide(policy, key, cost, consume);
+      };
+    }
+    let admitted = 0;
+    const flood = async () => {
+      for (let time = 0; time < 70 * nodes; time += 1)
+        if ((await all[time % nodes]!.limiter.check({ policy: "api", key: "k" })).allowed)
+          admitted += 1;
+    };
+    // Exactly the limit: a node would remember a denial of the store.
+    for (; admitted < 60; admitted += 1) await all[0]!.limiter.check({ policy: "api", key: "k" });
+    const connected = [...all];
+    for (const [reported, cut] of steps) {
+      for (const one of connected) {
+        one.store.nodes = reported;
+        for (let second = 0; second < 10; second += 1) await one.timer.advanceMs(1_000);
+      }
+      for (const one of connected.splice(0, cut)) await one.goAway("api", "other");
+    }
+    await flood();
+    assert.equal(admitted, Math.round(60 * most));
+  });
+}
