@@ -58,7 +58,16 @@ const schema = {
   }),
 };
 
-export type LimiterSettings = SectionOf<typeof schema> & StoreSettings;
+/** The parts of a policy that are not written in the file itself. */
+export interface PolicySource {
+  /** Whether the whole policy is from `envoy.files` or `envoy.xds`. */
+  readonly isImported?: true;
+  readonly overridesFile?: string;
+}
+
+/** The load adds `sources`, by policy. */
+export type LimiterSettings = SectionOf<typeof schema> &
+  StoreSettings & { readonly sources?: Readonly<Record<string, PolicySource>> };
 
 /** Returns the policy that a setting names. Reports a name that the file does not have. */
 export function requirePolicy(
@@ -96,13 +105,15 @@ export const policyFeature = {
   schema,
   async complete(settings, loading) {
     const policies = { ...settings.policies };
+    const sources = { ...settings.sources };
     for (const [name, one] of Object.entries(policies)) {
       const { overridesFile, ...options } = one as PolicyOptions & { overridesFile?: string };
       if (overridesFile === undefined) continue;
       const { withRowsOf } = await import("./overrides-files.ts");
       policies[name] = { ...options, overrides: withRowsOf(overridesFile, name, options, loading) };
+      sources[name] = { overridesFile };
     }
-    return { policies };
+    return { policies, sources: Object.keys(sources).length > 0 ? sources : undefined };
   },
   check(settings, loading) {
     const all = Object.entries(settings.policies);

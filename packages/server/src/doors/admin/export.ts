@@ -22,20 +22,39 @@ export function* exportYaml(
   const pieces = new Pieces();
   pieces.add(
     `# The policies of revision ${policies.revision}. ` +
-      "Settings such as store and access are not included.\n\npolicies:\n",
+      "Settings such as store and access are not included.\n",
   );
-  for (const name of names) {
+  // A copy in the file would replace an imported policy, and hide all later edits of its source.
+  const own = names.filter(
+    (name) => !policies.sources?.[name]?.isImported || policies.byName.get(name)?.change,
+  );
+  if (own.length < names.length)
+    pieces.add(
+      `# Left out: ${names.length - own.length} policies of envoy.files or envoy.xds. ` +
+        "Do not remove their blocks and overrides that were set at run time.\n",
+    );
+  pieces.add(own.length === 0 ? "\npolicies: {}\n" : "\npolicies:\n");
+  for (const name of own) {
     const policy = policies.byName.get(name);
     if (policy === undefined) continue;
+    const { isImported, overridesFile } = policies.sources?.[name] ?? {};
     let [plans, covered] = [0, 0];
     for (const one of lasting(control, name, nowMs)) {
       if (fitsCsv(one)) plans += 1;
       if (one.isCovered) covered += 1;
       yield;
     }
-    const hasFile = plans > MAX_PLANS_IN_YAML;
+    const hasFile = plans > MAX_PLANS_IN_YAML || overridesFile !== undefined;
     pieces.add(writeBlock({ [name]: policy.definition }, "  "));
     if (hasFile) pieces.add(`    overridesFile: ${name}.overrides.csv\n`);
+    if (overridesFile !== undefined)
+      pieces.add(
+        `    # If another program writes ${writeFlow(overridesFile)}, keep that name instead.\n`,
+      );
+    if (isImported)
+      pieces.add(
+        "    # Changed at run time. It replaces the policy of envoy.files or envoy.xds.\n",
+      );
     if (covered > 0)
       pieces.add(
         `    # Left out: ${covered} blocks or limits that cover a key's override only for a while.\n`,

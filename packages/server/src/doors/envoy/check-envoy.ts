@@ -1,9 +1,11 @@
 // Adds the policies and domains of `envoy.files`, and checks the policies that the section `envoy` names.
 
+import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/validation";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { checkPemFiles } from "../../config/pem-files.ts";
+import { summarizeLimits } from "../../node/control/definitions.ts";
 import {
   hasImportedPolicies,
   type LimiterSettings,
@@ -55,12 +57,25 @@ export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, l
     loading.report(["envoy", "domains", name], {
       wrong: "is also in envoy.files: keep one of them",
     });
+  for (const warning of findHiddenLimits(settings, imported)) loading.unused.push(warning);
   return withImported({ ...settings, envoy }, imported);
+}
+
+/** Reports the imported limits that a policy of the file replaces by others. */
+function* findHiddenLimits({ policies }: LimiterSettings, imported: ImportedLimits) {
+  // These have only a placeholder for a limit.
+  const unused = Array.from(imported.domains.values(), ({ overridePolicy }) => overridePolicy);
+  for (const [name, { limits }] of imported.policies) {
+    if (!Object.hasOwn(policies, name) || unused.includes(name)) continue;
+    if (isDeepStrictEqual(policies[name]!.limits, limits)) continue;
+    const limit = summarizeLimits(limits);
+    yield `the limit of ${name} in envoy.files (${limit}) has no effect: policies.${name} replaces it`;
+  }
 }
 
 /** Adds imported limits to `policies` and `envoy`. A policy or domain of the file replaces one of the same name. */
 export function withImported(
-  { envoy = { domains: {} }, policies, coordination }: EnvoySettings & LimiterSettings,
+  { envoy = { domains: {} }, policies, coordination, sources }: EnvoySettings & LimiterSettings,
   imported: ImportedLimits,
 ) {
   const added = [...imported.policies]
@@ -76,6 +91,10 @@ export function withImported(
   });
   return {
     policies: { ...policies, ...Object.fromEntries(added) },
+    sources: {
+      ...sources,
+      ...Object.fromEntries(added.map(([name]) => [name, { isImported: true }])),
+    },
     envoy: { ...envoy, domains: { ...Object.fromEntries(usable), ...envoy.domains } },
   };
 }

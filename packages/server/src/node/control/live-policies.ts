@@ -49,6 +49,8 @@ export class LivePolicies {
   revision = 0;
   /** Equal on nodes with the same policies in their files. */
   fileHash = "";
+  /** Those of the file in force. */
+  sources: LimiterSettings["sources"];
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
   #isStopped = false;
@@ -91,7 +93,9 @@ export class LivePolicies {
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
   async setFile(configuration: LimiterSettings, rules: PolicyRules): Promise<string[]> {
-    return (await this.#run(this.#setFile(configuration.policies, rules))) ?? [];
+    const changed = await this.#run(this.#setFile(configuration.policies, rules));
+    this.sources = configuration.sources;
+    return changed ?? [];
   }
 
   /** Removes overrides that have ended, so that an override of the file for the same key applies again. */

@@ -8,6 +8,7 @@ import { systemTimers } from "../../../src/base/timers.ts";
 import { importConfig } from "../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { loadConfiguration } from "../../../src/configuration.ts";
+import type { LimiterSettings } from "../../../src/node/policy-settings.ts";
 import { descriptor, requestOf, serveFiles, writeFiles } from "./support.ts";
 
 const EDGE = `---
@@ -112,7 +113,8 @@ test("config import prints a file with the same configuration", async (context) 
   assert.equal(importConfig(["missing"], { ...source, ...streams }), 2);
   assert.equal(importConfig(["config"], { ...source, ...streams }), 0);
   const imported = await serveFiles(context, { "tidegate.yaml": printed.join("") });
-  assert.deepEqual(imported.configuration, configuration);
+  const { sources: _, ...settings }: LimiterSettings = configuration;
+  assert.deepEqual(imported.configuration, settings);
 });
 
 test("a name that is too long keeps its end, and a route without a host has a plain key", async (context) => {

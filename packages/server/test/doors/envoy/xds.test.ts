@@ -251,6 +251,8 @@ test("a block on a policy of xDS outlasts its updates", async (context) => {
   assert.equal(response.status, 200, await response.text());
   await server.exchange("2", edge(rule("user", 9)));
   assert.deepEqual([await ask("user=ann"), await ask("user=bob")], ["OVER_LIMIT 0", "OK 8"]);
+  const exported = await (await fetch(`${admin}/policies?format=yaml`)).text();
+  assert.doesNotMatch(exported, /edge/, "a copy in the file would hide the next update");
 });
 
 test("old limits do not return when the file names a server again", async (context) => {
