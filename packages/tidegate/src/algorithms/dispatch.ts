@@ -313,13 +313,36 @@ export function lasting(limit: CompiledLimit, state: State): number {
   }
 }
 
+/** A change of the date by `us`. All numbers are microseconds. */
+export interface DateStep {
+  readonly us: number;
+  /** The date before the step. */
+  readonly from: number;
+  /** The end of the part of the step that only undoes earlier steps back; not after `from` if there is none. */
+  readonly undoneTo: number;
+}
+
 /**
- * Adapts the state after the date was changed by `us`: buckets, logs and permits go by the time that
- * passes. Windows keep to the date.
+ * Adapts the state to a change of the date: buckets, logs and permits go by the time that passes. Windows keep to the
+ * date, but take their counts along while a step back is undone. Otherwise each such step would open a new window.
  */
-export function followDate(limit: CompiledLimit, state: State, us: number): void {
+export function followDate(limit: CompiledLimit, state: State, step: DateStep): void {
   const { numbers, at } = state;
+  const { us, from, undoneTo } = step;
   switch (limit.algorithm) {
+    case "fixed-window":
+    case "sliding-window":
+      if (undoneTo <= from || numbers[at]! > from) break;
+      advance(limit, { ...state, now: from });
+      // A window that starts with its first request is tied to no date.
+      if ((limit as FixedWindowLimit).gridUs === 1) numbers[at]! += undoneTo - from;
+      else numbers[at] = undoneTo - (undoneTo % limit.windowUs);
+      break;
+    case "calendar-window":
+      if (undoneTo <= from || numbers[at]! > from || numbers[at + 2]! <= from) break;
+      numbers[at] = limit.calendar.boundariesAround(undoneTo)[1]!;
+      numbers[at + 2] = limit.calendar.boundariesAround(undoneTo)[2]!;
+      break;
     case "token-bucket":
     case "leaky-bucket":
       if (numbers[at] !== 0) numbers[at]! += us;

@@ -1,7 +1,14 @@
 // The extras of a key: its block, the choice of its last charge, and the counts of limits that are not in force. Most
 // keys have none. Lua twin: lua/extras.lua.
 
-import { type CompiledLimit, followDate, isPermits, lasting, resetAfterUs } from "./dispatch.ts";
+import {
+  type CompiledLimit,
+  type DateStep,
+  followDate,
+  isPermits,
+  lasting,
+  resetAfterUs,
+} from "./dispatch.ts";
 import type { State } from "./state.ts";
 
 /** Never changed: a key gets new extras instead. All instants are in microseconds. */
@@ -64,10 +71,11 @@ export function advanceExtras(extras: KeyExtras, now: number): KeyExtras {
   return blockedUntil > now + blockUs ? { ...next, blockedUntil: now + blockUs } : next;
 }
 
-/** Adapts extras after the date was changed by `us`. */
-export function followDateExtras(extras: KeyExtras, us: number): KeyExtras {
+/** Adapts extras to a change of the date. */
+export function followDateExtras(extras: KeyExtras, step: DateStep): KeyExtras {
+  const { us } = step;
   const { blockedUntil, absent, merged, absentUntil } = extras;
-  for (const count of absent) followDate(count.limit, stateOfCount(count, 0), us);
+  for (const count of absent) followDate(count.limit, stateOfCount(count, 0), step);
   // Windows keep to the date, so no end of counts moves back.
   const later = (instant: number) => instant && instant + Math.max(us, 0);
   return {

@@ -2,6 +2,7 @@
 // limits. A key is in one table at most: the table for the width of its state.
 
 import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
+import type { DateStep } from "../../algorithms/dispatch.ts";
 import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -88,9 +89,9 @@ export class KeySpace {
     return size;
   }
 
-  /** Adapts all states after the date was changed by `us`. */
-  followDate(us: number): void {
-    for (const { table } of this.#tables()) table.followDate(us);
+  /** Adapts all states to a change of the date. */
+  followDate(step: DateStep): void {
+    for (const { table } of this.#tables()) table.followDate(step);
   }
 
   *#tables(): Iterable<NamedTable> {

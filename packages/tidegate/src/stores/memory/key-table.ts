@@ -3,7 +3,12 @@
 
 import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
-import { type CompiledLimit, followDate, isLimited } from "../../algorithms/dispatch.ts";
+import {
+  type CompiledLimit,
+  type DateStep,
+  followDate,
+  isLimited,
+} from "../../algorithms/dispatch.ts";
 import {
   advanceExtras,
   bytesOfExtras,
@@ -246,13 +251,14 @@ export class KeyTable {
   }
 
   /** Adapts all states after the date was changed by `us`. */
-  followDate(us: number): void {
+  followDate(step: DateStep): void {
     for (let slot = 1; slot < this.#keys.length; slot += 1) {
       if (this.#keys[slot] === undefined) continue;
       const key = this.wholeOf(slot, 0);
-      mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
-      this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), us));
-      if (this.receiptsUntil(slot) > 0) this.setReceiptsUntil(slot, this.receiptsUntil(slot) + us);
+      mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, step));
+      this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), step));
+      if (this.receiptsUntil(slot) > 0)
+        this.setReceiptsUntil(slot, this.receiptsUntil(slot) + step.us);
     }
   }
 

@@ -98,6 +98,8 @@ export class InMemory implements MemoryStore {
   #hasWarned = false;
   /** Changes of the date that the states have followed. */
   #steppedUs: number;
+  /** How far the date was set back, less the steps forward since. */
+  #backUs = 0;
 
   /** @param grant only a store that limiters can share needs it. */
   constructor(options: MemoryStoreOptions, grant?: typeof grantLease) {
@@ -124,14 +126,16 @@ export class InMemory implements MemoryStore {
   /** Returns the time. If the date was changed, moves the states with it first. */
   now(): number {
     const now = this.#clock.now();
-    if (this.#clock.steppedUs !== this.#steppedUs) this.#followDate();
+    if (this.#clock.steppedUs !== this.#steppedUs) this.#followDate(now);
     return now;
   }
 
-  #followDate(): void {
+  #followDate(now: number): void {
     const us = this.#clock.steppedUs - this.#steppedUs;
     this.#steppedUs += us;
-    this.keys.followDate(us);
+    const from = now - us;
+    this.keys.followDate({ us, from, undoneTo: from + Math.min(us, this.#backUs) });
+    this.#backUs = Math.max(this.#backUs - us, 0);
     this.commands.followDate(us);
   }
 

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
+  calendarWindow,
   concurrency,
   createLimiter,
   fixedWindow,
@@ -11,8 +12,10 @@ import {
   leakyBucket,
   manualClock,
   slidingLog,
+  slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
 import { splitId } from "../../support/split-id.ts";
 
 const START_US = Date.UTC(2026, 0, 1) * 1_000;
@@ -174,3 +177,44 @@ test("windows keep to the date, and logs do not", async () => {
     assert.equal((await limiter.check({ policy, key: "a" })).allowed, policy === "window", policy);
   }
 });
+
+/** Windows of one unit. Each jump ends two windows later. */
+const WINDOWS = [
+  ["fixed", fixedWindow({ limit: 1, window: "10s" }), 10],
+  ["sliding", slidingWindow({ limit: 1, window: "10s" }), 10],
+  ["from the first request", windowFromFirstRequest({ limit: 1, window: "10s" }), 10],
+  ["calendar", calendarWindow({ limit: 1, per: "day" }), 86_400],
+] as const;
+
+for (const [name, limit, seconds] of WINDOWS) {
+  const windowUs = seconds * SECOND_US;
+  const api = { policy: "api", key: "a" };
+
+  test(`trap 15: a date that jumps ahead and back four times opens one window: ${name}`, async () => {
+    const { limiter, time } = create({ api: { limits: [limit] } });
+    time.passedUs = (95 * windowUs) / 100;
+    const answers: boolean[] = [];
+    for (let jump = 0; jump < 8; jump += 1) {
+      time.changedUs = ((jump % 2) * 11 * windowUs) / 10;
+      answers.push((await limiter.check(api)).allowed);
+    }
+    assert.deepEqual(answers, [true, true, false, false, false, false, false, false]);
+    const { retryAfterMs } = await limiter.check(api);
+    assert.ok(retryAfterMs! <= (name === "sliding" ? 2_000 : 1_000) * seconds, "no lock-out");
+    time.passedUs += 1_000 * retryAfterMs!;
+    assert.equal((await limiter.check(api)).allowed, true);
+  });
+
+  test(`trap 15: a date that is set back and corrected opens no window, and closes none: ${name}`, async () => {
+    const { limiter, time } = create({ api: { limits: [limit] } });
+    time.changedUs = -100 * windowUs;
+    await limiter.check({ ...api, key: "ended" });
+    time.passedUs = 2 * windowUs;
+    await limiter.check(api);
+    time.changedUs = 0;
+    assert.equal((await limiter.check(api)).allowed, false);
+    assert.equal((await limiter.check({ ...api, key: "ended" })).allowed, true);
+    time.changedUs = 2 * windowUs;
+    assert.equal((await limiter.check(api)).allowed, true, "a new date");
+  });
+}
