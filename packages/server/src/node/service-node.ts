@@ -77,7 +77,7 @@ function createNode(options: NodeParts): ServiceNode {
   const joined = Promise.withResolvers<Cluster>();
   // A node gets no requests before it has the blocks and overrides of the others.
   const opened = Promise.all([joined.promise, options.joined]).then(async () => {
-    await control.changes.catchUp();
+    await control.changes.catchUpFirst();
     readiness.opened();
   });
   const denials = openDenials(options, () => name);

@@ -40,6 +40,8 @@ export interface LogReplica {
   read(known: number, after: number): Promise<LogPage>;
   /** Returns false if the copy has another digest than `write.head`. */
   write(write: LogWrite): Promise<boolean>;
+  /** Deletes a damaged copy, if it still has this digest. Only for a copy that other programs can write to. */
+  discard?(digest: number): Promise<void>;
 }
 
 /** The text of a step of the history starts with a version of this length. */

@@ -28,30 +28,46 @@ const WATCH_TTL_MS = 30_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
 
+/** Counts the sorted set that is the last key. Deletes a value of another type, which would make all calls fail. */
+const COUNT = `
+local count = redis.pcall('ZCARD', KEYS[#KEYS])
+if type(count) == 'table' then
+  if not string.find(count.err, 'WRONGTYPE') then return count end
+  redis.call('DEL', KEYS[#KEYS])
+  count = 0
+end`;
+
 /**
- * The log is a head, and a sorted set of changes by position. Redis may evict either: the other then counts as no log.
- * The head has the digest, the last position, the count, the secret and `compactedAt`. Both are read by a script, so
- * that a proxy finds them on one server.
+ * The log is a head, and a sorted set of changes by position. The head has the digest, the last position, the count,
+ * the secret and `compactedAt`. Both are read by a script, so that a proxy finds them on one server.
+ *
+ * If either is evicted or damaged, the log is lost. Its remaining changes can still be read, but do not fit its digest.
  */
-const HEAD = `
-local head = cjson.decode(redis.call('MGET', KEYS[1])[1] or '[]')
-local isLost = head[3] ~= redis.call('ZCARD', KEYS[2])
-if isLost then head = { 0, 0, 0, '', '' } end
+const HEAD = `${COUNT}
+local text = redis.call('MGET', KEYS[1])[1] or ''
+local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)$') }
+local isLost = tonumber(head[3] or -1) ~= count
+if isLost then head = { count, 0, 0, '', '' } end
 local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
+/** Ends with the position of the next page, or "" after the last one. */
 const READ = `${HEAD}
-local texts, bytes, at = {}, 0, position
-if not isLost and digest ~= tonumber(ARGV[1]) then
-  local found = redis.call('ZRANGEBYSCORE', KEYS[2], '(' .. ARGV[2], '+inf', 'WITHSCORES', 'LIMIT', 0, 500)
+local texts, bytes, rest = {}, 0, ''
+if digest ~= tonumber(ARGV[1]) then
+  local found = redis.call('ZRANGEBYSCORE', KEYS[2], '(' .. ARGV[2], '(+inf', 'WITHSCORES', 'LIMIT', 0, 500)
   for i = 1, #found, 2 do
     texts[#texts + 1], bytes = found[i], bytes + #found[i]
     if bytes >= ${PAGE_BYTES} or #texts == 500 then
-      at = tonumber(found[i + 1])
+      rest = found[i + 1]
       break
     end
   end
 end
-return { string.format('%.0f', digest), head[4], head[5], at, position, texts }`;
+return { string.format('%.0f', digest), head[4], head[5], position, texts, rest }`;
+
+const DISCARD = `${HEAD}
+if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
+return 1`;
 
 /** Arguments: the expected digest or "", the rest of the head, the number of changes to add, and the entries. */
 const WRITE = `${HEAD}
@@ -59,7 +75,10 @@ if ARGV[1] ~= '' then
   if digest ~= tonumber(ARGV[1]) then return 0 end
   head[4], head[5] = ARGV[2], ARGV[3] > head[5] and ARGV[3] or head[5]
 end
-if isLost then redis.call('DEL', KEYS[2]) end
+if isLost then
+  redis.call('DEL', KEYS[2])
+  digest = 0
+end
 for i = 5, #ARGV, 2 do
   if i < 5 + 2 * ARGV[4] then
     position = position + 1
@@ -70,10 +89,10 @@ for i = 5, #ARGV, 2 do
   digest = digest % ${DIGEST_RANGE}
 end
 head[1], head[2], head[3] = string.format('%.0f', digest), position, redis.call('ZCARD', KEYS[2])
-redis.call('SET', KEYS[1], cjson.encode(head))
+redis.call('SET', KEYS[1], table.concat(head, '|'))
 return 1`;
 
-const HEARTBEAT = `
+const HEARTBEAT = `${COUNT}
 local now = redis.call('TIME')[1] * 1000
 redis.call('ZADD', KEYS[1], now, ARGV[1])
 redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
@@ -81,7 +100,7 @@ redis.call('PEXPIRE', KEYS[1], ARGV[2])
 return redis.call('ZRANGE', KEYS[1], 0, -1)`;
 
 /** The ClaimLog, as a sorted set. The position of an entry is its time in microseconds. */
-const CLAIMS = `
+const CLAIMS = `${COUNT}
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
 local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2] or 0)
@@ -137,9 +156,9 @@ export class ThroughRedis implements Cluster, LogReplica {
   next(): undefined {}
 
   async read(known: number, after: number): Promise<LogPage> {
-    const [[watched], [digest, secret, compactedAt, position, last, texts]] = await Promise.all([
+    const [[watched], [digest, secret, compactedAt, position, texts, rest]] = await Promise.all([
       this.#get("watched"),
-      this.#onLog<[string, string, string, number, number, string[]]>(READ, [known, after]),
+      this.#onLog<[string, string, string, number, string[], string]>(READ, [known, after]),
     ]);
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
@@ -148,8 +167,8 @@ export class ThroughRedis implements Cluster, LogReplica {
       secret,
       compactedAt,
       texts,
-      position,
-      isLast: position === last,
+      position: Number(rest || position),
+      isLast: rest === "",
     };
   }
 
@@ -158,6 +177,10 @@ export class ThroughRedis implements Cluster, LogReplica {
     const entries = [...added, ...removed].flat();
     const args = [digest, secret, compactedAt, added.length, ...entries];
     return (await this.#onLog(WRITE, args)) === 1;
+  }
+
+  async discard(digest: number): Promise<void> {
+    await this.#onLog(DISCARD, [digest]);
   }
 
   /** Runs a script on the two keys of the log. */

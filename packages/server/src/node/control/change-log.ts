@@ -190,13 +190,18 @@ export function entryOf(change: Change): LogEntry {
 
 /** @throws Error if the text is no change. Its message has no part of the text, which may be personal. */
 export function parseChange(text: string): Change {
+  const change = tryParseChange(text);
+  if (change === undefined) throw new Error(DAMAGED);
+  return change;
+}
+
+export function tryParseChange(text: string): Change | undefined {
   try {
     const change = JSON.parse(text) as Change;
-    if (isChange(change)) return change;
+    return isChange(change) ? change : undefined;
   } catch {
-    // The same error as below.
+    return undefined;
   }
-  throw new Error(DAMAGED);
 }
 
 export const DAMAGED = "the log of changes is damaged, or from a newer version";

@@ -2,7 +2,8 @@
 // or that of a peer. Every new change is stored there first.
 //
 // A sync reads only the changes after the last position. If the digests still differ, for example after a restart of
-// Redis, the node compares all changes, and writes back those that the other copy lacks.
+// Redis, the node compares all changes, and writes back those that the other copy lacks. A damaged copy in Redis counts
+// as lost: the node keeps the changes that it can read, and deletes the copy.
 
 import { messageOf } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
@@ -22,7 +23,7 @@ import {
   PAGE_BYTES,
   POLL_MS,
 } from "../cluster/cluster.ts";
-import { type Change, ChangeLog, entryOf, parseChange, sizeOf, weightOf } from "./change-log.ts";
+import { type Change, ChangeLog, entryOf, parseChange, sizeOf, tryParseChange, weightOf } from "./change-log.ts";
 import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
 
 export interface SharedLogOptions extends OwnCopyOptions {
@@ -43,6 +44,8 @@ const PATIENCE_MS = 5_000;
 const MAX_ATTEMPTS = 50;
 /** More copies than there are peers. */
 const MAX_CURSORS = 4_096;
+/** Time for the other nodes to notice a lost log, and to write their changes back. */
+export const WRITE_BACK_MS = 8 * POLL_MS;
 /** No copy has this digest, so each sends all its changes. */
 const NO_DIGEST = -1;
 
@@ -51,6 +54,7 @@ export class SharedLog implements LogReplica {
   readonly log: ChangeLog;
   #cluster: Cluster | undefined;
   #syncedAtMs: number;
+  #hasDiscarded = false;
   #stops: (() => void)[] = [];
   /** The size of the log at which its history may have outgrown its bound. */
   #compactAtBytes = 0;
@@ -93,6 +97,14 @@ export class SharedLog implements LogReplica {
   async catchUp(): Promise<void> {
     await this.#followPrimary();
     await this.#repair();
+  }
+
+  /** Like catchUp(), for the start. Other nodes may have the changes that a damaged copy lacked, so it waits for them. */
+  async catchUpFirst(): Promise<void> {
+    await this.catchUp();
+    if (!this.#hasDiscarded) return;
+    await new Promise<void>((resolve) => this.#options.timers.after(WRITE_BACK_MS, resolve));
+    await this.catchUp();
   }
 
   /** Resolves when the file is written. */
@@ -192,13 +204,15 @@ export class SharedLog implements LogReplica {
     replica: LogReplica,
     known: number,
     after: number,
-    visit?: (change: Change) => void,
+    visit?: (changes: readonly Change[], page: LogPage) => void,
   ): Promise<LogPage> {
+    const parse = replica.discard ? tryParseChange : parseChange;
     let page = await replica.read(known, after);
     for (;;) {
-      const changes = await this.#run(mapSteps(page.texts, parseChange));
+      const parsed = await this.#run(mapSteps(page.texts, parse));
+      const changes = parsed.filter((one) => one !== undefined);
       await this.#own.add(changes);
-      if (visit !== undefined) changes.forEach(visit);
+      visit?.(changes, page);
       if (page.isLast) break;
       page = await replica.read(known, page.position);
     }
@@ -207,16 +221,27 @@ export class SharedLog implements LogReplica {
   }
 
   /** Makes a copy and this one equal. It costs time for all changes. Returns the last page of the copy. */
-  async #compare(replica: LogReplica): Promise<LogPage> {
+  async #compare(replica: LogReplica, isAgain = false): Promise<LogPage> {
     const { log } = this;
     const theirIds = new Set<string>();
     const onlyTheirs: Change[] = [];
     let digest = 0;
-    const page = await this.#pull(replica, NO_DIGEST, 0, (change) => {
-      theirIds.add(change.id);
-      digest = (digest + weightOf(change)) % DIGEST_RANGE;
-      if (log.find(change.id) === undefined) onlyTheirs.push(change);
+    const stated = new Set<number>();
+    const page = await this.#pull(replica, NO_DIGEST, 0, (changes, one) => {
+      stated.add(one.digest);
+      for (const change of changes) {
+        theirIds.add(change.id);
+        digest = (digest + weightOf(change)) % DIGEST_RANGE;
+        if (log.find(change.id) === undefined) onlyTheirs.push(change);
+      }
     });
+    // The copy has not changed meanwhile, and still its changes do not add up to its digest.
+    if (digest !== page.digest && stated.size === 1 && replica.discard !== undefined && !isAgain) {
+      await replica.discard(page.digest);
+      this.#hasDiscarded = true;
+      this.#options.problems.recur("lost", "", LOST);
+      return this.#compare(replica, true);
+    }
     // The copy was compacted or replaced meanwhile. The next attempt starts again.
     if (digest !== page.digest) return page;
     // A change that one side lacks was deleted if it is older than that side's compaction. Otherwise it is missing.
@@ -265,7 +290,7 @@ export class SharedLog implements LogReplica {
 }
 
 const LOST =
-  "Redis has lost the log of changes; this node writes its blocks and overrides back. " +
+  "Redis has lost the log of changes, or it was damaged; this node writes its blocks and overrides back. " +
   "Check that Redis has persistence and maxmemory-policy noeviction, or set changes.file";
 const UNCERTAIN = "The change may not be stored; look at the list of changes before you repeat it";
 

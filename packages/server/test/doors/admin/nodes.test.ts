@@ -13,6 +13,7 @@ import {
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { DEADLINE_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import { WRITE_BACK_MS } from "../../../src/node/control/shared-log.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode, temporaryDirectory } from "./support.ts";
@@ -177,4 +178,27 @@ test("if Redis evicts the log or its digest, a node writes it back and reports i
   }
   const restarted = await startNode(context, { policies, store: redis.url });
   for (const key of keys) assert.ok(await isBlocked(restarted, key));
+});
+
+test("a new node that finds a damaged change is not ready without it", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const old = await startNode(context, { policies, store: redis.url });
+  await old.override({ key: "a", blocked: true });
+  const log = "tidegate:{admin}:log";
+  await redis.client.multi().del(log).zadd(log, 1, "text").exec();
+  await redis.client.set("tidegate:{admin}:nodes", "text");
+  // The wait ends when the old node has written the change back, however busy the machine is.
+  const after: Timers["after"] = (ms, work) => {
+    if (ms !== WRITE_BACK_MS) return systemTimers.after(ms, work);
+    eventually(async () => assert.equal(await redis.client.zcard(log), 1)).then(work, work);
+    return () => undefined;
+  };
+  const ports = { timers: { ...systemTimers, after } };
+  const fresh = await startNode(context, { policies, store: redis.url }, ports);
+  assert.equal((await fresh.check("a")).allowed, false);
+  assert.match(JSON.stringify(fresh.log.lines), /"warn".*or it was damaged/);
+  await eventually(async () => assert.equal((await fresh.status()).nodes.length, 2));
 });

@@ -242,6 +242,56 @@ test("nodes lose no change if Redis loses its head, its changes or both", async 
   await fc.assert(keeps, { numRuns: sized(100) + 1, examples: [[compactsAtOnce]] });
 });
 
+const [HEAD, LOG] = ["t:{admin}:head", "t:{admin}:log"];
+/** Replaces the second change. */
+const entry = (text: string, score = "2") => [
+  ["ZREMRANGEBYSCORE", LOG, "2", "2"],
+  ["ZADD", LOG, score, text],
+];
+/** The commands that cause a damage, and the keys that Redis alone still knows as blocked after it. */
+const DAMAGES: Record<string, [commands: string[][], left: string]> = {
+  "a text as the log": [[["SET", LOG, "text"]], ""],
+  "a text as the head": [[["SET", HEAD, "text"]], "abc"],
+  "JSON as the head": [[["SET", HEAD, '[1,2,3,{},"z"]']], "abc"],
+  "a head with another digest": [[["SET", HEAD, "7|3|3|s|"]], "abc"],
+  "a list as the head": [
+    [
+      ["DEL", HEAD],
+      ["RPUSH", HEAD, "text"],
+    ],
+    "abc",
+  ],
+  "no head": [[["DEL", HEAD]], "abc"],
+  "a text as a change": [entry("text"), "ac"],
+  "JSON as a change": [entry("null"), "ac"],
+  "a change at no position": [entry("text", "inf"), "ac"],
+  "a missing change": [entry("").slice(0, 1), "ac"],
+  "a further entry": [[["ZADD", LOG, "-1.5", "text"]], "abc"],
+};
+
+test("a damaged log counts as lost, and keeps the changes that can be read", async (context) => {
+  const { send, open } = await createNodes(context);
+  const blockedOn = ({ blocked }: ReturnType<typeof open>) => [...blocked].sort().join("");
+  for (const [name, [commands, left]] of Object.entries(DAMAGES)) {
+    for (const isFirst of ["the new node", "the old node"]) {
+      await send("FLUSHALL");
+      const [old, fresh] = [open(), open()];
+      await old.update(edit("abc"));
+      for (const command of commands) await send(...command);
+      if (isFirst === "the new node") {
+        await fresh.catchUp();
+        assert.equal(blockedOn(fresh), left, name);
+      }
+      await old.update(edit("d"));
+      await fresh.update(edit("e"));
+      const all = [old, fresh, open()];
+      for (const log of [...all, ...all]) await log.catchUp();
+      assert.deepEqual(all.map(blockedOn), ["abcde", "abcde", "abcde"], `${name}, ${isFirst}`);
+      assert.equal(await send("ZCARD", LOG), 5, name);
+    }
+  }
+});
+
 test("among thousands of changes, a node reads only the new one", async (context) => {
   const { open, reads } = await createNodes(context);
   const [writer, reader] = [open(), open()];
