@@ -21,6 +21,8 @@ export interface LogPage extends LogHead {
   /** The start of the next page. Positions may shift; the digest then shows that changes were skipped. */
   readonly position: number;
   readonly isLast: boolean;
+  /** The date of the copy's machine, in milliseconds since the epoch. */
+  readonly dateMs: number;
 }
 
 /** A change: its part in the digest, and its JSON. */

@@ -63,7 +63,7 @@ if digest ~= tonumber(ARGV[1]) then
     end
   end
 end
-return { string.format('%.0f', digest), head[4], head[5], position, texts, rest }`;
+return { string.format('%.0f', digest), head[4], head[5], redis.call('TIME')[1], position, texts, rest }`;
 
 const DISCARD = `${HEAD}
 if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
@@ -156,10 +156,11 @@ export class ThroughRedis implements Cluster, LogReplica {
   next(): undefined {}
 
   async read(known: number, after: number): Promise<LogPage> {
-    const [[watched], [digest, secret, compactedAt, position, texts, rest]] = await Promise.all([
+    const [[watched], reply] = await Promise.all([
       this.#get("watched"),
-      this.#onLog<[string, string, string, number, string[], string]>(READ, [known, after]),
+      this.#onLog<[string, string, string, string, number, string[], string]>(READ, [known, after]),
     ]);
+    const [digest, secret, compactedAt, seconds, position, texts, rest] = reply;
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
     return {
@@ -169,6 +170,7 @@ export class ThroughRedis implements Cluster, LogReplica {
       texts,
       position: Number(rest || position),
       isLast: rest === "",
+      dateMs: 1_000 * Number(seconds),
     };
   }
 

@@ -140,7 +140,7 @@ export class ChangeLog {
   }
 
   /** Returns the changes after a position, or none if the digest is `known`. */
-  read(known: number, after: number): LogPage {
+  read(known: number, after: number): Omit<LogPage, "dateMs"> {
     const { digest, secret, compactedAt, changes } = this;
     const texts: string[] = [];
     let position = known === digest ? changes.length : Math.min(after, changes.length);

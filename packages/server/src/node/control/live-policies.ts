@@ -43,6 +43,8 @@ export interface PolicySet {
 }
 
 const MAX_PROBLEMS = 20;
+/** A smaller step of the date is not worth building all policies again. */
+const STEP_BACK_MS = 1_000;
 
 export class LivePolicies {
   readonly byName = new Map<string, LivePolicy>();
@@ -54,6 +56,8 @@ export class LivePolicies {
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
   #isStopped = false;
+  /** The latest date by which overrides may have ended. */
+  #latestMs = 0;
   readonly #builds = new Map<string, PolicyBuild>();
   readonly #context: BuildContext;
   readonly #options: LivePoliciesOptions;
@@ -65,7 +69,11 @@ export class LivePolicies {
     this.#rules = rules;
     this.#context = {
       log: options.log,
-      nowMs: () => toMs(options.timers.timestamp()),
+      nowMs: () => {
+        const nowMs = toMs(options.timers.timestamp());
+        this.#latestMs = Math.max(this.#latestMs, nowMs);
+        return nowMs;
+      },
       compile: (name, definition, change) => this.#compile(name, definition, change),
     };
   }
@@ -100,6 +108,12 @@ export class LivePolicies {
 
   /** Removes overrides that have ended, so that an override of the file for the same key applies again. */
   expire(): void {
+    const nowMs = this.#context.nowMs();
+    // The date was set back, so overrides that had ended may be in force again.
+    if (nowMs < this.#latestMs - STEP_BACK_MS) {
+      this.#latestMs = nowMs;
+      this.apply(Array.from(this.#builds.keys(), (policy) => ({ kind: "policy", policy })));
+    }
     if (this.#dueBuilds().length > 0) this.#run(this.#expire());
   }
 

@@ -31,7 +31,10 @@ export class OwnCopy {
 
   /** See LogReplica.read(). */
   read(known: number, after: number): Promise<LogPage> {
-    return this.#queue(async () => this.#log.read(known, after));
+    return this.#queue(async () => ({
+      ...this.#log.read(known, after),
+      dateMs: toMs(this.#options.timers.timestamp()),
+    }));
   }
 
   /** See LogReplica.write(). New changes reach the file first, so that a failure changes nothing. */

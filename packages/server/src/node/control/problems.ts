@@ -13,6 +13,7 @@ export const TOPICS = [
   "changes",
   "sync",
   "lost",
+  "clock",
   "save",
   "quota",
   "denials",

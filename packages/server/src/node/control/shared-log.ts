@@ -40,6 +40,8 @@ const GRACE_POLLS = 30_000 / POLL_MS;
 const ANTI_ENTROPY_MS = 1_000;
 /** Shorter failures are no problem: a peer restarts, or Redis fails over. */
 const PATIENCE_MS = 5_000;
+/** Dates that differ by more are reported. */
+const MAX_SKEW_MS = 5_000;
 /** An attempt fails only if that of another node succeeds. */
 const MAX_ATTEMPTS = 50;
 /** More copies than there are peers. */
@@ -183,7 +185,9 @@ export class SharedLog implements LogReplica {
   async #sync(replica: LogReplica, isPrimary: boolean): Promise<void> {
     const { log } = this;
     const before = this.#cursors.get(replica.name);
+    const askedAtMs = this.#options.timers.now();
     let page = await this.#pull(replica, log.digest, before?.position ?? 0);
+    this.#compareDates(replica, page, askedAtMs);
     const isWiped = page.secret === "" && log.changes.length > 0;
     if (isWiped) this.#options.problems.recur("lost", "", LOST);
     const digests = `${log.digest} ${page.digest}`;
@@ -194,6 +198,19 @@ export class SharedLog implements LogReplica {
     this.#cursors.set(replica.name, { position: page.position, digests });
     if (page.secret !== log.secret || page.compactedAt !== log.compactedAt)
       await replica.write({ head: this.#head(), added: [], removed: [] });
+  }
+
+  /** Each node ends blocks and overrides by its own date. So a wrong one must not go unnoticed. */
+  #compareDates({ name }: LogReplica, { dateMs }: LogPage, askedAtMs: number): void {
+    const { timers, problems } = this.#options;
+    const aheadMs = toMs(timers.timestamp()) - dateMs;
+    // The answer may be as old as the request.
+    if (Math.abs(aheadMs) <= MAX_SKEW_MS + timers.now() - askedAtMs) return;
+    const seconds = `${Math.round(Math.abs(aheadMs) / 1_000)} s`;
+    const problem =
+      `the date of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}, so blocks and ` +
+      `overrides end ${seconds} ${aheadMs > 0 ? "earlier" : "later"} here; correct the wrong clock, for example by NTP`;
+    problems.recur("clock", "", problem);
   }
 
   /**

@@ -1,0 +1,65 @@
+// Trap 15: a node whose date is wrong ends blocks at the wrong time. It reports that, and recovers.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { systemTimers } from "../../../src/base/timers.ts";
+import { startNode } from "../../doors/admin/support.ts";
+import { PATIENT_POLICIES as policies } from "../../service-support.ts";
+import { gossipWith } from "../peers/support.ts";
+
+extendDeadlines();
+
+const HOUR_MS = 3_600_000;
+
+/** Returns the ports of a service whose date is ahead by `date.aheadMs`. */
+function portsWith(date: { aheadMs: number }) {
+  const timestamp = (agoMs = 0) => systemTimers.timestamp(agoMs - date.aheadMs);
+  const clock = { now: () => 1_000 * (Date.now() + date.aheadMs) };
+  return { timers: { ...systemTimers, timestamp }, clock };
+}
+
+const linesOf = ({ log }: Awaited<ReturnType<typeof startNode>>) =>
+  log.lines.flatMap(({ message }) => (message.startsWith("the date") ? message : []));
+
+test("a node reports a date that differs from that of Redis, once", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const start = (aheadMs: number) =>
+    startNode(context, { policies, store: redis.url }, portsWith({ aheadMs }));
+  const [right, ahead, behind] = await Promise.all([0, 2 * HOUR_MS, -2 * HOUR_MS].map(start));
+  await eventually(() => {
+    assert.match(linesOf(ahead!).join(), /^the date .* 7\d{3} s ahead of that of Redis.* earlier/);
+    assert.match(linesOf(behind!).join(), /^the date .* 7\d{3} s behind that of Redis.* later/);
+  });
+  assert.deepEqual([linesOf(right!).length, linesOf(ahead!).length], [0, 1]);
+});
+
+test("peers report dates that differ", async (context) => {
+  const settingsOf = (members: string[]) =>
+    ({ policies, coordination: "gossip", ...gossipWith({ members }) }) as const;
+  const right = await startNode(context, settingsOf([]));
+  const members = [`127.0.0.1:${right.service.addresses.peers?.port}`];
+  const ahead = await startNode(context, settingsOf(members), portsWith({ aheadMs: HOUR_MS }));
+  await eventually(() => {
+    assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/);
+    assert.match(linesOf(right).join(), /behind that of 127.0.0.1:/);
+  });
+});
+
+test("blocks that a wrong date has ended apply again once it is right", async (context) => {
+  const date = { aheadMs: 0 };
+  const overrides = [{ key: "file", blocked: true, until: Date.now() + HOUR_MS }] as const;
+  const settings = { policies: { api: { ...policies.api!, overrides } } };
+  const node = await startNode(context, settings, portsWith(date));
+  await node.override({ key: "change", blocked: true, for: "1h" });
+  date.aheadMs = 2 * HOUR_MS;
+  await eventually(async () => assert.equal((await node.policies())[0]!.overrideCount, 0));
+  date.aheadMs = 0;
+  for (const key of ["file", "change"])
+    await eventually(async () => assert.equal((await node.check(key, 0)).limitName, "blocked"));
+});
