@@ -107,7 +107,7 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     const node = { name: "node", report: async () => "" };
     const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
     context.after(() => redis.close());
-    const head = { digest: 0, secret: "s", compactedAt: "" };
+    const head = { digest: 0, secret: "s", compactedAt: "", lastAt: "2027-01-31T12:00:00.000Z" };
     assert.equal(await redis.write({ head, added: [[7, "change"]], removed: [] }), true);
     const page = { ...head, digest: 7, position: 1, isLast: true };
     const { dateMs, ...read } = await redis.read(0, 0);

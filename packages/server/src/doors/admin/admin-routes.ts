@@ -37,7 +37,7 @@ import {
   serviceStatus,
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
-import { editsOf } from "./batch-edits.ts";
+import { editsOf, repeatable } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
 import { getHistory, historyQuery, readTime } from "./history-route.ts";
@@ -256,20 +256,21 @@ async function changeOverrides(
   lists: FieldsOf<typeof batchRequest>,
 ): Promise<BatchResult> {
   const policy = requireRight(call, call.name);
-  const { changes, policies } = call.node.control;
+  const { changes, policies, batches } = call.node.control;
+  const batch = { policy, ...lists, ...call.by };
+  let [at, seen] = ["", 0];
   let conflicts: BatchResult["conflicts"][number][] = [];
   const stored = await changes.update(function* (log) {
     // The overrides of a removed policy can still be removed.
     if (lists.set?.length || ![...log.policies()].includes(policy)) findPolicy(call, policy);
     conflicts = [];
-    const edits = yield* editsOf(
-      { policy, ...lists, ...call.by },
-      { log, policies },
-      nowOf(call),
-      conflicts,
-    );
+    [at, seen] = [log.nextTime(nowOf(call)), log.changes.length];
+    const edits = yield* editsOf(batch, { log, policies }, nowOf(call), conflicts);
     return yield* changesOf(log, edits, policies, nowOf(call));
   });
+  batches.add({ at, ...repeatable(batch, policies) });
+  // A peer may have sent changes meanwhile.
+  batches.arrived(changes.log.changes.slice(seen));
   return { revision: policies.revision, changed: stored.length, conflicts };
 }
 

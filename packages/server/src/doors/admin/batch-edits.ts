@@ -9,6 +9,7 @@ import type { Change, ChangeLog } from "../../node/control/change-log.ts";
 import { defineOverride, isPlanOnly, untilOf } from "../../node/control/definitions.ts";
 import { type Authorship, type Edit, subjectOf } from "../../node/control/edits.ts";
 import type { LivePolicies } from "../../node/control/live-policies.ts";
+import type { RecentBatch } from "../../node/control/recent-batches.ts";
 import type { BatchResult, OverrideDefinition } from "../../node/resources.ts";
 import { readBody } from "./read-edits.ts";
 
@@ -71,6 +72,17 @@ export function* editsOf(
       keep(`${sayOrigin(undefined)}, and stays until you edit the file`);
   }
   return edits;
+}
+
+/** Returns a batch in a form that takes little memory. Without its revision, it replaces no override of others. */
+export function repeatable(batch: Batch, policies: LivePolicies): Omit<RecentBatch, "at"> {
+  const json = new TextEncoder().encode(JSON.stringify({ ...batch, revision: undefined }));
+  return {
+    // With the objects around it.
+    bytes: json.length + 1_000,
+    editsOf: (log, nowMs) =>
+      editsOf(JSON.parse(new TextDecoder().decode(json)), { log, policies }, nowMs, []),
+  };
 }
 
 /** A block is nobody's own. */

@@ -13,6 +13,7 @@ export interface LogHead {
   readonly digest: number;
   readonly secret: string;
   readonly compactedAt: string;
+  readonly lastAt: string;
 }
 
 export interface LogPage extends LogHead {

@@ -39,15 +39,15 @@ end`;
 
 /**
  * The log is a head, and a sorted set of changes by position. The head has the digest, the last position, the count,
- * the secret and `compactedAt`. Both are read by a script, so that a proxy finds them on one server.
+ * the secret, `compactedAt` and `lastAt`. Both are read by a script, so that a proxy finds them on one server.
  *
  * If either is evicted or damaged, the log is lost. Its remaining changes can still be read, but do not fit its digest.
  */
 const HEAD = `${COUNT}
 local text = redis.call('MGET', KEYS[1])[1] or ''
-local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)$') }
+local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)|([%d:.TZ-]*)$') }
 local isLost = tonumber(head[3] or -1) ~= count
-if isLost then head = { count, 0, 0, '', '' } end
+if isLost then head = { count, 0, 0, '', '', '' } end
 local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
 /** Ends with the position of the next page, or "" after the last one. */
@@ -63,7 +63,7 @@ if digest ~= tonumber(ARGV[1]) then
     end
   end
 end
-return { string.format('%.0f', digest), head[4], head[5], redis.call('TIME')[1], position, texts, rest }`;
+return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME')[1], position, texts, rest }`;
 
 const DISCARD = `${HEAD}
 if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
@@ -74,13 +74,14 @@ const WRITE = `${HEAD}
 if ARGV[1] ~= '' then
   if digest ~= tonumber(ARGV[1]) then return 0 end
   head[4], head[5] = ARGV[2], ARGV[3] > head[5] and ARGV[3] or head[5]
+  if ARGV[4] > head[6] then head[6] = ARGV[4] end
 end
 if isLost then
   redis.call('DEL', KEYS[2])
   digest = 0
 end
-for i = 5, #ARGV, 2 do
-  if i < 5 + 2 * ARGV[4] then
+for i = 6, #ARGV, 2 do
+  if i < 6 + 2 * ARGV[5] then
     position = position + 1
     digest = digest + ARGV[i] * redis.call('ZADD', KEYS[2], 'NX', position, ARGV[i + 1])
   else
@@ -158,15 +159,19 @@ export class ThroughRedis implements Cluster, LogReplica {
   async read(known: number, after: number): Promise<LogPage> {
     const [[watched], reply] = await Promise.all([
       this.#get("watched"),
-      this.#onLog<[string, string, string, string, number, string[], string]>(READ, [known, after]),
+      this.#onLog<[string, string, string, string, string, number, string[], string]>(READ, [
+        known,
+        after,
+      ]),
     ]);
-    const [digest, secret, compactedAt, seconds, position, texts, rest] = reply;
+    const [digest, secret, compactedAt, lastAt, seconds, position, texts, rest] = reply;
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
     return {
       digest: Number(digest),
       secret,
       compactedAt,
+      lastAt,
       texts,
       position: Number(rest || position),
       isLast: rest === "",
@@ -175,9 +180,9 @@ export class ThroughRedis implements Cluster, LogReplica {
   }
 
   async write({ head, added, removed }: LogWrite): Promise<boolean> {
-    const { digest = "", secret = "", compactedAt = "" } = head ?? {};
+    const { digest = "", secret = "", compactedAt = "", lastAt = "" } = head ?? {};
     const entries = [...added, ...removed].flat();
-    const args = [digest, secret, compactedAt, added.length, ...entries];
+    const args = [digest, secret, compactedAt, lastAt, added.length, ...entries];
     return (await this.#onLog(WRITE, args)) === 1;
   }
 

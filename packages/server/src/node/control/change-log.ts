@@ -34,7 +34,8 @@ export class ChangeLog {
   bytes = 0;
   /** In the order of their arrival. */
   changes: Change[] = [];
-  #lastAt = "";
+  /** The time of the last change, or of the last update that found nothing to change. */
+  lastAt = "";
   readonly #byId = new LargeMap<Change>();
   /** By policy, and by the name of the target. */
   readonly #latest = new Map<string, LargeMap<Change>>();
@@ -76,7 +77,7 @@ export class ChangeLog {
 
   /** Returns a time after that of all changes, even if the clock of this node is behind. */
   nextTime(nowMs: number): string {
-    const last = this.#lastAt > this.compactedAt ? this.#lastAt : this.compactedAt;
+    const last = this.lastAt > this.compactedAt ? this.lastAt : this.compactedAt;
     return toIso(Math.max(nowMs, toMs(last || 0) + 1));
   }
 
@@ -92,7 +93,7 @@ export class ChangeLog {
     this.#byId.set(change.id, change);
     this.changes.push(change);
     this.revision = Math.max(this.revision, change.revision);
-    if (at > this.#lastAt) this.#lastAt = at;
+    if (at > this.lastAt) this.lastAt = at;
     if (replaces !== undefined) this.#replaced.set(replaces, at);
     this.#index(change);
   }
@@ -141,14 +142,15 @@ export class ChangeLog {
 
   /** Returns the changes after a position, or none if the digest is `known`. */
   read(known: number, after: number): Omit<LogPage, "dateMs"> {
-    const { digest, secret, compactedAt, changes } = this;
+    const { digest, secret, compactedAt, lastAt, changes } = this;
     const texts: string[] = [];
     let position = known === digest ? changes.length : Math.min(after, changes.length);
     for (let bytes = 0; position < changes.length && bytes < PAGE_BYTES; position += 1) {
       texts.push(JSON.stringify(changes[position]));
       bytes += texts.at(-1)!.length;
     }
-    return { digest, secret, compactedAt, texts, position, isLast: position === changes.length };
+    const isLast = position === changes.length;
+    return { digest, secret, compactedAt, lastAt, texts, position, isLast };
   }
 
   #count(change: Change, sign: 1 | -1): void {

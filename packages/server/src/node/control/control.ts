@@ -1,5 +1,7 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
+import { toMs } from "../../base/dates.ts";
+import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Metric } from "../../telemetry/exposition.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
@@ -9,11 +11,13 @@ import type { Change } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 import { Problems, TOPICS } from "./problems.ts";
+import { RecentBatches } from "./recent-batches.ts";
 import { SharedLog } from "./shared-log.ts";
 
 export interface Control {
   readonly policies: LivePolicies;
   readonly changes: SharedLog;
+  readonly batches: RecentBatches;
   readonly problems: Problems;
   stop(): Promise<void>;
 }
@@ -32,9 +36,11 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   const path = configuration.changes?.file;
   const file = path === undefined ? undefined : new ChangeFile(path);
   const problems = new Problems(logger, timers);
+  const batches = new RecentBatches();
   let isStopped = false;
   const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
     if (isStopped) return;
+    batches.arrived(added);
     await policies.apply([...added, ...dropped]);
     report(options, policies, added);
   };
@@ -45,13 +51,18 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
     logger.info({ file: path, revision: policies.revision }, "applied the saved changes of limits");
+  const repeatBatches = withoutOverlap(() =>
+    batches.repeat(changes, policies, toMs(timers.timestamp())),
+  );
   const stopExpiry = timers.every(POLL_MS, () => {
+    repeatBatches();
     policies.expire();
     problems.expire();
   });
   return {
     policies,
     changes,
+    batches,
     problems,
     stop() {
       isStopped = true;

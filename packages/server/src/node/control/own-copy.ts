@@ -100,10 +100,11 @@ export class OwnCopy {
     if (dropped.length > 0) await this.#options.changed([], dropped);
   }
 
-  async #adopt({ secret, compactedAt }: LogHead): Promise<void> {
+  async #adopt({ secret, compactedAt, lastAt }: LogHead): Promise<void> {
     const log = this.#log;
     // A secret starts with its time, and the oldest one wins.
     if (secret !== "" && secret < log.secret) log.secret = secret;
+    if (lastAt > log.lastAt && toMs(lastAt) > 0) log.lastAt = lastAt;
     if (compactedAt <= log.compactedAt) return;
     log.compactedAt = compactedAt;
     const ms = toMs(compactedAt);

@@ -23,7 +23,15 @@ import {
   PAGE_BYTES,
   POLL_MS,
 } from "../cluster/cluster.ts";
-import { type Change, ChangeLog, entryOf, parseChange, sizeOf, tryParseChange, weightOf } from "./change-log.ts";
+import {
+  type Change,
+  ChangeLog,
+  entryOf,
+  parseChange,
+  sizeOf,
+  tryParseChange,
+  weightOf,
+} from "./change-log.ts";
 import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
 
 export interface SharedLogOptions extends OwnCopyOptions {
@@ -101,7 +109,7 @@ export class SharedLog implements LogReplica {
     await this.#repair();
   }
 
-  /** Like catchUp(), for the start. Other nodes may have the changes that a damaged copy lacked, so it waits for them. */
+  /** Like catchUp(), for the start. After a damaged copy, it waits for the changes that other nodes write back. */
   async catchUpFirst(): Promise<void> {
     await this.catchUp();
     if (!this.#hasDiscarded) return;
@@ -127,15 +135,18 @@ export class SharedLog implements LogReplica {
         const primary = await this.#syncPrimary()
           .catch(() => this.#syncPrimary())
           .catch(refuse("Nothing was changed"));
-        const head = this.#head();
+        const seen = this.#head();
         const changes = await this.#run(changesOf(this.log));
-        if (changes.length === 0) return changes;
+        // An update without changes takes a time too, so that later changes follow it whatever their node's date is.
+        const lastAt = changes[0]?.at ?? this.log.nextTime(toMs(this.#options.timers.timestamp()));
+        const head = { ...seen, lastAt };
         const added = await this.#run(mapSteps(changes, entryOf));
-        const outcome = primary === this ? "Nothing was changed" : UNCERTAIN;
+        const outcome = primary === this || added.length === 0 ? "Nothing was changed" : UNCERTAIN;
         // The primary refuses the write if its head is no longer this one.
         const isStored = await primary.write({ head, added, removed: [] }).catch(refuse(outcome));
         if (!isStored) continue;
         await this.#own.add(changes);
+        await this.#own.adopt(head);
         await this.#own.save();
         return changes;
       }
@@ -297,8 +308,8 @@ export class SharedLog implements LogReplica {
   }
 
   #head(): LogHead {
-    const { digest, secret, compactedAt } = this.log;
-    return { digest, secret, compactedAt };
+    const { digest, secret, compactedAt, lastAt } = this.log;
+    return { digest, secret, compactedAt, lastAt };
   }
 
   #run<Result>(steps: Steps<Result>): Promise<Result> {

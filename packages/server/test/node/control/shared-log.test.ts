@@ -253,7 +253,7 @@ const DAMAGES: Record<string, [commands: string[][], left: string]> = {
   "a text as the log": [[["SET", LOG, "text"]], ""],
   "a text as the head": [[["SET", HEAD, "text"]], "abc"],
   "JSON as the head": [[["SET", HEAD, '[1,2,3,{},"z"]']], "abc"],
-  "a head with another digest": [[["SET", HEAD, "7|3|3|s|"]], "abc"],
+  "a head with another digest": [[["SET", HEAD, "7|3|3|s||"]], "abc"],
   "a list as the head": [
     [
       ["DEL", HEAD],

@@ -1,0 +1,112 @@
+// Trap 47: a node finds keys right already, because Redis has lost a change that only another node has.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import { createConfiguration } from "../../../src/configuration.ts";
+import { api, keysOf, onPlan } from "../../doors/admin/many-support.ts";
+import { bucket, startNode } from "../../doors/admin/support.ts";
+
+extendDeadlines();
+
+const KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
+
+/** Starts nodes that poll Redis only in settle(). */
+async function start(context: TestContext, aheadMs = [0, 0]) {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const { policies } = await createConfiguration({ policies: { api } });
+  let [isPolling, ticks] = [false, 0];
+  const timersOf = (ms: number): Timers => ({
+    ...systemTimers,
+    timestamp: (agoMs = 0) => systemTimers.timestamp(agoMs - ms - ticks),
+    every: (ms, work) => systemTimers.every(ms, () => isPolling && work()),
+  });
+  const settings = { policies, store: redis.url };
+  const nodes = await Promise.all(
+    aheadMs.map((ms) => startNode(context, settings, { timers: timersOf(ms) })),
+  );
+  return {
+    nodes,
+    /** Sends a batch, and returns the number of its changes. No two get the same millisecond. */
+    async send(node: number, batch: object) {
+      ticks += 5;
+      return (await eventually(() => nodes[node]!.batch(batch))).changed;
+    },
+    /** Returns a function that puts the log in Redis back to its present state. */
+    async snapshot() {
+      const dumps = await Promise.all(KEYS.map((key) => redis.client.dumpBuffer(key)));
+      return async () => {
+        const restore = redis.client.multi().del(...KEYS);
+        for (const [index, dump] of dumps.entries())
+          if (dump) restore.restore(KEYS[index]!, 0, dump);
+        await restore.exec();
+      };
+    },
+    flush: () => redis.client.flushall(),
+    /** Waits until all nodes have at least these changes, and these overrides: by key, a plan or "limits". */
+    async settle(expected: Record<string, string>, changes = 0) {
+      isPolling = true;
+      await eventually(async () => {
+        for (const node of nodes) {
+          assert.ok((await node.call<{ total: number }>("GET", "/changes")).total >= changes);
+          const { overrides } = await node.overrides();
+          const found = overrides.map(({ key, override }) => [key, override.plan ?? "limits"]);
+          assert.deepEqual(Object.fromEntries(found), expected);
+        }
+      });
+      isPolling = false;
+    },
+  };
+}
+
+const all = (plan: string, keys: string[]) => Object.fromEntries(keys.map((key) => [key, plan]));
+
+describe("the later batch wins", { skip: withoutRedis, concurrency: true }, () => {
+  for (const loss of ["all its data", "only the last write"]) {
+    test(`if Redis loses ${loss}`, async (context) => {
+      const { send, snapshot, flush, settle } = await start(context);
+      const keys = keysOf(30);
+      await send(1, { set: onPlan("team", keys) });
+      const rollBack = await snapshot();
+      await send(0, { set: [...onPlan("pro", [...keys, "left", "other"])] });
+      await send(0, { set: [{ key: "c0", limits: bucket(3) }] });
+      await (loss === "all its data" ? flush() : rollBack());
+      assert.equal(await send(1, { set: onPlan("team", keys), remove: ["left"] }), 0);
+      await settle({ ...all("team", keys), other: "pro" }, 30 + 33 + 32);
+    });
+  }
+
+  test("also if it follows one from a node whose date is ahead", async (context) => {
+    const { send, settle } = await start(context, [0, 3_000]);
+    await send(0, { set: onPlan("team", ["a"]) });
+    assert.equal(await send(1, { set: onPlan("team", ["a"]) }), 0);
+    await send(0, { set: onPlan("pro", ["a"]) });
+    await settle({ a: "pro" });
+    // Node 1 would have repeated its batch by the time that it has this change.
+    await send(0, { set: onPlan("pro", ["b"]) });
+    await settle({ a: "pro", b: "pro" });
+  });
+
+  test("after random batches and losses on three nodes", async (context) => {
+    const { send, flush, settle } = await start(context, [0, 0, 0]);
+    const step = fc.record({
+      node: fc.nat(2),
+      plan: fc.constantFrom("pro", "team", ""),
+      keys: fc.subarray(keysOf(40), { minLength: 1 }),
+      isLost: fc.boolean(),
+    });
+    const expected: Record<string, string> = {};
+    for (const [index, { node, plan, keys, isLost }] of fc.sample(step, 40).entries()) {
+      await send(node, plan === "" ? { remove: keys } : { set: onPlan(plan, keys) });
+      Object.assign(expected, all(plan, keys));
+      if (isLost) await flush();
+      if (index % 10 === 9)
+        await settle(Object.fromEntries(Object.entries(expected).filter(([, one]) => one !== "")));
+    }
+  });
+});
