@@ -9,7 +9,7 @@
 # With the command /bin/ratelimit, it runs in the place of envoyproxy/ratelimit: docs/coming-from/envoy-ratelimit.md.
 #
 # For the dashboard, add -p 127.0.0.1:8082:8082 -e TIDEGATE_ADMIN_TOKEN, with a token in that variable. To keep its
-# changes without a Redis, add -v tidegate:/var/lib/tidegate.
+# counts and changes without a Redis, add -v tidegate:/var/lib/tidegate.
 
 FROM node:24-bookworm-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends binutils
@@ -25,7 +25,7 @@ LABEL org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/bin
 # All addresses, IPv4 and IPv6.
 ENV TIDEGATE_HOST=::
-ENV TIDEGATE_CHANGES_FILE=/var/lib/tidegate/changes.jsonl
+ENV TIDEGATE_DATA_DIRECTORY=/var/lib/tidegate
 VOLUME /var/lib/tidegate
 WORKDIR /etc/tidegate
 USER 65532:65532

@@ -35,7 +35,7 @@ x-tidegate: &tidegate
     # For commands: docker compose exec tidegate-1 tidegate explain api load:1
     TIDEGATE_TOKEN: *token
     # Valkey keeps the changes.
-    TIDEGATE_CHANGES_FILE: ""
+    TIDEGATE_DATA_DIRECTORY: ""
   volumes:
     # The directory: if an editor replaces a file, a mount of that file keeps the old one.
     - ./deploy/compose:/etc/tidegate:ro

@@ -136,7 +136,7 @@ spec:
         app.kubernetes.io/version: "0.1.0"
       annotations:
         # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
-        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: changes
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
         prometheus.io/port: "8082"
         prometheus.io/scheme: http
         prometheus.io/scrape: "true"
@@ -210,12 +210,12 @@ spec:
               memory: 512Mi
           volumeMounts:
             - { name: config, mountPath: /etc/tidegate, readOnly: true }
-            - { name: changes, mountPath: /var/lib/tidegate }
+            - { name: data, mountPath: /var/lib/tidegate }
       volumes:
         - name: config
           configMap: { name: tidegate }
-        - name: changes
-          emptyDir: { sizeLimit: 512Mi }
+        - name: data
+          emptyDir: { sizeLimit: 2Gi }
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

@@ -45,7 +45,7 @@ const ENTRY_POINTS = new Map(
     if (!(name in OPAQUE)) return [];
     const folder = join(root, directory);
     return Object.entries(exports)
-      .filter(([path, target]) => typeof target !== "string" && path !== "./internal")
+      .filter(([path, target]) => typeof target !== "string" && !path.startsWith("./internal"))
       .map(([path, target]) => [join(folder, target["@tidegate/source"]), name + path.slice(1)]);
   }),
 );

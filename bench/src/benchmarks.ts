@@ -20,6 +20,7 @@ import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
 import { quotaReportBenchmark } from "./quota/large-report.ts";
 import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
+import { savedCountsBenchmark } from "./saved-counts/benchmark.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { latencyBenchmark } from "./service/latency.ts";
 import { startBenchmark } from "./start/benchmark.ts";
@@ -53,4 +54,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   quotaBenchmark,
   quotaRestartBenchmark,
   quotaReportBenchmark,
+  savedCountsBenchmark,
 ];

@@ -25,7 +25,7 @@ counts:
   trialValkey: false
 
 # The tidegate.yaml that the pods serve. To use your file as it is: --set-file config=tidegate.yaml
-# Leave out store, expectedNodes, peers, host, ports, drain and changes: the chart takes care of them.
+# Leave out store, expectedNodes, peers, host, ports, drain, data.directory and changes: the chart takes care of them.
 # Running pods reload changes of policies, gates and access. Other changes start new pods.
 config: |
   policies:
@@ -48,8 +48,9 @@ access:
   # Name of a Secret whose key ca.crt is the authority of client certificates. Needs tlsSecret.
   clientCaSecret: ""
 
-changes:
-  # Without a Redis, overrides and blocks are lost if all pods are deleted at once, and the history with each pod.
+data:
+  # Without a Redis, overrides and blocks are lost if all pods are deleted at once. The history and the counts of local
+  # policies outlast a restart of the container, but are lost with each pod.
   # To keep them, name a PersistentVolumeClaim that all pods can write to (ReadWriteMany).
   volumeClaim: ""
 

@@ -16,7 +16,7 @@ import { openManualRedis, setRedisClock } from "./manual-redis.ts";
 import type { RedisServer } from "./redis-server.ts";
 
 /** An operation that runs on both sides. */
-type Ask = (side: Side) => Promise<unknown>;
+export type Ask = (side: Side) => Promise<unknown>;
 
 /** Runs histories, and returns the number of compared results. */
 export async function holdEqual(
@@ -66,7 +66,7 @@ async function compareHistory(server: RedisServer, history: History, clock: Manu
   return answers;
 }
 
-const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
+export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
 
 /** Loads all scripts into Redis. Calls could otherwise overtake one whose script is missing. */
 async function loadScripts(server: RedisServer, clock: ManualClock): Promise<void> {
@@ -86,7 +86,7 @@ function withoutSource(decision: Decision | undefined): object {
 }
 
 /** Returns a result without the fields in which the stores may differ. */
-async function answerOf(ask: Ask, side: Side): Promise<unknown> {
+export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
   try {
     const answer = await ask(side);
     if (answer === undefined) return undefined;
@@ -102,7 +102,7 @@ async function answerOf(ask: Ask, side: Side): Promise<unknown> {
 }
 
 /** Returns a look at each key that a step may have changed. */
-function looksAfter({ policy, cost }: Step): Ask[] {
+export function looksAfter({ policy, cost }: Step): Ask[] {
   return ["a", "b"].flatMap((key): Ask[] => [
     async ({ store, policies }) => store.decide(policies[policy]!, key, cost, false),
     async ({ store, other }) => store.decide(other, key, 1, false),
@@ -110,7 +110,7 @@ function looksAfter({ policy, cost }: Step): Ask[] {
 }
 
 /** Returns the operation of a step, and others of the same turn. */
-function asksOf(step: Step, index: number): Ask[] {
+export function asksOf(step: Step, index: number): Ask[] {
   const asks = [askOf(step, index)];
   // Sometimes a burst: several checks of two keys in one script call. Not with operations that take several turns.
   if (index % 4 === 0 && !["reset", "whole", "again"].includes(step.act)) {

@@ -54,6 +54,17 @@ export const LAYERS: readonly Layer[] = [
     packages: [],
   },
   {
+    files: ["stores/rows/"],
+    may: [
+      ...DOWN,
+      "runtime/",
+      "stores/memory/",
+      "stores/request-identity.ts",
+      "stores/part-answer.ts",
+    ],
+    packages: [],
+  },
+  {
     files: ["stores/redis/"],
     may: [
       ...DOWN,
@@ -201,6 +212,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
   const entryPoints = [
     "tidegate",
     "tidegate/gossip",
+    "tidegate/internal/saved-store",
     "tidegate-quota",
     "tidegate/redis",
     "tidegate-schema",

@@ -27,7 +27,7 @@ spec:
         # Pods reload policies and access. Other settings change this value, which starts new pods.
         checksum/settings: {{ list $fixed $counts.redisUrl (include "tidegate.tokenVariables" .) | toJson | sha256sum }}
         # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
-        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: changes
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
         {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8082" "prometheus.io/scheme" (lower $scheme) }}
         {{- with merge (dict) .Values.podAnnotations (ternary (dict) $scrape .Values.monitoring.serviceMonitor) }}
         {{- toYaml . | nindent 8 }}
@@ -131,7 +131,7 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: config, mountPath: /etc/tidegate, readOnly: true }
-            - { name: changes, mountPath: /var/lib/tidegate }
+            - { name: data, mountPath: /var/lib/tidegate }
             {{- if .Values.files }}
             - { name: files, mountPath: /mnt/tidegate, readOnly: true }
             {{- end }}
@@ -150,11 +150,11 @@ spec:
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
-        - name: changes
-          {{- with .Values.changes.volumeClaim }}
+        - name: data
+          {{- with .Values.data.volumeClaim }}
           persistentVolumeClaim: { claimName: {{ . }} }
           {{- else }}
-          emptyDir: { sizeLimit: 512Mi }
+          emptyDir: { sizeLimit: 2Gi }
           {{- end }}
         {{- with .Values.files }}
         - name: files

@@ -27,6 +27,9 @@
 {{- if and (include "tidegate.tokenVariables" .) (not .Values.access.tokenSecret) }}
 {{- fail "config has a tokenVariable: set access.tokenSecret to a Secret with a key of that name" }}
 {{- end }}
+{{- if ($config.data).directory }}
+{{- fail "config must not have data.directory: the chart takes care of it, see data.volumeClaim" }}
+{{- end }}
 {{- range list "store" "expectedNodes" "peers" "host" "ports" "drain" "changes" }}
 {{- if hasKey $config . }}
 {{- fail (printf "config must not have %s: the chart takes care of it%s" . (eq . "store" | ternary ", see counts" "")) }}

@@ -22,6 +22,7 @@ import { settingsOf, valueAt } from "./config/settings.ts";
 import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { changesSchema } from "./node/control/changes-settings.ts";
+import { dataSchema } from "./node/data-settings.ts";
 import { historyFeature } from "./node/history/history-settings.ts";
 import { peersFeature } from "./node/peers/peers-settings.ts";
 import { policyFeature } from "./node/policy-settings.ts";
@@ -48,6 +49,7 @@ export const configurationSchema = section(
     ...tlsFeature.schema,
     ...telemetrySchema,
     drain: optional(section({ timeout }, "{ timeout: 10s }"), { default: {} }),
+    ...dataSchema,
     ...changesSchema,
     ...historyFeature.schema,
   },

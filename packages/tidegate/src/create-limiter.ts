@@ -204,7 +204,7 @@ function validateLimiter(options: LimiterOptions): void {
     throw optionError("expectedNodes", expected, expectedNodes);
   }
   for (const field of ["random", "maxBytes"] as const) {
-    if (store === undefined || isShared || options[field] === undefined) continue;
+    if (!store || isShared || gossip || options[field] === undefined) continue;
     const expected = `passed to the store in memory instead: memoryStore({ ${field} })`;
     throw invalid({ path: [field], expected });
   }

@@ -18,7 +18,7 @@ const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, rights:
 const config = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
 const SECURE = [
   "--set",
-  "counts.gossipSecret=my-peers,changes.volumeClaim=my-claim,monitoring.serviceMonitor=true",
+  "counts.gossipSecret=my-peers,data.volumeClaim=my-claim,monitoring.serviceMonitor=true",
   "--set",
   "access.tokenSecret=my-tokens,access.tlsSecret=my-tls,access.clientCaSecret=my-tls",
   ...config(`${CALLERS}\ntls: { clientCertificate: optional }`),
@@ -260,10 +260,10 @@ test("with TLS, probes and scrapes use HTTPS", () => {
   assert.equal(find(objects, "ServiceMonitor").spec.endpoints[0].scheme, "https");
 });
 
-test("pods can write the file of changes that the image names", () => {
-  const mountPath = /^ENV TIDEGATE_CHANGES_FILE=(.*)\//m.exec(read("Dockerfile"))![1];
+test("pods can write the data directory that the image names", () => {
+  const mountPath = /^ENV TIDEGATE_DATA_DIRECTORY=(.*)$/m.exec(read("Dockerfile"))![1];
   const { containers } = find(objectsOf(render(OPTIONS.gossip!)), "Deployment").spec.template.spec;
-  assert.deepEqual(containers[0].volumeMounts[1], { name: "changes", mountPath });
+  assert.deepEqual(containers[0].volumeMounts[1], { name: "data", mountPath });
 });
 
 test("a service answers the probes, and has time to stop", async () => {

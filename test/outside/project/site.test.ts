@@ -138,7 +138,7 @@ test("the overview of the reference leads to each public entry point", async (t)
   const page = await open(t, "reference/index.html");
   const { exports } = JSON.parse(read("packages/tidegate/package.json"));
   const names = Object.keys(exports)
-    .filter((path) => path !== "./internal" && path !== "./package.json")
+    .filter((path) => !path.startsWith("./internal") && path !== "./package.json")
     .map((path) => `tidegate${path.slice(1)}`);
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
   assert.deepEqual(listed.sort(), [...names, "tidegate-client", "tidegate-simulator"].sort());

@@ -14,11 +14,11 @@ const MAX_POLICIES = 12;
 const MAX_CALLERS = 5;
 
 /** Describes the store, without its password. */
-export function sayStore({ store, peers }: Configuration): string {
+export function sayStore({ store, peers, data }: Configuration): string {
   if (store !== "memory") return redactRedisUrl(store);
-  return peers === undefined
-    ? "memory of this process (lost when it stops)"
-    : "memory of each node (the nodes exchange their counts)";
+  if (peers !== undefined) return "memory of each node (the nodes exchange their counts)";
+  if (!data.counts) return "memory of this process (lost when it stops)";
+  return `memory of this process, saved in ${data.directory ?? "files"}`;
 }
 
 /** Returns table rows about gossip (the address of this node, its security and its peers) and the region. */

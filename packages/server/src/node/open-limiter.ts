@@ -50,15 +50,19 @@ export interface WatchedLimiter {
 const CLOSE_TIMEOUT_MS = 1_000;
 const PLACEHOLDER = fixedWindow({ limit: 1, window: "1s" });
 
-/** Does not wait for the store. */
+/**
+ * Does not wait for the store.
+ * @param saved the store in memory whose counts are saved in files.
+ */
 export async function openLimiter(
   configuration: NodeSettings,
   around: NodeSurroundings,
+  saved?: Store,
 ): Promise<WatchedLimiter> {
   const { logger, timers, metrics, budget } = around;
   const { store, name: storeName } = around.store
     ? { store: around.store, name: "the store" }
-    : await openStore(configuration);
+    : await openStore(configuration, saved);
   const isShared = store?.open !== undefined;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
@@ -125,9 +129,9 @@ export async function openLimiter(
   return { ...watched, limiter, telemetry, overload, close };
 }
 
-/** The limiter creates a store in memory itself. The keys of the section `redis` are options of `redisStore`. */
-async function openStore({ store: url, redis }: NodeSettings) {
-  if (url === "memory") return { store: undefined, name: url };
+/** Without `saved`, the limiter creates a store in memory. The section `redis` has options of `redisStore`. */
+async function openStore({ store: url, redis }: NodeSettings, saved: Store | undefined) {
+  if (url === "memory") return { store: saved, name: url };
   const { redisStore } = await import("tidegate/redis");
   return { store: redisStore({ ...redis, url }), name: redactRedisUrl(url) };
 }
@@ -146,6 +150,7 @@ async function createOrClose(
   ]);
   // A limiter needs a policy at its start, and those of xDS come later.
   const isEmpty = policies.length === 0;
+  const hasOwnBound = parts.store && !parts.store.open && !parts.gossip;
   try {
     const limiter = createLimiter<string>({
       policies: isEmpty ? { none: { limits: [PLACEHOLDER] } } : Object.fromEntries(policies),
@@ -153,7 +158,7 @@ async function createOrClose(
       defaultPolicy,
       expectedNodes,
       region,
-      maxBytes: configuration.maxMemory,
+      maxBytes: hasOwnBound ? undefined : configuration.maxMemory,
       ...parts,
       clock,
       timer,

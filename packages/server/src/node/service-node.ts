@@ -1,5 +1,6 @@
 // The node behind the doors: its limiter, its policies in force, its report, and its link to the other nodes.
 
+import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
 import type { ClaimLog } from "tidegate-quota";
@@ -10,6 +11,8 @@ import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
+import { SavedCounts } from "./counts/saved-counts.ts";
+import { countsDirectoryOf, type DataSettings, withChangesFile } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import { openHistory } from "./history/open-history.ts";
@@ -53,19 +56,44 @@ type NodeParts = WatchedLimiter &
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
 export async function openNode(
-  configuration: ServiceNode["configuration"],
+  settings: ServiceNode["configuration"] & DataSettings & { readonly ports: { http: number } },
   rules: PolicyRules,
   around: NodeSurroundings,
 ): Promise<ServiceNode> {
-  const watched = await openLimiter(configuration, around);
+  const configuration = withChangesFile(settings);
+  const counts = await openData(settings, around);
+  const opened = await openLimiter(configuration, around, counts?.store).catch(async (error) => {
+    await counts?.close();
+    throw error;
+  });
+  const watched = { ...opened, close: () => opened.close().finally(() => counts?.close()) };
   try {
     const control = await openControl({ ...around, ...watched, configuration }, rules);
+    counts?.start({
+      isStopping: () => watched.readiness.draining,
+      report: (problems) => control.problems.set("counts", problems),
+    });
     const { timers, logger } = around;
     return createNode({ ...watched, configuration, control, timers, logger });
   } catch (error) {
     await watched.close();
     throw error;
   }
+}
+
+/** Creates the data directory, and loads the counts if the node saves them. */
+async function openData(
+  settings: Parameters<typeof openNode>[0],
+  around: NodeSurroundings,
+): Promise<SavedCounts | undefined> {
+  const { data, ports, maxMemory: maxBytes } = settings;
+  // Each user of the directory reports its own failure.
+  if (data.directory) await mkdir(data.directory, { recursive: true, mode: 0o700 }).catch(() => {});
+  const directory = around.store ? undefined : countsDirectoryOf(settings);
+  if (directory === undefined) return undefined;
+  const counts = new SavedCounts({ ...around, directory, httpPort: ports.http, maxBytes });
+  await counts.load();
+  return counts;
 }
 
 function createNode(options: NodeParts): ServiceNode {

@@ -14,7 +14,7 @@ test("a valid file exits with 0 and prints its settings", async () => {
     stdout: `${EXAMPLE} is valid. \`tidegate serve --config ${EXAMPLE}\` would serve:
 
   Listens   127.0.0.1, ports 8080 (HTTP), 8081 (gRPC), 8082 (admin)
-  Store     memory of this process (lost when it stops)
+  Store     memory of this process, saved in files
   Policies  api    100 at once, refilled at 10/s; 1,000 per 1m
             login  5 at once, refilled at 5/m
             jobs   3 at once, each held 30s at most

@@ -2,7 +2,9 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { run } from "../../src/cli/main.ts";
 
@@ -46,8 +48,10 @@ export const AS_TERMINAL = [
 /** Starts bin/tidegate.js. */
 export function start(args: readonly string[], options: RunOptions = {}): Running {
   const { nodeOptions = [], file = BIN } = options;
+  // A service keeps its data in its working directory, and must not find that of another test.
+  const cwd = options.directory ?? mkdtempSync(join(tmpdir(), "tidegate-command-"));
   const child = spawn(process.execPath, [...nodeOptions, file, ...args], {
-    cwd: options.directory ?? tmpdir(),
+    cwd,
     env: { PATH: process.env.PATH, TMPDIR: tmpdir(), ...options.environment },
     stdio: ["ignore", "pipe", "pipe"],
     // A command that hangs fails its own test only. Longer than any test runs on a busy machine.
@@ -65,6 +69,7 @@ export function start(args: readonly string[], options: RunOptions = {}): Runnin
   });
   const ended = once(child, "close").then(([code]) => {
     running.delete(child);
+    if (cwd !== options.directory) rmSync(cwd, { recursive: true, force: true });
     return { code: code as number | null, stdout, stderr };
   });
   return { child, stdout: () => stdout, stderr: () => stderr, ended };

@@ -41,7 +41,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `${POLICIES}metrics: true\n`,
     '2:1: unknown key "metrics"; known are policies, defaultPolicy, region, store, redis, coordination, ' +
       "expectedNodes, maxMemory, host, ports, peers, gossip, envoy, gates, socket, resp, access, tls, tracing, log, " +
-      "drain, changes, history",
+      "drain, data, changes, history",
   ],
   ["key twice", `${POLICIES}host: a\nhost: b\n`, "3:1: host is written twice, first in line 2"],
   [

@@ -38,6 +38,7 @@ test("without a file, the configuration has the example policies in memory", asy
     store: "memory",
     log: { level: "info" },
     drain: { timeout: 10_000 },
+    data: { counts: true },
     history: { enabled: true, keep: 604_800_000, keys: "plain" },
     ...EMPTY_SECTIONS,
     policies: EXAMPLE_POLICIES,
@@ -57,6 +58,7 @@ test("a file can set every option", async () => {
     ports: { http: 1, grpc: 2, admin: 3 },
     log: { level: "debug" },
     drain: { timeout: 60_000 },
+    data: { counts: true },
     history: { enabled: true, keep: 604_800_000, keys: "plain" },
     ...EMPTY_SECTIONS,
   });

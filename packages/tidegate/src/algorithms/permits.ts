@@ -16,7 +16,8 @@ interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
 }
 
 export class Permits {
-  readonly #held = new Map<string, LinkedPermit>();
+  /** Only this class changes it. */
+  readonly held = new Map<string, LinkedPermit>();
   readonly #list = new LinkedList<LinkedPermit>();
   /**
    * The permit inserted last, or its neighbour if that is gone. The next one usually belongs beside it: at the end of
@@ -25,28 +26,28 @@ export class Permits {
   #recent: LinkedPermit | undefined;
 
   find(id: string): PermitHeld | undefined {
-    return this.#held.get(id);
+    return this.held.get(id);
   }
 
   /** Adds a permit, which must not be held yet. */
   add(id: string, units: number, expiresAt: number, startsAt = 0): void {
     const held = { id, units, expiresAt, startsAt, before: undefined, after: undefined };
-    this.#held.set(id, held);
+    this.held.set(id, held);
     this.#link(held);
   }
 
   /** Removes a permit and returns its units; 0 if it is not held. */
   remove(id: string): number {
-    const held = this.#held.get(id);
+    const held = this.held.get(id);
     if (held === undefined) return 0;
-    this.#held.delete(id);
+    this.held.delete(id);
     this.#unlink(held);
     return held.units;
   }
 
   /** Changes the expiry of a permit. Returns false if it is not held. */
   extend(id: string, expiresAt: number): boolean {
-    const held = this.#held.get(id);
+    const held = this.held.get(id);
     if (held === undefined) return false;
     this.#unlink(held);
     held.expiresAt = expiresAt;
@@ -75,7 +76,7 @@ export class Permits {
 
   /** Moves every expiry by `us`. */
   followDate(us: number): void {
-    for (const held of this.#held.values()) {
+    for (const held of this.held.values()) {
       held.expiresAt += us;
       held.startsAt &&= held.startsAt + us;
     }
@@ -91,7 +92,7 @@ export class Permits {
 
   /** Size in memory, in bytes, as measured. */
   get bytes(): number {
-    return 340 + 160 * this.#held.size;
+    return 340 + 160 * this.held.size;
   }
 
   /** Returns the first expiry; 0 if there are no permits. */

@@ -7,7 +7,7 @@ import type { LoadOptions } from "../../config/find-file.ts";
 import { watchFiles } from "../../config/watch-files.ts";
 import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
-import { withChangesFile } from "../../node/control/changes-settings.ts";
+import { withDataPaths } from "../../node/data-settings.ts";
 import { loadAside } from "./load-aside.ts";
 
 /**
@@ -35,7 +35,7 @@ export function followFile(
     const mayBeCut = isFresh && (file ?? options.translated) !== undefined;
     // From now on, a missing file is a problem, and does not bring back the example policies.
     file = loaded.file;
-    return { ...loaded, configuration: withChangesFile(loaded.configuration, options), mayBeCut };
+    return { ...loaded, configuration: withDataPaths(loaded.configuration, options), mayBeCut };
   }
   const failed = (error: unknown): Reloaded => ({ problems: [{ message: messageOf(error) }] });
   function reload(isFresh: boolean): void {

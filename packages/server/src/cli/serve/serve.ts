@@ -6,7 +6,7 @@ import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
 import { type Configuration, type LoadedConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
-import { withChangesFile } from "../../node/control/changes-settings.ts";
+import { withDataPaths } from "../../node/data-settings.ts";
 import type { DoorList, Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
@@ -59,7 +59,7 @@ export async function serve(
   }
   if (log === undefined) reportWarnings(loaded.warnings, stderr);
   const source = { ...options, file: loaded.file };
-  const configuration = withChangesFile(loaded.configuration, source);
+  const configuration = withDataPaths(loaded.configuration, source);
   let service: Service;
   try {
     service = await startWithDoors(configuration, variant?.doors);
@@ -70,7 +70,8 @@ export async function serve(
     return EXIT.failed;
   }
   follower = followFile({ ...source, versions: loaded.versions }, systemTimers, service.reload);
-  if (banner || (stdout.isTTY === true && !variant)) await showBanner(service, loaded, context);
+  if (banner || (stdout.isTTY === true && !variant))
+    await showBanner(service, { ...loaded, configuration }, context);
   await stopped;
   follower.stop();
   if (stdout.isTTY === true) {

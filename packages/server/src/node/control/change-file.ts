@@ -79,7 +79,8 @@ export class ChangeFile {
     } catch (cause) {
       await rm(temporary).catch(() => undefined);
       const { code } = cause as NodeJS.ErrnoException;
-      const remedy = "set changes.file or TIDEGATE_CHANGES_FILE to a file in a writable directory";
+      const remedy =
+        "set data.directory to a writable directory, or set changes.file to a file in one";
       throw new Error(`${this.#path} cannot be written (${code}); ${remedy}`, { cause });
     }
   }

@@ -15,6 +15,7 @@ export const TOPICS = [
   "lost",
   "clock",
   "save",
+  "counts",
   "quota",
   "denials",
 ] as const;

@@ -12,22 +12,22 @@ import type { Policy } from "../../policy/policy.ts";
 const UNUSED = new Float64Array(COMMON_WIDTH);
 
 export class CommonBuckets {
-  readonly #byName = new Map<string, Float64Array>();
+  readonly byName = new Map<string, Float64Array>();
 
   /** Copies the common numbers into the state of a key. Only for a policy with a fair share. */
   join({ name, fairShare }: Policy, state: State): void {
-    state.numbers.set(this.#byName.get(name) ?? UNUSED, state.at);
+    state.numbers.set(this.byName.get(name) ?? UNUSED, state.at);
     advanceFairShare(fairShare!, state);
   }
 
   /** Copies them back. */
   publish({ name }: Policy, { numbers, at }: State): void {
-    if (!this.#byName.has(name)) this.#byName.set(name, UNUSED.slice());
-    const common = this.#byName.get(name)!;
+    if (!this.byName.has(name)) this.byName.set(name, UNUSED.slice());
+    const common = this.byName.get(name)!;
     for (let index = 0; index < COMMON_WIDTH; index += 1) common[index] = numbers[at + index]!;
   }
 
   followDate(us: number): void {
-    for (const common of this.#byName.values()) followDateFairShare(createState(common, 0), us);
+    for (const common of this.byName.values()) followDateFairShare(createState(common, 0), us);
   }
 }

@@ -22,18 +22,18 @@ const HISTORY_BYTES = 350;
 const ENTRY_BYTES = 100;
 
 export class KeyHistories {
-  readonly #records: Records<KeyHistory>;
+  readonly records: Records<KeyHistory>;
   /** The sum of the refunds of a key that has had none: the changes of the date, reversed. */
   noRefundsUs = 0;
 
   constructor(maxBytes: number, sweeps: boolean) {
-    this.#records = new Records(maxBytes, sweeps);
+    this.records = new Records(maxBytes, sweeps);
   }
 
   /** Finds a key's history. Of one written under other rules, only a sum of the refunds is kept. */
   find(policy: Policy, key: string, now: number): KeyHistory | undefined {
-    if (this.#records.size === 0) return undefined;
-    const found = this.#records.find(recordName(policy.name, key, ""), now);
+    if (this.records.size === 0) return undefined;
+    const found = this.records.find(recordName(policy.name, key, ""), now);
     return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
   }
 
@@ -51,9 +51,9 @@ export class KeyHistories {
 
   /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
   followDate(us: number): void {
-    this.#records.followDate(us);
+    this.records.followDate(us);
     this.noRefundsUs -= us;
-    for (const { refunds } of this.#records.values()) {
+    for (const { refunds } of this.records.values()) {
       for (const refund of refunds) refund.passed -= us;
     }
   }
@@ -65,7 +65,7 @@ export class KeyHistories {
     const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
     const own = bytes === history.bytes ? history : { ...history, bytes };
     own.expiresAt = Math.max(history.expiresAt, now + us);
-    this.#records.set(own, now);
+    this.records.set(own, now);
   }
 }
 

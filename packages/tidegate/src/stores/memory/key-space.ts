@@ -68,7 +68,7 @@ export class KeySpace {
   readonly #usage: MemoryUsage = { bytes: 0 };
   readonly #byName = new Map<string, Tables>();
   /** Start of the hash that chooses a shared count, so that callers cannot choose one. */
-  #hashStart: number | undefined;
+  hashStart: number | undefined;
   /** Policy of the last call, and its table. Most checks use the same policy again. */
   lastPolicy: Policy | undefined;
   lastTable: KeyTable | undefined;
@@ -85,16 +85,16 @@ export class KeySpace {
   /** Number of counts, over all policies. */
   get size(): number {
     let size = 0;
-    for (const { table } of this.#tables()) size += table.size;
+    for (const { table } of this.tables()) size += table.size;
     return size;
   }
 
   /** Adapts all states to a change of the date. */
   followDate(step: DateStep): void {
-    for (const { table } of this.#tables()) table.followDate(step);
+    for (const { table } of this.tables()) table.followDate(step);
   }
 
-  *#tables(): Iterable<NamedTable> {
+  *tables(): Iterable<NamedTable> {
     for (const [name, tables] of this.#byName) {
       for (const table of tables.values()) yield { name, table };
     }
@@ -156,7 +156,7 @@ export class KeySpace {
   look(policy: Policy, key: string, now: number): State {
     const place =
       this.findAnywhere(policy, key) ??
-      (this.hasRoom(policy, now) ? undefined : this.findAnywhere(policy, this.#sharedName(key)));
+      (this.hasRoom(policy, now) ? undefined : this.findAnywhere(policy, this.sharedName(key)));
     if (place === undefined) return freshState(policy.limits, now);
     const before = place.table.limitsOf(place.slot);
     const state = stateAt(place, now);
@@ -225,7 +225,7 @@ export class KeySpace {
     const own = { name: policy.name, table: this.tableOf(policy) };
     // A flood of keys fills the largest table, so it evicts itself.
     let largest = own;
-    for (const one of this.#tables()) if (one.table.size > largest.table.size) largest = one;
+    for (const one of this.tables()) if (one.table.size > largest.table.size) largest = one;
     for (const { name, table } of [largest, own]) {
       const isKept = (own: number) =>
         kept?.some(({ place }) => place.slot === own && place.table === table);
@@ -250,23 +250,23 @@ export class KeySpace {
   /** Returns the place that a key without room shares with others. */
   share(policy: Policy, key: string, now: number): KeyPlace {
     const known = this.findShared(policy, key, now);
-    return known ?? this.insert(policy, this.#sharedName(key), freshState(policy.limits, now));
+    return known ?? this.insert(policy, this.sharedName(key), freshState(policy.limits, now));
   }
 
   /** Like share(), but returns undefined if the place is unused. */
   findShared(policy: Policy, key: string, now: number): KeyPlace | undefined {
-    return this.find(policy, this.#sharedName(key), now);
+    return this.find(policy, this.sharedName(key), now);
   }
 
   /** Whether the count that a key would share is in use. */
   hasShared(policy: Policy, key: string): boolean {
-    return this.#hashStart !== undefined && !!this.findAnywhere(policy, this.#sharedName(key));
+    return this.hashStart !== undefined && !!this.findAnywhere(policy, this.sharedName(key));
   }
 
   /** Chooses one of the shared counts by a hash of the key (FNV-1a). */
-  #sharedName(key: string): number {
-    this.#hashStart ??= Math.floor(this.#random.next() * 2 ** 32);
-    let hash = this.#hashStart;
+  sharedName(key: string): number {
+    this.hashStart ??= Math.floor(this.#random.next() * 2 ** 32);
+    let hash = this.hashStart;
     for (let index = 0; index < key.length; index += 1) {
       hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
     }

@@ -40,6 +40,8 @@ export type CountName = string | number;
 export class KeyTable {
   /** Whether keys have different limits, or extras. Then call adopt() before deciding on a slot. */
   mixed = false;
+  /** How often all keys have moved to the first chunk. */
+  shrinks = 0;
   /** Limits of all slots, unless `mixed`. */
   #limits: readonly CompiledLimit[];
   /** Limits by slot, if `mixed`. */
@@ -56,7 +58,8 @@ export class KeyTable {
   readonly #slots = new Map<CountName, number>();
   #lastKey: CountName | undefined;
   #lastSlot = NO_SLOT;
-  readonly #keys: (CountName | undefined)[] = [undefined];
+  /** By slot. Only this class changes it. */
+  readonly keys: (CountName | undefined)[] = [undefined];
   readonly #chunks: Float64Array[] = [];
   /** 1 if the key's last request was denied. */
   readonly #denied = new SlotNumbers(Uint8Array);
@@ -91,12 +94,12 @@ export class KeyTable {
 
   /** Like find(), but tries an earlier slot of the key first. */
   findAt(key: string, slot: number): number | undefined {
-    return slot !== NO_SLOT && this.#keys[slot] === key ? slot : this.find(key);
+    return slot !== NO_SLOT && this.keys[slot] === key ? slot : this.find(key);
   }
 
   /** Whether keys without room share the slot. */
   isShared(slot: number): boolean {
-    return typeof this.#keys[slot] === "number";
+    return typeof this.keys[slot] === "number";
   }
 
   limitsOf(slot: number): readonly CompiledLimit[] {
@@ -124,7 +127,7 @@ export class KeyTable {
   }
 
   #mix(): void {
-    if (!this.mixed) this.#definitions = this.#keys.map(() => this.#limits);
+    if (!this.mixed) this.#definitions = this.keys.map(() => this.#limits);
     this.mixed = true;
   }
 
@@ -212,11 +215,11 @@ export class KeyTable {
     const key = typeof name === "string" ? ownCopy(name) : name;
     let slot = this.#free.pop();
     if (slot === undefined) {
-      slot = this.#keys.length;
+      slot = this.keys.length;
       if (slot >> CHUNK_BITS === this.#chunks.length) this.#grow();
-      this.#keys.push(key);
+      this.keys.push(key);
     } else {
-      this.#keys[slot] = key;
+      this.keys[slot] = key;
     }
     this.#slots.set(key, slot);
     this.#usage.bytes += this.#bytesOf(key);
@@ -227,13 +230,13 @@ export class KeyTable {
   }
 
   remove(slot: number): void {
-    const key = this.#keys[slot];
+    const key = this.keys[slot];
     if (key === undefined) return;
     this.markDenied(slot, false);
     this.#lastKey = undefined;
     this.#slots.delete(key);
     this.#usage.bytes -= this.#bytesOf(key);
-    this.#keys[slot] = undefined;
+    this.keys[slot] = undefined;
     if (this.mixed) this.#define(slot, this.#limits);
     this.#setEntries(slot, undefined);
     this.#setExtras(slot, undefined);
@@ -252,8 +255,8 @@ export class KeyTable {
 
   /** Adapts all states after the date was changed by `us`. */
   followDate(step: DateStep): void {
-    for (let slot = 1; slot < this.#keys.length; slot += 1) {
-      if (this.#keys[slot] === undefined) continue;
+    for (let slot = 1; slot < this.keys.length; slot += 1) {
+      if (this.keys[slot] === undefined) continue;
       const key = this.wholeOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, step));
       this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), step));
@@ -269,9 +272,9 @@ export class KeyTable {
   sweep(count: number, now: number): void {
     for (let step = 0; step < count; step += 1) {
       this.#hand += 1;
-      if (this.#hand >= this.#keys.length) this.#hand = 1;
+      if (this.#hand >= this.keys.length) this.#hand = 1;
       const slot = this.#hand;
-      if (this.#keys[slot] === undefined || this.#resetAfter(slot, now) > 0) continue;
+      if (this.keys[slot] === undefined || this.resetAfter(slot, now) > 0) continue;
       if (now < this.receiptsUntil(slot)) continue;
       this.remove(slot);
       // Only if half of it stays free, so that a table of steady size does not shrink and grow in turn.
@@ -289,13 +292,14 @@ export class KeyTable {
       this.remove(slot);
       return { name, limits, state, denied, until: this.receiptsUntil(slot) };
     });
-    for (const list of [this.#keys, this.#chunks]) list.length = 1;
+    for (const list of [this.keys, this.#chunks]) list.length = 1;
     this.#denied.clear();
     this.#receipts.clear();
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
     this.#extras = undefined;
     this.#hand = 0;
+    this.shrinks += 1;
     for (const { name, limits, state, denied, until } of copies) {
       this.markDenied(this.insert(name, limits, state, until), denied);
     }
@@ -309,11 +313,11 @@ export class KeyTable {
     let victim: number | undefined;
     let least = Number.POSITIVE_INFINITY;
     // Most slots are free after large keys have replaced small ones.
-    const draws = EVICTION_SAMPLES * Math.min(this.#keys.length / (this.size + 1), 16);
+    const draws = EVICTION_SAMPLES * Math.min(this.keys.length / (this.size + 1), 16);
     for (let sample = 0; sample < draws; sample += 1) {
-      const slot = 1 + Math.floor(random.next() * (this.#keys.length - 1));
-      if (this.#keys[slot] === undefined) continue;
-      const resetAfter = this.#resetAfter(slot, now);
+      const slot = 1 + Math.floor(random.next() * (this.keys.length - 1));
+      if (this.keys[slot] === undefined) continue;
+      const resetAfter = this.resetAfter(slot, now);
       // Reading the keys of all samples would take a third of the time of a new key.
       if (resetAfter >= least || this.isShared(slot) || isKept(slot)) continue;
       if (resetAfter === 0 || !this.#limited(slot, now)) {
@@ -333,7 +337,7 @@ export class KeyTable {
   }
 
   /** Microseconds until the slot is as if never used. */
-  #resetAfter(slot: number, now: number): number {
+  resetAfter(slot: number, now: number): number {
     const limits = this.limitsOf(slot);
     const state = this.stateOf(slot, now);
     peek(limits, state, 0);

@@ -35,14 +35,14 @@ interface Reserved {
 
 export class MemoryCommands {
   readonly #space: KeySpace;
-  readonly #records: Records<Recorded>;
+  readonly records: Records<Recorded>;
   readonly keys: MemoryKeys;
   #takes = 0;
 
   /** @param maxBytes maximum size of all records. */
   constructor(space: KeySpace, maxBytes: number, sweeps: boolean) {
     this.#space = space;
-    this.#records = new Records(maxBytes / 2, sweeps);
+    this.records = new Records(maxBytes / 2, sweeps);
     this.keys = new MemoryKeys(space, maxBytes / 2, sweeps);
   }
 
@@ -59,7 +59,7 @@ export class MemoryCommands {
 
   /** Keeps recorded answers and receipts valid after the date was changed by `us`. */
   followDate(us: number): void {
-    this.#records.followDate(us);
+    this.records.followDate(us);
     this.keys.histories.followDate(us);
     this.keys.commons.followDate(us);
   }
@@ -92,7 +92,7 @@ export class MemoryCommands {
   #take(command: TakeCommand, now: number): Outcome {
     const { parts, record, permit } = command;
     const asked = record && askedOf("take", parts, command.whole);
-    const known = record && !record.fresh ? this.#findRecord(parts[0]!, record.id, now) : undefined;
+    const known = record && !record.fresh ? this.findRecord(parts[0]!, record.id, now) : undefined;
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
     if (known !== undefined) return this.#repeat(known, parts, permit, now);
     const held = command.freshPermit ? undefined : this.#findHeld(parts, permit, now);
@@ -104,7 +104,7 @@ export class MemoryCommands {
       const ttlUs = allowed ? record.ttlUs : Math.min(record.ttlUs, denialTtlUs(retryAfterMs));
       // Not for the id of a client, who could choose numbers that collide in the map.
       const isShort =
-        command.freshPermit === true && this.#records.find(shortName(record.id), now) === undefined;
+        command.freshPermit === true && this.records.find(shortName(record.id), now) === undefined;
       const recorded = new Recorded(
         record.id,
         { asked: asked!, parts, ttlUs, isShort },
@@ -112,7 +112,7 @@ export class MemoryCommands {
         now,
       );
       if (!allowed) recorded.status = "denied";
-      this.#records.set(recorded, now);
+      this.records.set(recorded, now);
     }
     // Last, because a sweep may free the slots of these keys. Only a new first part has swept before.
     this.#takes += 1;
@@ -124,9 +124,9 @@ export class MemoryCommands {
     return command.chargeDenied && !allowed ? this.#chargeAll(command, now) : outcome;
   }
 
-  #findRecord(first: Part, id: string, now: number): Recorded | undefined {
-    const record = this.#records.find(shortName(id), now);
-    return record?.isOf(first, id) ? record : this.#records.find(nameOfRecord(first, id), now);
+  findRecord(first: Part, id: string, now: number): Recorded | undefined {
+    const record = this.records.find(shortName(id), now);
+    return record?.isOf(first, id) ? record : this.records.find(nameOfRecord(first, id), now);
   }
 
   #chargeAll({ parts, deniedUs }: TakeCommand, now: number): Outcome {
@@ -139,14 +139,14 @@ export class MemoryCommands {
   }
 
   #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {
-    const undone = undoes && this.#findRecord(undoes.first, undoes.id, now);
+    const undone = undoes && this.findRecord(undoes.first, undoes.id, now);
     if (undone !== undefined) {
       undone.status = "undone";
       undone.expiresAt = Math.min(undone.expiresAt, now + undoes!.deniedUs);
     }
     const parts = [{ ...part, cost: 0 }];
     const asked = askedOf("give", [part], undefined);
-    const known = record && this.#findRecord(part, record.id, now);
+    const known = record && this.findRecord(part, record.id, now);
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
     if (known !== undefined) {
       const done = known.status !== "denied";
@@ -157,7 +157,7 @@ export class MemoryCommands {
     if (record !== undefined) {
       const recorded = new Recorded(record.id, { asked, parts, ttlUs: record.ttlUs }, answers, now);
       if (!done) recorded.status = "denied";
-      this.#records.set(recorded, now);
+      this.records.set(recorded, now);
     }
     return standingOf(parts, answers, { done, at: now, source: "local" });
   }
@@ -244,7 +244,7 @@ export class MemoryCommands {
         continue;
       }
       record.expiresAt = now + record.ttlUs;
-      this.#records.set(record, now);
+      this.records.set(record, now);
       for (const [index, part] of present.entries()) {
         if (part === undefined) continue;
         if (hasBucket(part.policy)) this.keys.advance(part, now);
@@ -264,7 +264,7 @@ export class MemoryCommands {
     const reserved: Reserved[] = [];
     if (!needsRecords(command)) return reserved;
     for (const first of parts) {
-      const record = this.#findRecord(first, id, now);
+      const record = this.findRecord(first, id, now);
       if (record === undefined || record.status === "undone") continue;
       if (reserved.some((other) => other.record === record)) continue;
       const taken = record.parts(first.key);

@@ -84,7 +84,7 @@ export function defaultMaxBytes(): number {
   return Math.min(2 ** 27, Math.floor(maxHeapBytes() / 8));
 }
 
-/** The public members besides those of MemoryStore are for gossip/counting-store.ts. */
+/** The public members besides those of MemoryStore are for gossip/counting-store.ts and rows/. */
 export class InMemory implements MemoryStore {
   readonly #clock: SteadyClock;
   readonly #sweepSlots: number;

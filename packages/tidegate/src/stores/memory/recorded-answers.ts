@@ -55,8 +55,8 @@ export function shortName(id: string): number {
 export class Recorded {
   readonly name: string | number;
   /** The id and the first key, if the name is short. */
-  readonly #id: string | undefined;
-  readonly #key: string | undefined;
+  readonly id: string | undefined;
+  readonly key: string | undefined;
   before: Recorded | undefined;
   after: Recorded | undefined;
   status: RecordStatus = "admitted";
@@ -70,8 +70,8 @@ export class Recorded {
     const { asked, parts, ttlUs, isShort } = request;
     const first = parts[0]!;
     this.name = isShort ? shortName(id) : nameOfRecord(first, id);
-    this.#id = isShort ? id : undefined;
-    this.#key = isShort ? ownCopy(first.key) : undefined;
+    this.id = isShort ? id : undefined;
+    this.key = isShort ? ownCopy(first.key) : undefined;
     const numbers = [now + ttlUs, ttlUs, now];
     for (const [index, { policy, cost }] of parts.entries()) {
       numbers.push(cost);
@@ -88,8 +88,8 @@ export class Recorded {
   isOf({ policy, key }: Part, id: string): boolean {
     const own = "asked" in this.#request ? this.#request.parts[0]!.policy : this.#request;
     return (
-      id === this.#id &&
-      key === this.#key &&
+      id === this.id &&
+      key === this.key &&
       (own.name === policy.name || ownerOf(own) === ownerOf(policy))
     );
   }
@@ -117,7 +117,7 @@ export class Recorded {
   get bytes(): number {
     const request = this.#request;
     const characters =
-      typeof this.name === "string" ? this.name.length : this.#id!.length + this.#key!.length;
+      typeof this.name === "string" ? this.name.length : this.id!.length + this.key!.length;
     // A character takes 1 or 2 bytes.
     let bytes = RECORD_BYTES + 2 * characters + 8 * this.#numbers.length;
     if (!("asked" in request)) return bytes + CHOICE_BYTES * request.choice.length;

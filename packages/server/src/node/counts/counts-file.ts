@@ -1,0 +1,98 @@
+// A file of counts. Each line has a checksum and a page of the store's rows. Files are numbered: a later file overrides
+// the earlier ones, as a later line does.
+
+import { type FileHandle, open, readdir } from "node:fs/promises";
+import { join } from "node:path";
+import { crc32 } from "node:zlib";
+import { messageOf } from "tidegate/validation";
+
+const SUM_CHARACTERS = 8;
+
+/** Returns the paths of a folder's files, the oldest first, and the path of the next one. */
+export async function listFiles(folder: string): Promise<{ paths: string[]; next: string }> {
+  const names = await readdir(folder).catch((error) => {
+    if (error.code === "ENOENT" || error.code === "ENOTDIR") return [];
+    throw error;
+  });
+  const numbers = names.map((name) => Number.parseInt(name, 10) || 0);
+  const paths = names
+    .filter((name) => /^\d+\.rows$/.test(name))
+    .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
+    .map((name) => join(folder, name));
+  return { paths, next: join(folder, `${Math.max(0, ...numbers) + 1}.rows`) };
+}
+
+/** Passes on each page that is intact. Returns the first fault of the file, if it has one. */
+export async function readFile(
+  path: string,
+  read: (page: string) => void,
+): Promise<string | undefined> {
+  let fault: string | undefined;
+  let rest: Buffer[] = [];
+  let count = 0;
+  const readLine = (line: Buffer) => {
+    count += 1;
+    try {
+      const page = line.subarray(SUM_CHARACTERS + 1);
+      if (line.toString("latin1", 0, SUM_CHARACTERS) !== sumOf(page))
+        throw new Error("its checksum is wrong");
+      read(page.toString());
+    } catch (error) {
+      fault ??= `line ${count} cannot be read: ${messageOf(error)}`;
+    }
+  };
+  try {
+    for await (let piece of (await open(path)).createReadStream({ highWaterMark: 2 ** 18 })) {
+      for (let end = piece.indexOf(10); end >= 0; end = piece.indexOf(10)) {
+        readLine(Buffer.concat([...rest, piece.subarray(0, end)]));
+        [rest, piece] = [[], piece.subarray(end + 1)];
+      }
+      if (piece.length > 0) rest.push(piece);
+    }
+  } catch (error) {
+    return messageOf(error);
+  }
+  return fault ?? (rest.length > 0 || count === 0 ? "its end is missing" : undefined);
+}
+
+export class CountsFile {
+  readonly path: string;
+  /** Its size in bytes, without the lines that are pending. */
+  size = 0;
+  #handle: FileHandle | undefined;
+  #pending: Buffer[] = [];
+
+  constructor(path: string) {
+    this.path = path;
+  }
+
+  /** Adds a page to the pending lines. Returns its size in bytes. */
+  add(page: string): number {
+    const bytes = Buffer.from(page);
+    this.#pending.push(Buffer.from(`${sumOf(bytes)} `), bytes, Buffer.from("\n"));
+    return bytes.length;
+  }
+
+  /** Writes the pending lines. If that fails, the next call goes on where this one has ended. */
+  async write(): Promise<void> {
+    while (this.#pending.length > 0) {
+      this.#handle ??= await open(this.path, "wx", 0o600);
+      const bytes = Buffer.concat(this.#pending);
+      const { bytesWritten } = await this.#handle.write(bytes, 0, bytes.length, this.size);
+      this.size += bytesWritten;
+      this.#pending = bytesWritten < bytes.length ? [bytes.subarray(bytesWritten)] : [];
+    }
+  }
+
+  async sync(): Promise<void> {
+    await this.#handle?.sync();
+  }
+
+  async close(): Promise<void> {
+    await this.#handle?.close();
+  }
+}
+
+function sumOf(bytes: Buffer): string {
+  return crc32(bytes).toString(16).padStart(SUM_CHARACTERS, "0");
+}

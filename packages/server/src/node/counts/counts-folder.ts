@@ -1,0 +1,138 @@
+// Gives each service in a data directory a folder of its own for its counts: `counts`, `counts-2`, and so on. Node has
+// no file locks, and containers cannot see each other's processes. So the owner of a folder touches a file in it.
+
+import { mkdir, readdir, readFile, rename, stat, utimes, writeFile } from "node:fs/promises";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { toMs } from "../../base/dates.ts";
+import { drawBytes } from "../../base/random.ts";
+import type { Timers } from "../../base/timers.ts";
+
+/** The content of the file `owner`. After an orderly stop, it has only the port. */
+interface Owner {
+  /** The HTTP port, by which a service finds its folder again. */
+  readonly port?: number;
+  readonly id?: string;
+  readonly host?: string;
+  readonly pid?: number;
+  readonly isStopping?: boolean;
+}
+
+/** An owner that has not touched its file for this long has crashed. */
+const SILENCE_MS = 2_000;
+/** The longest wait for an owner that is stopping. */
+const STOP_MS = 30_000;
+const POLL_MS = 50;
+
+export class CountsFolder {
+  path = "";
+  readonly #directory: string;
+  readonly #timers: Timers;
+  readonly #own: Owner;
+  /** The owner that this service replaces. */
+  #formerId: string | undefined;
+  #isClaimed = false;
+
+  constructor(directory: string, port: number, timers: Timers) {
+    this.#directory = directory;
+    this.#timers = timers;
+    this.#own = { port, id: drawBytes(8).toString("hex"), host: hostname(), pid: process.pid };
+  }
+
+  /** Chooses a free folder: that of the same port, or else the one used last, or else a new one. Writes nothing. */
+  async choose(): Promise<void> {
+    const folders = await Promise.all((await this.#list()).map(readOwner));
+    const isOwn = ({ port }: Owner) => Number(port === this.#own.port);
+    folders.sort((a, b) => isOwn(b) - isOwn(a) || b.touchedMs - a.touchedMs);
+    const areFree = folders.map((folder) => this.#becomesFree(folder));
+    for (const [index, { path, id }] of folders.entries()) {
+      if (!(await areFree[index])) continue;
+      [this.path, this.#formerId] = [path, id];
+      return;
+    }
+    this.path = await this.#unused();
+  }
+
+  /**
+   * Shows that this service is alive. Call it every 500 ms, once at a time. If another service has taken the folder, as
+   * while this process was frozen, it moves to a new one.
+   * @returns whether the files of this service are gone: it has moved, or the folder was deleted.
+   */
+  async hold(isStopping: boolean): Promise<boolean> {
+    const found = await readOwner(this.path);
+    if (found.id === this.#own.id) {
+      const seconds = toMs(this.#timers.timestamp()) / 1_000;
+      await utimes(join(this.path, "owner"), seconds, seconds);
+      if (isStopping && !found.isStopping) await this.#write({ ...this.#own, isStopping });
+      return false;
+    }
+    const wasClaimed = this.#isClaimed;
+    const isTaken = wasClaimed ? found.touchedMs > 0 : found.id && found.id !== this.#formerId;
+    if (isTaken) [this.path, this.#formerId] = [await this.#unused(), undefined];
+    await mkdir(this.path, { recursive: true, mode: 0o700 });
+    await this.#write(this.#own);
+    this.#isClaimed = true;
+    return wasClaimed || Boolean(isTaken);
+  }
+
+  async release(): Promise<void> {
+    const { id, port } = this.#own;
+    if ((await readOwner(this.path)).id === id) await this.#write({ port: port! });
+  }
+
+  async #write(owner: Owner): Promise<void> {
+    const draft = join(this.path, `owner.${this.#own.id}`);
+    await writeFile(draft, JSON.stringify(owner), { mode: 0o600 });
+    await rename(draft, join(this.path, "owner"));
+  }
+
+  async #becomesFree(first: Awaited<ReturnType<typeof readOwner>>): Promise<boolean> {
+    const timers = this.#timers;
+    const startMs = timers.now();
+    let [last, lastMs] = [first, startMs];
+    while (last.id !== undefined && !hasEnded(last) && timers.now() - lastMs < SILENCE_MS) {
+      await new Promise<void>((resolve) => timers.after(POLL_MS, resolve));
+      const next = await readOwner(first.path);
+      if (next.touchedMs === last.touchedMs && next.id === last.id) continue;
+      // A service that is stopping has closed its ports, but has yet to save its last counts.
+      if (next.id !== undefined && (!next.isStopping || timers.now() - startMs > STOP_MS))
+        return false;
+      [last, lastMs] = [next, timers.now()];
+    }
+    return true;
+  }
+
+  async #list(): Promise<string[]> {
+    const names = await readdir(this.#directory).catch(() => []);
+    const own = names.filter((name) => /^counts(-\d+)?$/.test(name));
+    return own.map((name) => join(this.#directory, name));
+  }
+
+  async #unused(): Promise<string> {
+    const paths = await this.#list();
+    for (let number = 1; ; number += 1) {
+      const path = join(this.#directory, number === 1 ? "counts" : `counts-${number}`);
+      if (!paths.includes(path)) return path;
+    }
+  }
+}
+
+/** A folder without the file has no owner, and was never touched. */
+async function readOwner(path: string): Promise<Owner & { path: string; touchedMs: number }> {
+  const file = join(path, "owner");
+  try {
+    const touchedMs = (await stat(file)).mtimeMs;
+    return { ...JSON.parse(await readFile(file, "utf8")), path, touchedMs };
+  } catch {
+    return { path, touchedMs: 0 };
+  }
+}
+
+/** Spares the wait after a crash, if the owner was a process of this machine. */
+function hasEnded({ host, pid }: Owner): boolean {
+  try {
+    return host === hostname() && !process.kill(pid!, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ESRCH";
+  }
+}

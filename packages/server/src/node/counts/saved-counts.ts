@@ -1,0 +1,224 @@
+// Keeps the counts of a service without Redis in files: docs/decisions/0075-counts-in-files.md. A file begins with a
+// snapshot, and gets the changed keys twice a second. When it has doubled, a new file replaces it.
+
+import { rename, rm } from "node:fs/promises";
+import type { Clock } from "tidegate";
+import { SavedStore } from "tidegate/internal/saved-store";
+import { messageOf } from "tidegate/validation";
+import { type Timers, within } from "../../base/timers.ts";
+import { withoutOverlap } from "../../base/without-overlap.ts";
+import type { Logger } from "../../telemetry/logger.ts";
+import { CountsFile, listFiles, readFile } from "./counts-file.ts";
+import { CountsFolder } from "./counts-folder.ts";
+
+export interface CountsOptions {
+  readonly directory: string;
+  readonly httpPort: number;
+  readonly maxBytes: number | undefined;
+  readonly clock?: Clock | undefined;
+  readonly timers: Timers;
+  readonly logger: Logger;
+}
+
+/** The parts of the node that open after the counts. */
+interface CountsWatcher {
+  isStopping(): boolean;
+  /** Receives all current problems. */
+  report(problems: readonly string[]): void;
+}
+
+type Pages = Generator<string, void>;
+
+/** Half of the second that a crash may lose. The other half is for the write. */
+export const SAVE_EVERY_MS = 500;
+/** The longest time for which pages delay requests, besides one page. */
+const SLICE_MS = 3;
+/** Spares small stores a snapshot every few seconds. */
+const LEAST_GROWTH_BYTES = 8 * 2 ** 20;
+/** A disk that hangs must not keep the service from stopping. */
+const CLOSE_TIMEOUT_MS = 4_000;
+/** A damaged file is shown as a problem for this long. */
+const DAMAGE_SHOWN_MS = 3_600_000;
+
+export class SavedCounts {
+  readonly store: SavedStore;
+  readonly #options: CountsOptions;
+  readonly #folder: CountsFolder;
+  /** The fault of each damaged file, by its path. */
+  readonly #faults = new Map<string, string>();
+  #watcher: CountsWatcher | undefined;
+  #startMs = 0;
+  #stopTimer: (() => void) | undefined;
+  #file: CountsFile | undefined;
+  #isFileGone = false;
+  /** The pages that are still to be written. They stay if a write fails. */
+  #changes: Pages | undefined;
+  #snapshot: Pages | undefined;
+  #snapshotBytes = 0;
+  /** The removal of the earlier files, once the snapshot is on the disk. */
+  #replacing: Promise<void> | undefined;
+
+  constructor(options: CountsOptions) {
+    const { directory, httpPort, maxBytes, clock, timers } = options;
+    this.#options = options;
+    this.#folder = new CountsFolder(directory, httpPort, timers);
+    this.store = new SavedStore(clock ? { maxBytes, clock } : { maxBytes });
+  }
+
+  /** Loads all that can be read. No fault of the disk makes it fail. */
+  async load(): Promise<void> {
+    const { timers, logger } = this.#options;
+    await this.#folder.choose();
+    const hold = () => this.#hold().catch(() => undefined);
+    await hold();
+    // A long write must not delay the sign of life.
+    this.#stopTimer = timers.every(SAVE_EVERY_MS, () => {
+      hold();
+      if (this.#watcher) this.save();
+    });
+    const folder = this.#folder.path;
+    const reader = this.store.reader();
+    const listed = await listFiles(folder).catch((error) => {
+      this.#faults.set(folder, messageOf(error));
+    });
+    for (const path of listed?.paths ?? []) {
+      const fault = await readFile(path, (page) => reader.read(page));
+      if (fault !== undefined) this.#faults.set(path, fault);
+    }
+    if (listed?.paths.length) logger.info({ folder, keys: this.store.size }, "loaded the counts");
+  }
+
+  /** Begins to save. */
+  start(watcher: CountsWatcher): void {
+    this.#watcher = watcher;
+    this.#startMs = this.#options.timers.now();
+    this.#report();
+  }
+
+  /** Saves the changes so far, or joins the save that is in flight. Reports a failure, and never rejects. */
+  readonly save = withoutOverlap(() =>
+    this.#write().then(
+      () => this.#report(),
+      (error) => {
+        // A service that started at the same moment has taken the name.
+        if (error.code === "EEXIST") this.#isFileGone = true;
+        this.#report(error);
+      },
+    ),
+  );
+
+  /** Call it after the last request. */
+  async close(): Promise<void> {
+    const { timers, logger } = this.#options;
+    const finish = async () => {
+      // The first call may join a save that began before the last request, and the second may finish a failed one.
+      if (this.#watcher) await this.save().then(this.save).then(this.save);
+      await this.#replacing;
+      await this.#file?.sync();
+      await this.#file?.close();
+      this.#stopTimer?.();
+      await this.#hold().then(() => this.#folder.release());
+    };
+    const failed = (error: unknown) =>
+      logger.warn({ reason: messageOf(error) }, "the last counts may not be saved");
+    if (!(await within(CLOSE_TIMEOUT_MS, timers, finish().catch(failed))))
+      failed("the disk is too slow");
+    this.#stopTimer?.();
+  }
+
+  readonly #hold = withoutOverlap(async () => {
+    if (await this.#folder.hold(this.#watcher?.isStopping() ?? false)) this.#isFileGone = true;
+  });
+
+  async #write(): Promise<void> {
+    await this.#hold();
+    const file = await this.#currentFile();
+    // The changes take turns with the snapshot, so that a crash during a long one loses no more.
+    do {
+      await this.#writeChanges(file);
+      const endMs = this.#options.timers.now() + SAVE_EVERY_MS / 2;
+      while (this.#snapshot && this.#options.timers.now() < endMs) await this.#writeSnapshot(file);
+    } while (this.#snapshot && !this.#isFileGone);
+  }
+
+  async #currentFile(): Promise<CountsFile> {
+    const file = this.#file;
+    if (file !== undefined && !this.#isFileGone) {
+      // A file that cannot be written is tried again. New ones would pile up on a full disk.
+      await file.write();
+      const hasDoubled = file.size > 2 * this.#snapshotBytes + LEAST_GROWTH_BYTES;
+      const isBusy = this.#snapshot !== undefined || this.#replacing !== undefined;
+      if (!this.store.needsSnapshot && (isBusy || !hasDoubled)) return file;
+    }
+    await this.#replacing;
+    const { next } = await listFiles(this.#folder.path);
+    await file?.close().catch(() => undefined);
+    this.#file = new CountsFile(next);
+    [this.#isFileGone, this.#snapshot, this.#snapshotBytes] = [false, this.store.snapshot(), 0];
+    return this.#file;
+  }
+
+  async #writeChanges(file: CountsFile): Promise<void> {
+    this.#changes ??= this.store.changes();
+    while (this.#changes) {
+      if (this.#addSlice(file, this.#changes).isDone) this.#changes = undefined;
+      await file.write();
+    }
+  }
+
+  async #writeSnapshot(file: CountsFile): Promise<void> {
+    const { isDone, bytes } = this.#addSlice(file, this.#snapshot!);
+    this.#snapshotBytes += bytes;
+    await file.write();
+    if (!isDone) return;
+    // Rows that the snapshot has left to the changes must be in the file too.
+    await this.#writeChanges(file);
+    this.#snapshot = undefined;
+    this.#replacing = this.#replaceEarlier(file)
+      .catch((error) => this.#report(error))
+      .finally(() => {
+        this.#replacing = undefined;
+      });
+  }
+
+  #addSlice(file: CountsFile, pages: Pages): { isDone: boolean; bytes: number } {
+    const { timers } = this.#options;
+    const endMs = timers.now() + SLICE_MS;
+    let bytes = 0;
+    do {
+      const page = pages.next();
+      if (page.done) return { isDone: true, bytes };
+      bytes += file.add(page.value);
+    } while (timers.now() < endMs);
+    return { isDone: false, bytes };
+  }
+
+  /** Runs beside the next saves, because a sync can take seconds. */
+  async #replaceEarlier(file: CountsFile): Promise<void> {
+    await file.sync();
+    await this.#hold();
+    if (this.#isFileGone) return;
+    const { paths } = await listFiles(this.#folder.path);
+    for (const path of paths.slice(0, Math.max(paths.indexOf(file.path), 0))) {
+      const isDamaged = this.#faults.has(path) || this.#faults.has(this.#folder.path);
+      await (isDamaged ? rename(path, `${path}.damaged`) : rm(path));
+    }
+  }
+
+  #report(failure?: unknown): void {
+    const { timers, directory } = this.#options;
+    const isRecent = timers.now() - this.#startMs < DAMAGE_SHOWN_MS;
+    const problems = Array.from(isRecent ? this.#faults : [], ([path, fault]) => {
+      const rest = "the rest is loaded, and the file gets the ending .damaged";
+      return `some counts may be lost, because ${path} is damaged (${fault}); ${rest}`;
+    });
+    if (failure !== undefined) {
+      const reason = (failure as NodeJS.ErrnoException).code ?? messageOf(failure);
+      problems.unshift(
+        `the counts cannot be saved in ${directory} (${reason}), so a restart would lose them; ` +
+          "set data.directory to a writable directory with room, or set data.counts to false",
+      );
+    }
+    this.#watcher?.report(problems);
+  }
+}

@@ -1,0 +1,204 @@
+// The files of counts on a real disk: crashes, damage, failing writes, and several services in one directory.
+
+import assert from "node:assert/strict";
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { open as openFile } from "node:fs/promises";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow, manualClock } from "tidegate";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
+import { temporaryDirectory } from "../../doors/admin/support.ts";
+import { createLogLines } from "../../service-support.ts";
+
+/** Nothing is saved unless the test asks for it. Time passes only while a service waits for another. */
+function timersWith(whileWaiting: () => unknown): Timers {
+  let nowMs = 0;
+  return {
+    ...systemTimers,
+    now: () => nowMs,
+    every: () => () => undefined,
+    after(ms, work) {
+      if (ms > 1_000) return () => undefined;
+      nowMs += ms;
+      Promise.resolve(whileWaiting()).then(work);
+      return () => undefined;
+    },
+  };
+}
+
+async function open(directory: string, httpPort = 8080, whileWaiting = (): unknown => undefined) {
+  const clock = manualClock();
+  const timers = timersWith(whileWaiting);
+  const logger = createLogLines();
+  const counts = new SavedCounts({ directory, httpPort, maxBytes: 2 ** 27, clock, timers, logger });
+  await counts.load();
+  const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
+  const limiter = createLimiter({ policies: { api: { limits } }, store: counts.store, clock });
+  const node = {
+    problems: [] as readonly string[],
+    isStopping: false,
+    save: counts.save,
+    close: () => counts.close(),
+    take: (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!,
+    used: (key: string) => 1_000 - node.take(key, 0).remaining,
+  };
+  counts.start({
+    isStopping: () => node.isStopping,
+    report(problems) {
+      node.problems = problems;
+    },
+  });
+  return node;
+}
+
+const filesOf = (directory: string) => readdirSync(join(directory, "counts")).sort();
+
+/** Returns a directory whose file has a line for each of the keys a, b and c. */
+async function withThreeKeys(context: TestContext) {
+  const directory = temporaryDirectory(context);
+  const node = await open(directory);
+  for (const key of ["a", "b", "c"]) {
+    await node.save();
+    node.take(key, 5);
+  }
+  await node.close();
+  return { directory, file: join(directory, "counts", "1.rows") };
+}
+
+test("an orderly stop loses nothing, and leaves one file that only its owner can read", async (t) => {
+  const { directory } = await withThreeKeys(t);
+  const node = await open(directory);
+  assert.deepEqual([node.used("a"), node.used("c"), node.problems], [5, 5, []]);
+  await node.close();
+  assert.deepEqual(filesOf(directory), ["2.rows", "owner"]);
+  assert.equal(statSync(join(directory, "counts", "2.rows")).mode & 0o77, 0);
+});
+
+for (const [name, damage, used] of [
+  ["cut", (text: string) => text.slice(0, text.indexOf('"c"')), [5, 5, 0]],
+  ["changed", (text: string) => text.replace('"b"', '"c"'), [5, 0, 5]],
+  ["empty", () => "", [0, 0, 0]],
+] as const) {
+  test(`a file that is ${name} gives its intact lines, is set aside, and is reported`, async (t) => {
+    const { directory, file } = await withThreeKeys(t);
+    writeFileSync(file, damage(readFileSync(file, "utf8")));
+    const node = await open(directory);
+    assert.deepEqual(["a", "b", "c"].map(node.used), used);
+    assert.match(node.problems.join(), /1\.rows is damaged/);
+    await node.close();
+    assert.deepEqual(filesOf(directory), ["1.rows.damaged", "2.rows", "owner"]);
+    const next = await open(directory);
+    assert.deepEqual([["a", "b", "c"].map(next.used), next.problems], [used, []]);
+    await next.close();
+  });
+}
+
+test("a full disk is reported, and nothing is lost once it has room", async (t) => {
+  const { directory, file } = await withThreeKeys(t);
+  const handle = await openFile(file);
+  const handles = Object.getPrototypeOf(handle);
+  await handle.close();
+  const { write } = handles;
+  let room = 20;
+  const full = t.mock.method(handles, "write", function (this: unknown, ...args: number[]) {
+    if (room === 0) throw Object.assign(new Error("no space"), { code: "ENOSPC" });
+    [args[2], room] = [room, 0];
+    return write.apply(this, args);
+  });
+  const node = await open(directory);
+  for (const key of ["a", "b", "d"]) {
+    node.take(key);
+    await node.save();
+  }
+  assert.match(node.problems.join(), /cannot be saved in .* \(ENOSPC\)/);
+  assert.deepEqual(filesOf(directory), ["1.rows", "2.rows", "owner"]);
+  full.mock.restore();
+  await node.close();
+  const next = await open(directory);
+  assert.deepEqual(["a", "b", "c", "d"].map(next.used), [6, 6, 5, 1]);
+  assert.deepEqual([node.problems, next.problems], [[], []]);
+  await next.close();
+});
+
+test("a directory that cannot be created is reported, and one that is deleted is written again", async (t) => {
+  const directory = join(temporaryDirectory(t), "data");
+  writeFileSync(directory, "");
+  const node = await open(directory);
+  node.take("a");
+  await node.save();
+  assert.match(node.problems.join(), /cannot be saved .* set data\.directory/);
+  rmSync(directory);
+  await node.save();
+  assert.deepEqual(node.problems, []);
+  rmSync(directory, { recursive: true });
+  await node.close();
+  const next = await open(directory);
+  assert.equal(next.used("a"), 1);
+  await next.close();
+});
+
+test("a file that has doubled is replaced", async (t) => {
+  const directory = temporaryDirectory(t);
+  const node = await open(directory);
+  const keys = Array.from({ length: 5_000 }, (_, key) => `${key}`.padEnd(200, "."));
+  for (let round = 0; round < 12; round += 1) {
+    for (const key of keys) node.take(key);
+    await node.save();
+  }
+  await eventually(() => assert.ok(!filesOf(directory).includes("1.rows")));
+  // A copy is what a crash leaves.
+  const copy = temporaryDirectory(t);
+  cpSync(directory, copy, { recursive: true });
+  const next = await open(copy);
+  assert.ok(keys.every((key) => next.used(key) === 12));
+  await Promise.all([node.close(), next.close()]);
+});
+
+test("two services in one directory keep their own counts, in whichever order they start", async (t) => {
+  const directory = temporaryDirectory(t);
+  const first = await open(directory, 1);
+  const second = await open(directory, 2, first.save);
+  first.take("a", 1);
+  second.take("a", 2);
+  await second.close();
+  await first.close();
+  const again = await open(directory, 2);
+  // The first service has another port now.
+  const moved = await open(directory, 3, again.save);
+  assert.deepEqual([moved.used("a"), again.used("a")], [1, 2]);
+  await Promise.all([again.close(), moved.close()]);
+});
+
+test("a new service waits for the last counts of one that is stopping", async (t) => {
+  const directory = temporaryDirectory(t);
+  const old = await open(directory);
+  old.isStopping = true;
+  let waits = 0;
+  const next = await open(directory, 8080, () => {
+    old.take("a");
+    waits += 1;
+    return waits < 60 ? old.save() : old.close();
+  });
+  assert.equal(next.used("a"), 60);
+  await next.close();
+});
+
+test("a service that has lost its folder while it was frozen moves to another one", async (t) => {
+  const { directory } = await withThreeKeys(t);
+  const frozen = await open(directory, 1);
+  const other = await open(directory, 2);
+  other.take("a", 10);
+  frozen.take("a", 100);
+  await frozen.close();
+  await other.close();
+  for (const [port, used] of [
+    [1, 105],
+    [2, 15],
+  ] as const) {
+    const node = await open(directory, port);
+    assert.equal(node.used("a"), used);
+    await node.close();
+  }
+});

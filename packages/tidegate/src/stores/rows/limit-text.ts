@@ -1,0 +1,67 @@
+// Limits as a short text, such as "token-bucket tb,100000,1 100". A stored state names its limits by this text, so that
+// it can be converted even if no policy has these limits any more.
+
+import { DEFINITIONS } from "../../algorithms/algorithms.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { bucketOf } from "../../algorithms/token-bucket/arithmetic.ts";
+
+export function writeLimits(limits: readonly CompiledLimit[]): string {
+  return limits.map((limit) => wordsOf(limit).join(" ").trimEnd()).join(";");
+}
+
+/** The limits have no `unit`: it is part of the name of their counts. */
+export function readLimits(text: string): CompiledLimit[] {
+  return text.split(";").map((one) => Object.freeze(limitOf(one.split(" "))));
+}
+
+/** Returns the rule, and the properties that it leaves out. */
+function wordsOf(own: CompiledLimit): unknown[] {
+  const words = [own.algorithm, own.rule, own.limit, own.name, own.soft ? "soft" : ""];
+  switch (own.algorithm) {
+    case "calendar-window":
+      return [...words, own.timeZone, own.startsOn];
+    case "concurrency":
+      return [...words, own.windowUs];
+    case "adaptive":
+      return [...words, own.windowUs, own.targetUs, own.floor];
+    case "fair-share": {
+      const { units, periodUs } = own.guaranteed;
+      return [...words, own.units, own.periodUs, own.weight, units, periodUs];
+    }
+    default:
+      return words;
+  }
+}
+
+function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): CompiledLimit {
+  const algorithm = kind as CompiledLimit["algorithm"];
+  const [limit, name, soft] = [Number(most), named || undefined, softness === "soft"];
+  const [, first, second] = rule.split(",");
+  const numbers = more.map(Number);
+  const compile = (values: object) =>
+    DEFINITIONS[algorithm].compile({ limit, name, soft, ...values } as never, {});
+  switch (algorithm) {
+    case "token-bucket":
+    case "leaky-bucket": {
+      const rate = { periodUs: Number(first), units: Number(second) };
+      return { algorithm, ...bucketOf({ capacity: limit, ...rate, name, soft }), rule };
+    }
+    case "fixed-window":
+    case "sliding-window":
+    case "sliding-log": {
+      const window = compile({ window: Number(first) });
+      return second ? Object.assign(window, { rule, gridUs: Number(second) }) : window;
+    }
+    case "calendar-window":
+      return compile({ per: first, timeZone: more[0], startsOn: numbers[1] || more[1] });
+    case "concurrency":
+      return compile({ ttl: numbers[0] });
+    case "adaptive":
+      return compile({ max: limit, ttl: numbers[0], target: numbers[1], floor: numbers[2] });
+    case "fair-share": {
+      const rateAt = (at: number) => ({ units: numbers[at], periodUs: numbers[at + 1] });
+      const [refill, weight, guaranteed] = [rateAt(0), numbers[2], rateAt(3)];
+      return compile({ capacity: limit, refill, weight, guaranteed });
+    }
+  }
+}

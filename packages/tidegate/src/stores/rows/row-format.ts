@@ -1,0 +1,102 @@
+// The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
+// text of JSON that needs no other page. Each of its rows replaces one key, history, record or common bucket as a
+// whole, so the last row wins, and a row that is read twice counts nothing twice.
+
+import type { NodeDemand } from "../../algorithms/lease.ts";
+import type { Refunds } from "../../algorithms/refunds.ts";
+import type { CountName } from "../memory/key-table.ts";
+import type { Recorded } from "../memory/recorded-answers.ts";
+
+/** Raise it with each change of the rows, or of the meaning of an algorithm's numbers under the same rule. */
+export const VERSION = 1;
+
+/** Rows refer to limits by their index in `limits`, which has texts of writeLimits(). */
+export type Page = [version: number, limits: string[], rows: SavedRow[]];
+
+export type SavedRow = KeyRow | PlainKeysRow | HistoryRow | RecordRow | CommonRow | StoreRow;
+
+/** Without `limits`, the key was removed. */
+export type KeyRow = [
+  kind: "k",
+  policy: string,
+  key: CountName,
+  limits?: number,
+  numbers?: number[],
+  receiptsUntil?: number,
+  entries?: SavedEntries,
+  extras?: SavedExtras,
+];
+
+/** Many keys that have only numbers. This form is written and read several times as fast as a row for each. */
+export type PlainKeysRow = [
+  kind: "p",
+  policy: string,
+  keys: CountName[],
+  limits: number,
+  numbers: string,
+];
+
+/** Returns the bytes of a few thousand numbers in Base64. */
+export function packNumbers(numbers: readonly number[]): string {
+  const bytes = new Uint8Array(new Float64Array(numbers).buffer);
+  return btoa(Reflect.apply(String.fromCharCode, undefined, bytes));
+}
+
+export function unpackNumbers(packed: string): Float64Array {
+  const text = atob(packed);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
+  return new Float64Array(bytes.buffer);
+}
+
+/** By limit. A log has `movedUs`, and then the time and the units of each entry. */
+export type SavedEntries = (number[] | SavedPermit[] | null)[] | null;
+export type SavedPermit = [id: string, units: number, expiresAt: number, startsAt: number];
+
+export type SavedExtras = [
+  choice: string,
+  block: [until: number, us: number],
+  merged: [units: number, from: number, until: number],
+  absentUntil: number,
+  absent: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
+];
+
+/** Without `history`, it was removed. */
+export type HistoryRow = [kind: "h", name: string, history?: SavedHistory];
+
+export type SavedHistory = [
+  expiresAt: number,
+  resetAt: number,
+  rules: string,
+  refunds: readonly Refunds[],
+  demands: readonly NodeDemand[],
+];
+
+/** Without `record`, it was removed. */
+export type RecordRow = [kind: "r", name: string, record?: SavedRecord];
+
+export type SavedRecord = [
+  status: Recorded["status"],
+  times: [at: number, ttlUs: number, expiresAt: number],
+  asked: string,
+  parts: SavedPart[],
+];
+
+/** `answer` is from writePart(). JSON has null in place of Infinity. */
+export type SavedPart = [
+  policy: [name: string, limits: number, identity: string, choice: string],
+  key: string,
+  cost: number,
+  answer: (number | null)[],
+];
+
+export type CommonRow = [kind: "c", policy: string, numbers: number[]];
+
+/** The numbers that belong to a whole store. They stay null and 0 unless it was full, or the date was changed. */
+export type StoreRow = [kind: "s", hashStart: number | null, noRefundsUs: number];
+
+/** Returns the key and the id in a name of recordName(). */
+export function splitRecordName(name: string): [key: string, id: string] {
+  const [, length, rest] = /:(\d+):(.*)/s.exec(name)!;
+  return [rest!.slice(0, Number(length)), rest!.slice(Number(length))];
+}

@@ -1,0 +1,174 @@
+// Loads pages of rows into a memory store. Each state keeps the limits under which it was written. The store converts
+// it at the key's next request, as after any change of limits.
+
+import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
+import { EntryLog } from "../../algorithms/entry-log.ts";
+import type { KeyExtras } from "../../algorithms/extras.ts";
+import { rulesOf } from "../../algorithms/limit-base.ts";
+import { briefState, type State } from "../../algorithms/state.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { CountName } from "../memory/key-table.ts";
+import type { InMemory } from "../memory/memory-store.ts";
+import { Recorded } from "../memory/recorded-answers.ts";
+import type { Records, Remembered } from "../memory/records.ts";
+import { readPart } from "../part-answer.ts";
+import { readLimits } from "./limit-text.ts";
+import {
+  type HistoryRow,
+  type KeyRow,
+  type Page,
+  type PlainKeysRow,
+  type RecordRow,
+  type SavedEntries,
+  type SavedExtras,
+  type SavedPermit,
+  splitRecordName,
+  unpackNumbers,
+  VERSION,
+} from "./row-format.ts";
+
+type Limits = readonly CompiledLimit[];
+
+/** Keeps the limits and policies that it has read, so that the rows of all pages share them. */
+export class RowReader {
+  readonly #memory: InMemory;
+  readonly #limitsByText = new Map<string, Limits>();
+  readonly #byIdentity = new Map<string, Policy>();
+  /** The limits of the present page. */
+  #limits: readonly Limits[] = [];
+
+  constructor(memory: InMemory) {
+    this.#memory = memory;
+  }
+
+  /** @throws Error if the text is no page of this version. */
+  read(text: string): void {
+    const [version, limits, rows] = JSON.parse(text) as Page;
+    if (version !== VERSION) throw new Error(`its format is ${version}, not ${VERSION}`);
+    this.#limits = limits.map((one) => cached(this.#limitsByText, one, readLimits));
+    const now = this.#memory.now();
+    const { commons, histories } = this.#memory.commands.keys;
+    for (const row of rows) {
+      if (row[0] === "k") this.#key(row, now);
+      else if (row[0] === "p") this.#plainKeys(row, now);
+      else if (row[0] === "h") this.#history(row);
+      else if (row[0] === "r") this.#record(row);
+      else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
+      else [this.#memory.keys.hashStart, histories.noRefundsUs] = [row[1] ?? undefined, row[2]];
+    }
+  }
+
+  #key([, name, key, index, numbers, receiptsUntil, entries, extras]: KeyRow, now: number): void {
+    const policy = storedPolicy(name, index === undefined ? [] : this.#limits[index]!);
+    const before = this.#memory.keys.findAnywhere(policy, key);
+    before?.table.remove(before.slot);
+    if (numbers === undefined || !(before || this.#makeRoom(policy, key, now))) return;
+    const state = briefState(policy.width, now, readEntries(policy.limits, entries));
+    state.numbers.set(numbers, state.at);
+    const whole = extras ? { ...state, extras: this.#extras(extras) } : state;
+    this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole, receiptsUntil);
+  }
+
+  #plainKeys([, name, names, index, packed]: PlainKeysRow, now: number): void {
+    const { keys } = this.#memory;
+    const policy = storedPolicy(name, this.#limits[index]!);
+    const numbers = unpackNumbers(packed);
+    const table = keys.tableOf(policy);
+    for (let count = 0; count < names.length; count += 1) {
+      const [key, at] = [names[count]!, count * policy.width];
+      const slot = table.find(key);
+      if (slot !== undefined && !table.mixed) {
+        // Half of a file may be later rows of the same keys. To remove and insert them takes three times as long.
+        const own = table.stateOf(slot, now);
+        for (let next = 0; next < policy.width; next += 1)
+          own.numbers[own.at + next] = numbers[at + next]!;
+        table.setReceiptsUntil(slot, 0);
+        continue;
+      }
+      const before = (slot !== undefined || keys.hasWidths) && keys.findAnywhere(policy, key);
+      if (before) before.table.remove(before.slot);
+      if (before || this.#makeRoom(policy, key, now))
+        keys.insert(policy, key, { numbers, at, now, entries: undefined, index: 0 });
+    }
+  }
+
+  /** Like KeySpace.makeRoom(), but sweeps only a full store. Shared counts need no room. */
+  #makeRoom(policy: Policy, key: CountName, now: number): boolean {
+    const { keys } = this.#memory;
+    if (typeof key === "number") return true;
+    if (!keys.hasRoom(policy, now)) return keys.makeRoom(policy, now);
+    keys.trim(policy, [], now);
+    return true;
+  }
+
+  #extras([choice, block, [units, from, until], absentUntil, counts]: SavedExtras): KeyExtras {
+    const absent = counts.map(([id, index, numbers, entries]) => ({
+      id,
+      limit: this.#limits[index]![0]!,
+      numbers: Float64Array.from(numbers),
+      entries: readEntries(this.#limits[index]!, entries),
+    }));
+    const [blockedUntil, blockUs] = block;
+    return { choice, blockedUntil, blockUs, absent, merged: { units, from, until }, absentUntil };
+  }
+
+  #history([, name, saved]: HistoryRow): void {
+    const { histories } = this.#memory.commands.keys;
+    remove(histories.records, name);
+    if (saved === undefined) return;
+    const [expiresAt, resetAt, rules, refunds, demands] = saved;
+    const unstored = { bytes: 0, before: undefined, after: undefined };
+    const history = { name, expiresAt, resetAt, rules, refunds, demands, ...unstored };
+    histories.remember(history, 0, 0);
+  }
+
+  #record([, name, saved]: RecordRow): void {
+    const { records } = this.#memory.commands;
+    remove(records, name);
+    if (saved === undefined) return;
+    const [status, [at, ttlUs, expiresAt], asked, savedParts] = saved;
+    const parts = savedParts.map(([[own, index, identity, choice], key, cost, answer]) => {
+      const limits = this.#limits[index]!;
+      const create = () => ({
+        ...storedPolicy(own, limits),
+        rules: rulesOf(limits),
+        identity,
+        choice,
+      });
+      const policy = cached(this.#byIdentity, identity, create);
+      const numbers = answer.map((number) => number ?? Number.POSITIVE_INFINITY);
+      return { policy, key, cost, answer: readPart({ numbers, position: 0 }, policy, cost, at) };
+    });
+    const answers = parts.map(({ answer }) => answer);
+    const record = new Recorded(splitRecordName(name)[1], { asked, parts, ttlUs }, answers, at);
+    records.set(Object.assign(record, { status, expiresAt }), 0);
+  }
+}
+
+/** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
+function storedPolicy(name: string, limits: Limits): Policy {
+  const width = limits.reduce((sum, limit) => sum + limit.width, 0);
+  const fairShare = limits.find((limit) => limit.algorithm === "fair-share");
+  return { name, limits, width, fairShare } as Policy;
+}
+
+function readEntries(limits: Limits, saved: SavedEntries | undefined): State["entries"] {
+  return saved?.map((own, index) => {
+    const entries = own === null ? undefined : createEntries(limits[index]!);
+    if (entries instanceof EntryLog) {
+      const numbers = own as number[];
+      entries.movedUs = numbers[0]!;
+      for (let at = 1; at < numbers.length; at += 2) entries.push(numbers[at]!, numbers[at + 1]!);
+    } else if (entries) for (const permit of own as SavedPermit[]) entries.add(...permit);
+    return entries;
+  });
+}
+
+function remove<Value extends Remembered<Value>>(records: Records<Value>, name: string): void {
+  const record = records.find(name, 0);
+  if (record !== undefined) records.set(Object.assign(record, { expiresAt: 0 }), 0);
+}
+
+function cached<Value>(values: Map<string, Value>, name: string, create: (name: string) => Value) {
+  return values.get(name) ?? values.set(name, create(name)).get(name)!;
+}

@@ -1,0 +1,224 @@
+// Writes data of a memory store as pages of rows.
+
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { EntryLog } from "../../algorithms/entry-log.ts";
+import { extrasOf, type KeyExtras } from "../../algorithms/extras.ts";
+import type { Permits } from "../../algorithms/permits.ts";
+import type { State } from "../../algorithms/state.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { Command, Part } from "../../ports/store.ts";
+import type { KeyHistory } from "../memory/key-histories.ts";
+import type { KeyPlace } from "../memory/key-space.ts";
+import type { CountName, KeyTable } from "../memory/key-table.ts";
+import type { InMemory } from "../memory/memory-store.ts";
+import { nameOfRecord, type Recorded } from "../memory/recorded-answers.ts";
+import { recordName } from "../memory/records.ts";
+import { writePart } from "../part-answer.ts";
+import { needsRecords } from "../request-identity.ts";
+import { writeLimits } from "./limit-text.ts";
+import {
+  type KeyRow,
+  type Page,
+  packNumbers,
+  type SavedEntries,
+  type SavedExtras,
+  type SavedPart,
+  type SavedPermit,
+  type SavedRow,
+  splitRecordName,
+  VERSION,
+} from "./row-format.ts";
+
+/** The weight of a page that takes less than a millisecond. */
+const PAGE_WEIGHT = 2_000;
+
+/** A record belongs to the first part of the command that made it. */
+export interface RecordPlace {
+  readonly first: Part;
+  readonly id: string;
+}
+
+/** Returns the records that a command may use. Its other rows are those of its parts. */
+export function recordsOf(command: Command): RecordPlace[] {
+  if ("id" in command)
+    return needsRecords(command) ? command.parts.map((first) => ({ first, id: command.id })) : [];
+  if (command.kind !== "take" && command.kind !== "give") return [];
+  const first = command.kind === "take" ? command.parts[0]! : command.part;
+  const own = command.record ? [{ first, id: command.record.id }] : [];
+  return command.kind === "give" && command.undoes ? [...own, command.undoes] : own;
+}
+
+/** Collects rows until page() is called. Do not use the store in between. */
+export class RowWriter {
+  readonly #memory: InMemory;
+  readonly #limits = new Map<readonly CompiledLimit[], number>();
+  #rows: SavedRow[] = [];
+  /** The work for the page so far. A key with one token bucket counts 1. */
+  #weight = 0;
+
+  constructor(memory: InMemory) {
+    this.#memory = memory;
+  }
+
+  get isFull(): boolean {
+    return this.#weight >= PAGE_WEIGHT;
+  }
+
+  /** Returns the rows so far as a text without line breaks, and begins a new page. */
+  page(): string {
+    const page: Page = [VERSION, Array.from(this.#limits.keys(), writeLimits), this.#rows];
+    this.#limits.clear();
+    this.#rows = [];
+    this.#weight = 0;
+    return JSON.stringify(page);
+  }
+
+  /** Adds the state of a key, or its absence. Also adds the count that it shares if the store is full. */
+  key(policy: Policy, key: string): void {
+    const { keys } = this.#memory;
+    const place = keys.findAnywhere(policy, key);
+    if (place === undefined) this.#add(["k", policy.name, key]);
+    else this.#key(policy.name, key, place);
+    if (keys.hashStart === undefined) return;
+    const name = keys.sharedName(key);
+    const shared = keys.findAnywhere(policy, name);
+    if (shared !== undefined) this.#key(policy.name, name, shared);
+  }
+
+  /** Adds the keys in some slots of a table, from `slots[from]` on, until the page is full. Returns the next index. */
+  slots(policy: string, table: KeyTable, slots: readonly number[], from: number): number {
+    const plain = new Map<readonly CompiledLimit[], { keys: CountName[]; numbers: number[] }>();
+    let next = from;
+    for (; next < slots.length && !this.isFull; next += 1) {
+      const slot = slots[next]!;
+      const key = table.keys[slot];
+      if (key === undefined) continue;
+      const state = table.wholeOf(slot, 0);
+      if (state.entries || state.extras || table.receiptsUntil(slot) > 0) {
+        this.#key(policy, key, { table, slot });
+        continue;
+      }
+      const limits = table.limitsOf(slot);
+      const own = plain.get(limits) ?? plain.set(limits, { keys: [], numbers: [] }).get(limits)!;
+      own.keys.push(key);
+      this.#weight += pushNumbers(own.numbers, limits, state) / 2;
+    }
+    for (const [limits, { keys, numbers }] of plain)
+      this.#add(["p", policy, keys, this.#indexOf(limits), packNumbers(numbers)]);
+    return next;
+  }
+
+  #key(policy: string, key: CountName, { table, slot }: KeyPlace): void {
+    const limits = table.limitsOf(slot);
+    const state = table.wholeOf(slot, 0);
+    const numbers: number[] = [];
+    pushNumbers(numbers, limits, state);
+    const row: KeyRow = ["k", policy, key, this.#indexOf(limits), numbers];
+    const receiptsUntil = table.receiptsUntil(slot);
+    if (receiptsUntil > 0 || state.entries || state.extras)
+      row.push(receiptsUntil, this.#entries(state.entries));
+    if (state.extras) row[7] = this.#extras(extrasOf(state));
+    this.#add(row);
+  }
+
+  /** Adds the history of a key, or its absence. */
+  historyOf(policy: Policy, key: string): void {
+    const name = recordName(policy.name, key, "");
+    const history = this.#memory.commands.keys.histories.records.find(name, 0);
+    if (history === undefined) this.#add(["h", name]);
+    else this.history(history);
+  }
+
+  history({ name, expiresAt, resetAt, rules, refunds, demands }: KeyHistory): void {
+    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, demands]], 8);
+  }
+
+  /** Adds a record, or its absence. */
+  recordAt({ first, id }: RecordPlace, now: number): void {
+    const { commands } = this.#memory;
+    // An expired record counts again after a step back of the clock.
+    const record = commands.findRecord(first, id, now) ?? commands.findRecord(first, id, 0);
+    if (record === undefined) this.#add(["r", nameOfRecord(first, id)]);
+    else this.record(record);
+  }
+
+  record(record: Recorded): void {
+    const { name, status, at, ttlUs, expiresAt, asked } = record;
+    const [firstKey, id] =
+      typeof name === "string" ? splitRecordName(name) : [record.key!, record.id!];
+    const parts = record.parts(firstKey);
+    const saved = parts.map(({ policy, key, cost, answer }): SavedPart => {
+      const numbers: number[] = [];
+      writePart(numbers, policy, answer);
+      const limits = this.#indexOf(policy.limits);
+      return [[policy.name, limits, policy.identity, policy.choice], key, cost, numbers];
+    });
+    const times: [number, number, number] = [at, ttlUs, expiresAt];
+    this.#add(["r", nameOfRecord(parts[0]!, id), [status, times, asked, saved]], 12 * parts.length);
+  }
+
+  /** Adds the common bucket of a policy, if it has one. */
+  common(policy: string): void {
+    const numbers = this.#memory.commands.keys.commons.byName.get(policy);
+    if (numbers !== undefined) this.#add(["c", policy, [...numbers]]);
+  }
+
+  store(): void {
+    const { keys, commands } = this.#memory;
+    this.#add(["s", keys.hashStart ?? null, commands.keys.histories.noRefundsUs]);
+  }
+
+  #add(row: SavedRow, weight = 4): void {
+    this.#rows.push(row);
+    this.#weight += weight;
+  }
+
+  #indexOf(limits: readonly CompiledLimit[]): number {
+    return this.#limits.get(limits) ?? this.#limits.set(limits, this.#limits.size).size - 1;
+  }
+
+  #entries(entries: State["entries"]): SavedEntries {
+    if (entries === undefined) return null;
+    return Array.from(entries, (one) => {
+      if (one === undefined) return null;
+      const saved = one instanceof EntryLog ? writeLog(one) : writePermits(one);
+      this.#weight += saved.length;
+      return saved;
+    });
+  }
+
+  #extras({ choice, blockedUntil, blockUs, merged, absentUntil, absent }: KeyExtras): SavedExtras {
+    this.#weight += 1 + 4 * absent.length;
+    return [
+      choice,
+      [blockedUntil, blockUs],
+      [merged.units, merged.from, merged.until],
+      absentUntil,
+      absent.map(({ id, limit, numbers, entries }) => {
+        return [id, this.#indexOf([limit]), [...numbers], this.#entries(entries)];
+      }),
+    ];
+  }
+}
+
+/** Returns how many numbers the key has. */
+function pushNumbers(into: number[], limits: readonly CompiledLimit[], key: State): number {
+  let { at } = key;
+  for (const { width } of limits)
+    for (const end = at + width; at < end; at += 1) into.push(key.numbers[at]!);
+  return at - key.at;
+}
+
+function writeLog(log: EntryLog): number[] {
+  const numbers = [log.movedUs];
+  for (let index = 0; index < log.size; index += 1)
+    numbers.push(log.timeAt(index), log.unitsAt(index));
+  return numbers;
+}
+
+/** In the order of their expiry, in which they are added fastest. */
+function writePermits({ held }: Permits): SavedPermit[] {
+  return [...held.values()]
+    .sort((a, b) => a.expiresAt - b.expiresAt)
+    .map(({ id, units, expiresAt, startsAt }) => [id, units, expiresAt, startsAt]);
+}

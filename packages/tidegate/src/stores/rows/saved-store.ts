@@ -1,0 +1,217 @@
+// The entry point "tidegate/internal/saved-store": a memory store that notes its changes, so that the service can save
+// them in files. It is no public API, and may change in any release.
+
+import type { Decision } from "../../decision.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { Priority } from "../../policy/request.ts";
+import type { SteadyClock } from "../../ports/clock.ts";
+import { partsOf } from "../../ports/parts.ts";
+import type { Command, Outcome, Part } from "../../ports/store.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { withSteady } from "../../runtime/steady-clock.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
+import { grantLease } from "../memory/grant-lease.ts";
+import type { KeyTable } from "../memory/key-table.ts";
+import { InMemory, type MemoryStore, type MemoryStoreOptions } from "../memory/memory-store.ts";
+import { CHUNK_SLOTS } from "../memory/slot-numbers.ts";
+import { ChangedSlots } from "./changed-slots.ts";
+import { RowReader } from "./row-reader.ts";
+import { type RecordPlace, RowWriter, recordsOf } from "./row-writer.ts";
+
+/** The changed keys of one policy name, besides those in ChangedSlots. */
+interface ChangedKeys {
+  readonly policy: Policy;
+  readonly keys: Set<string>;
+  /** Only commands change histories. */
+  hasCommands: boolean;
+}
+
+/** If more changes wait, as for a full disk, they are forgotten, and only a snapshot can save them. */
+const MAX_CHANGES = 500_000;
+
+export class SavedStore implements MemoryStore {
+  readonly #memory: InMemory;
+  readonly #clock: SteadyClock;
+  readonly #sweeps: boolean;
+  #changed = new Map<string, ChangedKeys>();
+  #records: RecordPlace[] = [];
+  #slots = new Map<KeyTable, ChangedSlots>();
+  /** The size of `#changed` and `#records`. */
+  #count = 0;
+  #hasForgotten = false;
+  /** Changes of the date before the last snapshot. A change moves all states. */
+  #steppedUs: number;
+
+  constructor(options: MemoryStoreOptions) {
+    this.#clock = withSteady(options.clock ?? createSystemClock());
+    this.#steppedUs = this.#clock.steppedUs;
+    this.#sweeps = options.sweepSlots !== 0;
+    this.#memory = new InMemory({ ...options, clock: this.#clock }, grantLease);
+  }
+
+  get size(): number {
+    return this.#memory.size;
+  }
+
+  /** Whether the store has changes that changes() will not return. */
+  get needsSnapshot(): boolean {
+    this.#memory.now();
+    return this.#hasForgotten || this.#steppedUs !== this.#clock.steppedUs;
+  }
+
+  /** Returns a reader of saved pages. Pass them in the order in which they were made, before the first request. */
+  reader(): RowReader {
+    return new RowReader(this.#memory);
+  }
+
+  /** Returns pages with the rows that have changed since the last call. The store may be used between two pages. */
+  *changes(): Generator<string, void> {
+    if (this.#count === 0 && this.#slots.size === 0) return;
+    const [changed, records, slots] = [this.#changed, this.#records, this.#slots];
+    this.#clear();
+    const rows = new RowWriter(this.#memory);
+    const now = this.#memory.now();
+    for (const own of slots.values()) yield* writeTable(rows, own, [own.list()]);
+    for (const { policy, keys, hasCommands } of changed.values()) {
+      rows.common(policy.name);
+      for (const key of keys) {
+        rows.key(policy, key);
+        if (hasCommands) rows.historyOf(policy, key);
+        if (rows.isFull) yield rows.page();
+      }
+    }
+    for (const record of records) {
+      rows.recordAt(record, now);
+      if (rows.isFull) yield rows.page();
+    }
+    rows.store();
+    yield rows.page();
+  }
+
+  /** Returns pages that replace all earlier ones, together with the changes() from the first page on. */
+  *snapshot(): Generator<string, void> {
+    const { keys, commands } = this.#memory;
+    const { histories, commons } = commands.keys;
+    const now = this.#memory.now();
+    [this.#hasForgotten, this.#steppedUs] = [false, this.#clock.steppedUs];
+    const rows = new RowWriter(this.#memory);
+    rows.store();
+    for (const name of commons.byName.keys()) rows.common(name);
+    for (const { name, table } of keys.tables()) {
+      const own = { policy: name, table, shrinks: table.shrinks };
+      yield* writeTable(rows, own, this.#slotsInUse(table));
+    }
+    for (const records of [histories.records, commands.records]) {
+      // New records come last, and are among the changes: do not chase a flood.
+      let left = records.size;
+      for (const one of records.values()) {
+        if (--left < 0) break;
+        const isKept = !this.#sweeps || now < one.expiresAt;
+        if (isKept && "status" in one) rows.record(one);
+        if (isKept && "refunds" in one) rows.history(one);
+        if (rows.isFull || left % CHUNK_SLOTS === 0) yield rows.page();
+      }
+    }
+    yield rows.page();
+  }
+
+  /** Returns the slots with keys that have not expired, for each chunk that the table has at first. */
+  *#slotsInUse(table: KeyTable): Generator<number[]> {
+    for (let from = 0, end = table.keys.length; from < end; from += CHUNK_SLOTS) {
+      const now = this.#memory.now();
+      yield chunkAt(from).filter((slot) => {
+        if (table.keys[slot] === undefined) return false;
+        return !this.#sweeps || table.resetAfter(slot, now) > 0 || now < table.receiptsUntil(slot);
+      });
+    }
+  }
+
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+    priority?: Priority,
+  ): Decision {
+    const decision = this.#memory.decide(policy, key, cost, consume, priority);
+    if (!consume || cost === 0) return decision;
+    const table = this.#memory.keys.tableOf(policy);
+    const slot = policy.fairShare ? undefined : table.find(key);
+    if (slot === undefined) this.#note(policy, key);
+    else this.#slotsOf(policy, table).add(slot);
+    return decision;
+  }
+
+  run(command: Command): Outcome {
+    for (const { policy, key } of partsOf(command)) this.#note(policy, key).hasCommands = true;
+    for (const record of recordsOf(command)) {
+      this.#records.push(record);
+      this.#count += 1;
+    }
+    return this.#memory.run(command);
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return [parts];
+  }
+
+  ping(): void {}
+
+  attach(telemetry: Telemetry | undefined): void {
+    this.#memory.attach(telemetry);
+  }
+
+  detach(telemetry: Telemetry | undefined): void {
+    this.#memory.detach(telemetry);
+  }
+
+  #slotsOf({ name }: Policy, table: KeyTable): ChangedSlots {
+    const slots = this.#slots;
+    return slots.get(table) ?? slots.set(table, new ChangedSlots(name, table)).get(table)!;
+  }
+
+  #note(policy: Policy, key: string): ChangedKeys {
+    if (this.#count >= MAX_CHANGES) {
+      this.#clear();
+      this.#hasForgotten = true;
+    }
+    let changed = this.#changed.get(policy.name);
+    if (changed === undefined) {
+      changed = { policy, keys: new Set(), hasCommands: false };
+      this.#changed.set(policy.name, changed);
+    }
+    const { size } = changed.keys;
+    this.#count += changed.keys.add(key).size - size;
+    return changed;
+  }
+
+  #clear(): void {
+    [this.#changed, this.#records, this.#count] = [new Map(), [], 0];
+    this.#slots = new Map();
+  }
+}
+
+/** Writes lists of a table's slots. */
+function* writeTable(
+  rows: RowWriter,
+  { policy, table, shrinks }: Pick<ChangedSlots, "policy" | "table" | "shrinks">,
+  lists: Iterable<readonly number[]>,
+): Generator<string, void> {
+  for (const slots of lists) {
+    // Also after a list without keys, because the search for them takes time.
+    let next = 0;
+    do {
+      next = rows.slots(policy, table, slots, next);
+      yield rows.page();
+    } while (next < slots.length);
+  }
+  // Keys that have not been written yet may have moved.
+  if (table.shrinks !== shrinks)
+    yield* writeTable(rows, { policy, table, shrinks: table.shrinks }, [chunkAt(0)]);
+}
+
+function chunkAt(from: number): number[] {
+  const slots: number[] = [];
+  for (let slot = from; slot < from + CHUNK_SLOTS; slot += 1) slots.push(slot);
+  return slots;
+}
