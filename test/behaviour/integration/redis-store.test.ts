@@ -111,7 +111,8 @@ describe("Redis store", { skip: withoutRedis }, () => {
     const limit = tokenBucket({ capacity: 1_000, refill: "20/s" });
     const store = redisStore({ client: server.client, prefix: "expiry" });
     const fast = createLimiter({ store, policies: patient({ fast: { limits: [limit] } }) });
-    await store.connecting!();
+    // The first call also writes the mark that shows lost data.
+    await fast.peek({ policy: "fast", key: "k" });
     await server.client.config("RESETSTAT");
     for (let step = 0; step < 100; step += 1) {
       const started = performance.now();

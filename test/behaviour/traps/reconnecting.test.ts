@@ -29,7 +29,10 @@ function open(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
   const limiter = createLimiter({
     store: redisStore(options),
-    telemetry: { warned: (warning) => void warnings.push(warning) },
+    telemetry: {
+      // The servers of tests save nothing.
+      warned: (warning) => void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
+    },
     policies: {
       ...patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } }),
       log: { limits: [slidingLog({ limit: 9, window: "1h" })] },

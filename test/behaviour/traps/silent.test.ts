@@ -104,11 +104,11 @@ describe("a first check", { skip: withoutRedis }, () => {
   }
 });
 
-/** Collects the process warnings of Tidegate. On a busy machine, Redis may also be slow. */
+/** Collects the process warnings of Tidegate. On a busy machine, Redis may also be slow. It saves nothing. */
 function collectWarnings(context: TestContext): Warning[] {
   const warnings: Warning[] = [];
   const add = ({ name, code = "", message }: Error & { code?: string }) => {
-    if (name !== "TidegateWarning" || /_(SLOW|FAILED)$/.test(code)) return;
+    if (name !== "TidegateWarning" || /_(SLOW|FAILED|PERSISTENT)$/.test(code)) return;
     warnings.push({ code, message });
   };
   process.on("warning", add);

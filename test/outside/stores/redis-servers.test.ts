@@ -50,7 +50,11 @@ const ports = () => shards.map(({ port }) => port);
 
 function open(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
-  const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
+  const telemetry = {
+    // The servers of these tests save nothing.
+    warned: (warning: Warning) =>
+      void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
+  };
   const limiter = createLimiter({ store: redisStore(options), policies, telemetry });
   context.after(() => limiter.close());
   return Object.assign(limiter, { warnings });
@@ -176,6 +180,24 @@ for (const proxy of [envoy, twemproxy]) {
     );
     const admitted = (await Promise.all(lists)).filter(({ allowed }) => allowed);
     assert.equal(admitted.length, 10);
+  });
+
+  test(`${proxy.name}: a server that has lost its data is reported`, async (context) => {
+    const redis = await startRedis();
+    context.after(() => redis.stop());
+    const url = await startProgram(context, proxy([shards[0]!.port, redis.port], true));
+    const limiter = open(context, { url, prefix: `lost-${proxy.name}` });
+    const checkAll = async () => {
+      for (const key of KEYS)
+        assert.equal((await limiter.check({ policy: "pair", key, cost: 0 })).source, "store");
+    };
+    await checkAll();
+    await eventually(async () => assert.notDeepEqual(await redis.client.keys("*:mark"), []));
+    await redis.client.multi().flushall().script("FLUSH").exec();
+    await eventually(async () => {
+      await checkAll();
+      assert.equal(limiter.warnings[0]?.code, "TIDEGATE_REDIS_LOST_DATA");
+    });
   });
 
   test(`${proxy.name} over one server keeps all keys in one call, and shows eviction`, async (context) => {

@@ -55,7 +55,7 @@ async function start(context: TestContext, aheadMs = [0, 0]) {
         for (const node of nodes) {
           assert.ok((await node.call<{ total: number }>("GET", "/changes")).total >= changes);
           const { overrides } = await node.overrides();
-          const found = overrides.map(({ key, override }) => [key, override.plan ?? "limits"]);
+          const found = overrides.map(({ key, plan }) => [key, plan ?? "limits"]);
           assert.deepEqual(Object.fromEntries(found), expected);
         }
       });

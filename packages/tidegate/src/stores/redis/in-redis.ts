@@ -26,6 +26,7 @@ import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
+import { DataWatch, type DataWatchOptions } from "./data-watch.ts";
 import { storeUnavailable } from "./faults.ts";
 import type { KeyNames } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -67,6 +68,8 @@ export interface InRedisOptions {
   readonly clock: Clock;
   /** Left out if there can be no proxy in front of Redis. */
   readonly proxy?: ShardOptions | undefined;
+  /** Left out if the store must not watch for lost data. */
+  readonly dataWatch?: Pick<DataWatchOptions, "connect"> | undefined;
   readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
@@ -96,6 +99,7 @@ export class InRedis implements Store {
   /** Whether the last limiter has closed the connection. */
   closed = false;
   readonly #shards: Shards;
+  readonly #data: DataWatch | undefined;
   readonly #connecting: Connecting;
   #pauses: PauseWatch | undefined;
   #stopWatching: (() => void) | undefined;
@@ -105,15 +109,19 @@ export class InRedis implements Store {
     this.#commands = commands;
     this.#script = script;
     this.#options = options;
-    const { clock } = options;
+    const { clock, prefix, dataWatch } = options;
+    const [warn, listeners] = [this.#warn, this.#listeners];
+    const shards = new Shards(commands, warn, options.proxy);
+    this.#shards = shards;
+    this.#data = dataWatch && new DataWatch({ ...dataWatch, commands, shards, prefix, listeners });
     this.#calls = new ScriptCalls({
       commands,
       script,
       clock,
-      listeners: this.#listeners,
-      warn: this.#warn,
+      listeners,
+      warn,
+      data: this.#data,
     });
-    this.#shards = new Shards(commands, this.#warn, options.proxy);
     this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);
     if (commands.cluster && commands.nodeOf !== undefined) {
       this.nodeOf = (policy, key) => this.#sample(options.nameOf(policy.name, key));
@@ -122,6 +130,7 @@ export class InRedis implements Store {
 
   use(policy: Policy): void {
     this.#probe.use(policy);
+    this.#data?.use(policy);
   }
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Thenable<Decision> {

@@ -4,6 +4,7 @@ import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
+import type { DataWatch } from "./data-watch.ts";
 import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
 import { slotOf } from "./key.ts";
@@ -28,6 +29,7 @@ export interface ScriptCallsOptions {
   readonly clock: Clock;
   readonly listeners: Listeners;
   readonly warn: (warning: Warning) => void;
+  readonly data: DataWatch | undefined;
 }
 
 export class ScriptCalls {
@@ -38,18 +40,20 @@ export class ScriptCalls {
   readonly #clock: Clock;
   readonly #listeners: Listeners;
   readonly #warn: ScriptCallsOptions["warn"];
+  readonly #data: DataWatch | undefined;
   /** Servers to which a call is sending the script's text. */
   readonly #loading = new Set<string>();
   /** Redis' clock minus this node's clock, as of the last reply. */
   #aheadUs = 0;
   #hasCheckedEviction = false;
 
-  constructor({ commands, script, clock, listeners, warn }: ScriptCallsOptions) {
+  constructor({ commands, script, clock, listeners, warn, data }: ScriptCallsOptions) {
     this.#commands = commands;
     this.#script = script;
     this.#clock = clock;
     this.#listeners = listeners;
     this.#warn = warn;
+    this.#data = data;
   }
 
   /** Calls the script for a batch, and returns its reply: numbers, which begin with the time. */
@@ -71,7 +75,11 @@ export class ScriptCalls {
 
   /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
   async #call(call: ScriptCall, args: string[]): Promise<unknown> {
-    const { operation, deadlineMs } = call;
+    const { operation, deadlineMs, askedAt } = call;
+    const data = this.#data;
+    // Before the call, so that its answer is the last one: the process may be frozen right after it.
+    if (data && !this.isFailing && Math.abs(askedAt - data.at) >= data.waitUs)
+      void data.inspect(askedAt);
     try {
       const reply = await this.#commands.send(args[3]!, args, deadlineMs);
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
@@ -81,6 +89,7 @@ export class ScriptCalls {
       return reply;
     } catch (error) {
       this.isFailing = true;
+      data?.failed();
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
       if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
       return this.#loadScript(call, args);

@@ -9,8 +9,12 @@ import type { RedisCommands } from "./client.ts";
 import { routeOf, slotOf, tagOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
-/** Calls of one test. A shard with a fifth of the keys gets none of them in one test of a thousand. */
-const CALLS = 32;
+/**
+ * Texts for keys on all shards. A shard with a fifth of the keys has none of them in one case of a thousand. They are
+ * hashes, because some hash functions send similar keys to the same server.
+ */
+export const spreadTags = () =>
+  Array.from({ length: 32 }, (_, index) => createHash("sha1").update(`${index}`).digest("hex"));
 /** Time between two tests. A proxy can get more servers while the connection to it stays open. */
 export const REPEAT_US = 60_000_000;
 
@@ -86,9 +90,8 @@ export class Shards {
   /** Whether scripts with such first keys run on different servers. */
   async #areApart(nameOf: (text: string) => string): Promise<boolean> {
     const { prefix } = this.#options!;
-    const calls = Array.from({ length: CALLS }, (_, index) => {
-      // Some hash functions send similar keys to the same server.
-      const key = `${prefix}:${nameOf(createHash("sha1").update(`${index}`).digest("hex"))}`;
+    const calls = spreadTags().map((tag) => {
+      const key = `${prefix}:${nameOf(tag)}`;
       const args = ["EVAL", NAME_SERVER, "2", key, `${prefix}:{ping}:server`];
       return this.#commands.send(key, args, CALL_TIMEOUT_MS);
     });

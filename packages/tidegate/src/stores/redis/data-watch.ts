@@ -1,0 +1,140 @@
+// Warns if Redis has lost its data, or would lose long counts in a restart. It runs beside the checks: once a minute
+// while there are calls, and soon after a call has failed, as the first one after a restart does.
+
+import type { Policy } from "../../policy/policy.ts";
+import type { Listeners } from "../../ports/listeners.ts";
+import type { Warning } from "../../ports/telemetry.ts";
+import type { RedisCommands } from "./client.ts";
+import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import { REPEAT_US, type Shards, spreadTags } from "./shards.ts";
+
+const DAY_US = 86_400_000_000;
+/** Shortest time between two inspections, if calls keep failing. */
+const SOON_US = 5_000_000;
+/** By default, Redis takes a snapshot an hour after a change at the latest. */
+const UNSAVED_SECONDS = 3_700;
+
+/** A mark has the time of its first write, and the number of its writes. It lasts for a day. */
+const MARK = `
+local since, writes = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+)$')
+since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
+redis.call('SET', KEYS[1], since .. ' ' .. writes, 'PX', ${DAY_US / 1_000})
+return since .. ' ' .. writes`;
+
+/**
+ * A script, because twemproxy closes the connection on INFO. Returns "" if the user may not call that. It also asks
+ * whether the user may call CONFIG, so that `ACL LOG` shows no refusal.
+ */
+const PERSISTENCE = `
+local isKnown, mayAsk = pcall(function() return redis.acl_check_cmd('CONFIG', 'GET', 'save') end)
+local time = redis.call('TIME')[1]
+local info = redis.pcall('INFO', 'persistence')
+if type(info) ~= 'string' then return '' end
+return info .. '\\nnow:' .. time .. '\\nmay_ask:' .. (isKnown and mayAsk and 1 or 0)`;
+
+const LOST: Warning = {
+  code: "TIDEGATE_REDIS_LOST_DATA",
+  message:
+    "Redis has lost data: it was restarted, flushed or replaced. Keys have lost their counts, and may be admitted " +
+    "again. To keep counts over a restart, set appendonly yes in Redis.",
+};
+
+export interface DataWatchOptions {
+  readonly commands: RedisCommands;
+  readonly shards: Pick<Shards, "isKnown" | "groupOf">;
+  readonly prefix: string;
+  readonly listeners: Pick<Listeners, "all">;
+  /** Opens another connection. Undefined with a client of the application. */
+  readonly connect: (() => RedisCommands) | undefined;
+}
+
+export class DataWatch {
+  /** Call inspect() with a call to a Redis that answers, if its time differs from `at` by `waitUs`. */
+  at = Number.NEGATIVE_INFINITY;
+  waitUs = REPEAT_US;
+  readonly #options: DataWatchOptions;
+  /** By Redis key, as last read. */
+  readonly #marks = new Map<string, { since: string; writes: number; at: number }>();
+  /** The name of a policy with a long window. */
+  #long: string | undefined;
+  #isPersistenceKnown = false;
+  #hasAsked = false;
+  #wasUnsaved = false;
+
+  constructor(options: DataWatchOptions) {
+    this.#options = options;
+  }
+
+  use({ name, limits }: Policy): void {
+    if (limits.some(({ windowUs }) => windowUs >= DAY_US)) this.#long ??= name;
+  }
+
+  failed(): void {
+    this.waitUs = SOON_US;
+  }
+
+  /** Never rejects. */
+  async inspect(now: number): Promise<void> {
+    const { shards, prefix, listeners } = this.#options;
+    if (!shards.isKnown) return;
+    [this.at, this.waitUs] = [now, REPEAT_US];
+    if (!listeners.all.some(({ warned }) => warned !== undefined)) return;
+    const warn = (warning: Warning) => {
+      for (const telemetry of listeners.all) telemetry.warned?.(warning);
+    };
+    const keys = (shards.groupOf ? spreadTags() : ["ping"]).map((tag) => `${prefix}:{${tag}}:mark`);
+    const isAsked = this.#long !== undefined && !this.#isPersistenceKnown;
+    const [reason, ...losses] = await Promise.all([
+      isAsked ? this.#findUnsaved(keys[0]!).catch(() => undefined) : undefined,
+      ...keys.map((key) => this.#isLost(key, now).catch(() => false)),
+    ]);
+    if (losses.includes(true)) warn(LOST);
+    if (reason === undefined) return;
+    this.#isPersistenceKnown = true;
+    const message =
+      `Redis has appendonly no, and ${reason}. A restart of Redis would reset the counts of policy ${this.#long}, ` +
+      "which last a day or more. Set appendonly yes in Redis.";
+    warn({ code: "TIDEGATE_REDIS_NOT_PERSISTENT", message });
+  }
+
+  async #isLost(key: string, at: number): Promise<boolean> {
+    const last = this.#marks.get(key);
+    const [since = "", writes] = (await this.#run(MARK, key)).split(" ");
+    this.#marks.set(key, { since, writes: Number(writes), at });
+    // Fewer writes show an older snapshot.
+    const differs = since !== last?.since || Number(writes) <= last.writes;
+    return last !== undefined && at - last.at < 0.9 * DAY_US && differs;
+  }
+
+  /** Returns the reason to believe that Redis takes no snapshots, if it has no append-only file either. */
+  async #findUnsaved(key: string): Promise<string | undefined> {
+    const info = await this.#run(PERSISTENCE, key);
+    this.#isPersistenceKnown = true;
+    const read = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(info)?.[1]);
+    if (read("aof_enabled") !== 0) return undefined;
+    const save = read("may_ask") === 1 ? await this.#askForSave(key) : undefined;
+    if (save !== undefined) return save === "" ? 'save ""' : undefined;
+    this.#isPersistenceKnown = false;
+    // Twice in a row: a Redis that was idle takes its snapshot only after the next change.
+    const was = this.#wasUnsaved;
+    this.#wasUnsaved = read("now") - read("rdb_last_save_time") > UNSAVED_SECONDS;
+    return was && this.#wasUnsaved ? "has taken no snapshot for over an hour" : undefined;
+  }
+
+  /** Asks once, on another connection: scripts cannot call CONFIG, and a proxy may close the connection on it. */
+  async #askForSave(key: string): Promise<string | undefined> {
+    if (this.#hasAsked) return undefined;
+    this.#hasAsked = true;
+    const other = this.#options.connect?.();
+    const reply = await other
+      ?.send(key, ["CONFIG", "GET", "save"], CALL_TIMEOUT_MS)
+      .catch(() => []);
+    other?.close?.();
+    return (reply as string[] | undefined)?.[1];
+  }
+
+  async #run(script: string, key: string): Promise<string> {
+    const args = ["EVAL", script, "1", key];
+    return String(await this.#options.commands.send(key, args, CALL_TIMEOUT_MS));
+  }
+}

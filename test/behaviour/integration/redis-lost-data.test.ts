@@ -1,0 +1,133 @@
+// The warnings about a Redis that has lost its data, or does not save it.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow } from "tidegate";
+import { connectRedis, redisStore } from "tidegate/redis";
+import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
+import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { eventually } from "../../support/eventually.ts";
+import { extendDeadlines, patient } from "../../support/patient.ts";
+import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+
+extendDeadlines();
+
+const LOST = "TIDEGATE_REDIS_LOST_DATA";
+const UNSAVED = "TIDEGATE_REDIS_NOT_PERSISTENT";
+const MARK = "t:{ping}:mark";
+const limitsOf = (window: string) => [fixedWindow({ limit: 9, window })];
+
+async function start(context: TestContext, ...args: string[]) {
+  const redis = await startRedis({ args });
+  context.after(() => redis.stop());
+  return redis;
+}
+
+/** Returns a function that inspects a Redis, and returns the codes of the new warnings. */
+async function watch(context: TestContext, url: string, window = "1h", edit = String) {
+  const connection = connectRedis(url);
+  context.after(() => connection.close?.());
+  await eventually(() => connection.send("", ["PING"], 1_000));
+  const codes: string[] = [];
+  const data = new DataWatch({
+    commands: {
+      cluster: connection.cluster,
+      ordered: true,
+      send: async (...call) => edit(await connection.send(...call)),
+    },
+    shards: { isKnown: true, groupOf: connection.cluster ? slotOf : undefined },
+    prefix: "t",
+    listeners: { all: [{ warned: ({ code }) => void codes.push(code) }] },
+    connect: () => connectRedis(url),
+  });
+  data.use(createPolicy("api", { limits: limitsOf(window) }));
+  return async (nowUs = 0) => {
+    await data.inspect(nowUs);
+    return codes.splice(0);
+  };
+}
+
+describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
+  test("a limiter warns about no persistence, and about a Redis that comes back empty", {
+    skip: onlyLong,
+  }, async (context) => {
+    const first = await start(context);
+    const codes: string[] = [];
+    const limiter = createLimiter({
+      store: redisStore({ url: first.url, prefix: "t" }),
+      policies: patient({ api: { limits: limitsOf("1d") } }),
+      telemetry: { warned: ({ code }) => void (code.includes("_REDIS_") && codes.push(code)) },
+    });
+    context.after(() => limiter.close());
+    const warns = (...expected: string[]) =>
+      eventually(async () => {
+        await limiter.check({ policy: "api", key: "a", cost: 0 });
+        assert.deepEqual(codes, expected);
+      });
+    await warns(UNSAVED);
+    await first.stop();
+    const second = await startRedis({ port: first.port });
+    context.after(() => second.stop());
+    await warns(UNSAVED, LOST);
+  });
+
+  test("each node reports a loss once, also if another one was first", async (context) => {
+    const { url, client } = await start(context);
+    const [one, other] = [await watch(context, url), await watch(context, url)];
+    assert.deepEqual([await one(), await other(), await one()], [[], [], []]);
+    await client.flushall();
+    assert.deepEqual([await one(), await one(), await other()], [[LOST], [], [LOST]]);
+    const snapshot = (await client.get(MARK))!;
+    await one();
+    await client.set(MARK, snapshot);
+    assert.deepEqual(await one(), [LOST], "an older snapshot");
+    await client.del(MARK);
+    assert.deepEqual(await one(2 * 86_400e6), [], "the mark has expired");
+  });
+
+  test("a loss of any master of a Cluster is reported", { skip: onlyLong }, async (context) => {
+    const cluster = await startRedisCluster();
+    context.after(() => cluster.stop());
+    const inspect = await watch(context, cluster.url, "1d");
+    assert.deepEqual(await inspect(), [UNSAVED]);
+    for (const { client } of cluster.nodes) {
+      await client.flushall();
+      assert.deepEqual([await inspect(), await inspect()], [[LOST], []]);
+    }
+  });
+
+  for (const [name, args, window, expected] of [
+    ["no persistence", [], "1d", [UNSAVED]],
+    ["only short windows", [], "23h", []],
+    ["snapshots", ["--save", "3600", "1"], "1d", []],
+    ["an append-only file", ["--appendonly", "yes"], "1d", []],
+  ] as const) {
+    test(`the warning about persistence, with ${name}`, async (context) => {
+      const inspect = await watch(context, (await start(context, ...args)).url, window);
+      assert.deepEqual([await inspect(), await inspect()], [expected, []]);
+    });
+  }
+
+  test("without CONFIG, an hour without a snapshot causes the warning", async (context) => {
+    const { url, client } = await start(context);
+    await client.call("ACL", "SETUSER", "ann", "on", ">p", "~*", "+@all", "-config");
+    let age = "";
+    const edit = (reply: unknown) => String(reply).replace("rdb_last_save_time:", `$&${age}`);
+    const inspect = await watch(context, url.replace("//", "//ann:p@"), "1d", edit as never);
+    assert.deepEqual([await inspect(), await inspect()], [[], []]);
+    age = "1 ";
+    assert.deepEqual([await inspect(), await inspect(), await inspect()], [[], [UNSAVED], []]);
+    assert.deepEqual(await client.call("ACL", "LOG"), []);
+  });
+
+  test("without CONFIG and INFO, a loss is still reported", async (context) => {
+    const { url, client } = await start(context);
+    await client.call("ACL", "SETUSER", "ann", "on", ">p", "~*", "+@all", "-config", "-info");
+    const inspect = await watch(context, url.replace("//", "//ann:p@"), "1d");
+    assert.deepEqual(await inspect(), []);
+    await client.flushall();
+    assert.deepEqual(await inspect(), [LOST]);
+  });
+});
