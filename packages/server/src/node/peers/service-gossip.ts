@@ -64,7 +64,8 @@ export async function openGossip(settings: PeersSettings, surroundings: Surround
           const status = counts.status();
           if (hasJoined || status?.joined !== true) return;
           hasJoined = true;
-          logJoined(logger, readinessOf(status, sinceOf, whyAway));
+          const hasMet = status.peers.some(({ instance }) => instance !== "");
+          logJoined(logger, readinessOf(status, sinceOf, whyAway), hasMet);
           endWait();
         };
         const stopChecks = timers.every(CHECK_EVERY_MS, check);
@@ -123,10 +124,13 @@ async function openTransport(
   }
 }
 
-function logJoined(logger: Logger, { address, region, reachable, nodes }: GossipReadiness): void {
+/** @param hasMet whether any counts of another node have arrived. */
+function logJoined(logger: Logger, readiness: GossipReadiness, hasMet: boolean): void {
+  const { address, region, reachable, nodes } = readiness;
   const fields = { address, region: region || undefined, reachable, nodes };
   if (reachable > 1 || nodes === 1)
     logger.info(fields, "joined: received the counts of the other nodes");
+  else if (hasMet) logger.warn(fields, "lost the peers before all their counts had arrived");
   else logger.warn(fields, "found no peers: counting alone until one connects");
 }
 

@@ -37,7 +37,7 @@ const MAX_FOLLOW_UPS = 16;
 /** Nodes that are away and that a joining node asks in each round. */
 const MAX_PROBES = 16;
 
-/** Joining ends after ten rounds or this time, whichever is longer. */
+/** Joining ends if no new counts have arrived for ten rounds or this time, whichever is longer. */
 const JOIN_MS = 2_000;
 
 /** Longest wait for a confirmation when the node leaves. */
@@ -61,11 +61,11 @@ export class Gossiper {
   #isClosed = false;
   #isLeaving = false;
   #nextFarAt = Number.NEGATIVE_INFINITY;
-  #joinUntil = Number.POSITIVE_INFINITY;
+  #openedAt = Number.POSITIVE_INFINITY;
   /** Addresses that have sent all their counts since this node began to join. */
   readonly #received = new Set<string>();
   readonly #joining = Promise.withResolvers<void>();
-  /** Resolves when the node has received the existing counts, or has waited long enough. */
+  /** Resolves when the node has received the existing counts, or their transfer has stalled. */
   readonly joined = this.#joining.promise;
   /** Resolves when a peer confirms that this node has left. */
   readonly #departure = Promise.withResolvers<void>();
@@ -107,8 +107,7 @@ export class Gossiper {
     }
     if (this.#isLeaving) return;
     this.#isOpen = true;
-    const joinMs = Math.max(JOIN_MS, 10 * this.#options.gossip.intervalMs);
-    this.#joinUntil = this.#context.steady() + 1_000 * joinMs;
+    this.#openedAt = this.#context.steady();
     this.#cancel?.();
     this.#round();
   }
@@ -144,7 +143,9 @@ export class Gossiper {
       const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
       for (const address of [...away, ...peers.startOwnAddressChecks(now)]) this.#request(address);
       this.#requests.start(this.#chooseTargets(now), nextMs);
-      if (now > this.#joinUntil || cluster.nodes === 1) this.#setJoined();
+      const stalledUs = now - Math.max(this.#openedAt, replica.grownAt);
+      const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
+      if (hasStalled || cluster.nodes === 1) this.#setJoined();
     }
     eachRound();
   }

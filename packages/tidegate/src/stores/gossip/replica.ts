@@ -39,6 +39,8 @@ const NO_WINDOWS: Register["windows"] = [];
 /** The registers of all nodes. */
 export class Replica {
   readonly own: NodeState;
+  /** When a message last brought a register that was new here. */
+  grownAt = Number.NEGATIVE_INFINITY;
   readonly #nodes = new Map<string, NodeState>();
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
@@ -170,6 +172,7 @@ export class Replica {
     const { version, names } = received;
     const register = existing ?? this.#addRegister(node, received);
     if (register === undefined) return;
+    if (existing === undefined) this.grownAt = now;
     node.version = version;
     const isNewer = version > register.version;
     const previous = {

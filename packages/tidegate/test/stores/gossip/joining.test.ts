@@ -1,0 +1,49 @@
+// A new node is ready only with the counts of the others, however long their transfer takes.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import { fixedWindow } from "../../../src/index.ts";
+import { Cluster } from "./cluster.ts";
+
+const KEYS = 1_500;
+
+/** Starts a second node beside one with many exhausted keys. Their transfer takes several seconds. */
+async function startSecond(): Promise<Cluster> {
+  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
+  const random = createSeededRandom(5);
+  const cluster = new Cluster({ policies, nodes: 1, random, maxMessageBytes: 1_024 });
+  await cluster.pass(500);
+  for (let key = 0; key < KEYS; key += 1) assert.equal(await cluster.ask(0, "day", `k${key}`), 1);
+  await cluster.pass(2_000);
+  cluster.weather.latencyUs = 200_000;
+  cluster.members = ["node-0", "node-1"];
+  cluster.start(1);
+  return cluster;
+}
+
+/** Returns the milliseconds until the second node has joined. */
+async function untilJoined(cluster: Cluster): Promise<number> {
+  let ms = 0;
+  for (; ms < 60_000 && !cluster.nodes[1]!.status().joined; ms += 50) await cluster.pass(50);
+  return ms;
+}
+
+test("a node whose first copy takes long admits no exhausted key once it is ready", async () => {
+  const cluster = await startSecond();
+  const ms = await untilJoined(cluster);
+  assert.ok(ms > 3_000 && ms < 60_000, `${ms} ms`);
+  let admitted = 0;
+  for (let key = 0; key < KEYS; key += 1) admitted += await cluster.ask(1, "day", `k${key}`);
+  assert.equal(admitted, 0);
+});
+
+test("a node is ready two seconds after its first copy has stalled", async () => {
+  const cluster = await startSecond();
+  await cluster.pass(1_500);
+  cluster.kill(0);
+  const ms = await untilJoined(cluster);
+  assert.ok(ms > 1_500 && ms < 2_600, `${ms} ms`);
+  const { keys } = cluster.nodes[1]!.status();
+  assert.ok(keys > 0 && keys < KEYS, `${keys} keys`);
+});
