@@ -33,6 +33,7 @@ import {
 import { Side } from "../../support/history-side.ts";
 import { answerOf, asksOf, looksAfter, START_US } from "../../support/hold-equal.ts";
 import { withLists } from "../../support/list-histories.ts";
+import { chance, createSeededRandom } from "../../support/seeded-random.ts";
 import { sized } from "../../support/size.ts";
 
 /** A store with its saved pages. `store` stays the same object after a restart. */
@@ -184,6 +185,27 @@ for (const from of ["changes", "snapshot"] as const) {
     assert.equal((await limiter.settle({ ...held })).settled, true);
   });
 }
+
+test("keys that were evicted do not take the room of limited keys in a restart", () => {
+  const seeded = createSeededRandom(1);
+  const options = {
+    clock: manualClock(),
+    maxBytes: 200_000,
+    random: { next: () => chance(seeded) },
+  };
+  const { restarting, take } = open(options);
+  const limited: string[] = [];
+  for (let count = 0; count < 6_000; count += 1) {
+    const cost = count % 10 === 0 ? 1 : 2;
+    if (take(`${count}`, cost).remaining === 0) limited.push(`${count}`);
+    if (count % 50 === 0) restarting.pages.push(...restarting.saved.changes());
+  }
+  restarting.restart();
+  assert.equal(limited.filter((key) => take(key).allowed).length, 0);
+  options.maxBytes = 20_000;
+  restarting.restart();
+  assert.ok(restarting.saved.size < limited.length - 1_500, "a smaller store still drops keys");
+});
 
 test("a change of the date needs a snapshot, which keeps the receipts valid", async () => {
   const clock = manualClock();

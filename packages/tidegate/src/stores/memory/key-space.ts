@@ -89,6 +89,11 @@ export class KeySpace {
     return size;
   }
 
+  /** The used part of the room. It may exceed 1. */
+  get fill(): number {
+    return this.#usage.bytes / this.#maxBytes;
+  }
+
   /** Adapts all states to a change of the date. */
   followDate(step: DateStep): void {
     for (const { table } of this.tables()) table.followDate(step);

@@ -29,6 +29,12 @@ import {
 
 type Limits = readonly CompiledLimit[];
 
+/**
+ * Pages also have keys that were evicted later, and the random search for a key to evict can miss them. So a load may
+ * overfill the store, rather than drop a limited key. New keys evict the excess.
+ */
+const MAX_FILL = 1.25;
+
 /** Keeps the limits and policies that it has read, so that the rows of all pages share them. */
 export class RowReader {
   readonly #memory: InMemory;
@@ -96,7 +102,7 @@ export class RowReader {
   #makeRoom(policy: Policy, key: CountName, now: number): boolean {
     const { keys } = this.#memory;
     if (typeof key === "number") return true;
-    if (!keys.hasRoom(policy, now)) return keys.makeRoom(policy, now);
+    if (!keys.hasRoom(policy, now)) return keys.fill < MAX_FILL || keys.makeRoom(policy, now);
     keys.trim(policy, [], now);
     return true;
   }
