@@ -62,8 +62,9 @@ export class CountsFolder {
     const found = await readOwner(this.path);
     if (found.id === this.#own.id) {
       const seconds = toMs(this.#timers.timestamp()) / 1_000;
-      await utimes(join(this.path, "owner"), seconds, seconds);
+      // In this order: after a touch without `isStopping`, a new service would not wait for this one.
       if (isStopping && !found.isStopping) await this.#write({ ...this.#own, isStopping });
+      await utimes(join(this.path, "owner"), seconds, seconds);
       return false;
     }
     const wasClaimed = this.#isClaimed;

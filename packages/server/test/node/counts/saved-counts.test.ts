@@ -1,7 +1,15 @@
 // The files of counts on a real disk: crashes, damage, failing writes, and several services in one directory.
 
 import assert from "node:assert/strict";
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { open as openFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -183,6 +191,19 @@ test("a new service waits for the last counts of one that is stopping", async (t
   });
   assert.equal(next.used("a"), 60);
   await next.close();
+});
+
+test("a service that is stopping never looks like one that goes on", async (t) => {
+  const { directory } = await withThreeKeys(t);
+  const node = await open(directory);
+  const owner = join(directory, "counts", "owner");
+  utimesSync(owner, 1, 1);
+  node.isStopping = true;
+  const saved = node.save();
+  while (statSync(owner).mtimeMs === 1_000) await new Promise(setImmediate);
+  assert.match(readFileSync(owner, "utf8"), /"isStopping":true/);
+  await saved;
+  await node.close();
 });
 
 test("a service that has lost its folder while it was frozen moves to another one", async (t) => {
