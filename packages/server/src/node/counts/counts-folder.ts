@@ -1,7 +1,7 @@
 // Gives each service in a data directory a folder of its own for its counts: `counts`, `counts-2`, and so on. Node has
 // no file locks, and containers cannot see each other's processes. So the owner of a folder touches a file in it.
 
-import { mkdir, readdir, readFile, rename, stat, utimes, writeFile } from "node:fs/promises";
+import { mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { toMs } from "../../base/dates.ts";
@@ -29,8 +29,8 @@ export class CountsFolder {
   readonly #directory: string;
   readonly #timers: Timers;
   readonly #own: Owner;
-  /** The owner that this service replaces. */
-  #formerId: string | undefined;
+  /** The owner that this service replaces. Undefined if the folder is new. */
+  #former: Owner | undefined;
   #isClaimed = false;
 
   constructor(directory: string, port: number, timers: Timers) {
@@ -45,9 +45,9 @@ export class CountsFolder {
     const isOwn = ({ port }: Owner) => Number(port === this.#own.port);
     folders.sort((a, b) => isOwn(b) - isOwn(a) || b.touchedMs - a.touchedMs);
     const areFree = folders.map((folder) => this.#becomesFree(folder));
-    for (const [index, { path, id }] of folders.entries()) {
+    for (const [index, folder] of folders.entries()) {
       if (!(await areFree[index])) continue;
-      [this.path, this.#formerId] = [path, id];
+      [this.path, this.#former] = [folder.path, folder];
       return;
     }
     this.path = await this.#unused();
@@ -68,17 +68,23 @@ export class CountsFolder {
       return false;
     }
     const wasClaimed = this.#isClaimed;
-    const isTaken = wasClaimed ? found.touchedMs > 0 : found.id && found.id !== this.#formerId;
-    if (isTaken) [this.path, this.#formerId] = [await this.#unused(), undefined];
+    const isTaken = wasClaimed ? found.touchedMs > 0 : found.id && found.id !== this.#former?.id;
+    if (isTaken) [this.path, this.#former] = [await this.#unused(), undefined];
     await mkdir(this.path, { recursive: true, mode: 0o700 });
     await this.#write(this.#own);
     this.#isClaimed = true;
     return wasClaimed || Boolean(isTaken);
   }
 
-  async release(): Promise<void> {
-    const { id, port } = this.#own;
-    if ((await readOwner(this.path)).id === id) await this.#write({ port: port! });
+  /**
+   * A service that could not start must not leave its port in a folder. That port is often in use by another service,
+   * which would choose the wrong folder at its next start.
+   */
+  async release({ hasServed, isEmpty }: { hasServed: boolean; isEmpty: boolean }): Promise<void> {
+    if ((await readOwner(this.path)).id !== this.#own.id) return;
+    const owner = hasServed ? this.#own : this.#former;
+    if (owner === undefined && isEmpty) await rm(this.path, { recursive: true });
+    else await this.#write({ port: (owner ?? this.#own).port! });
   }
 
   async #write(owner: Owner): Promise<void> {

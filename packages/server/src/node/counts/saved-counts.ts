@@ -117,7 +117,10 @@ export class SavedCounts {
       await this.#file?.sync();
       await this.#file?.close();
       this.#stopTimer?.();
-      await this.#hold().then(() => this.#folder.release());
+      await this.#hold();
+      // Only a failed start ends without a drain.
+      const hasServed = this.#watcher?.isStopping() ?? false;
+      await this.#folder.release({ hasServed, isEmpty: this.store.size === 0 });
     };
     const failed = (error: unknown) =>
       logger.warn({ reason: messageOf(error) }, "the last counts may not be saved");

@@ -48,7 +48,12 @@ async function open(directory: string, httpPort = 8080, whileWaiting = (): unkno
     problems: [] as readonly string[],
     isStopping: false,
     save: counts.save,
-    close: () => counts.close(),
+    close() {
+      node.isStopping = true;
+      return counts.close();
+    },
+    /** Ends as after a failed start. */
+    fail: () => counts.close(),
     take: (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!,
     used: (key: string) => 1_000 - node.take(key, 0).remaining,
   };
@@ -204,6 +209,25 @@ test("a service that is stopping never looks like one that goes on", async (t) =
   assert.match(readFileSync(owner, "utf8"), /"isStopping":true/);
   await saved;
   await node.close();
+});
+
+test("a service that cannot start leaves no folder for the next one to choose", async (t) => {
+  const { directory } = await withThreeKeys(t);
+  const running = await open(directory);
+  // Its port is in use. It ends later than the last sign of life of the other one.
+  const failed = await open(directory, 8080, running.save);
+  await running.close();
+  await failed.fail();
+  assert.deepEqual(readdirSync(directory), ["counts"]);
+  const next = await open(directory);
+  assert.equal(next.used("a"), 5);
+  await next.close();
+});
+
+test("a service that cannot start leaves a folder to the port that had it", async (t) => {
+  const { directory } = await withThreeKeys(t);
+  await (await open(directory, 1)).fail();
+  assert.equal(readFileSync(join(directory, "counts", "owner"), "utf8"), '{"port":8080}');
 });
 
 test("a service that has lost its folder while it was frozen moves to another one", async (t) => {
