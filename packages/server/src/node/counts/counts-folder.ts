@@ -39,8 +39,11 @@ export class CountsFolder {
     this.#own = { port, id: drawBytes(8).toString("hex"), host: hostname(), pid: process.pid };
   }
 
-  /** Chooses a free folder: that of the same port, or else the one used last, or else a new one. Writes nothing. */
-  async choose(): Promise<void> {
+  /**
+   * Chooses a free folder: that of the same port, or else the one used last, or else a new one. Writes nothing.
+   * @returns whether it is a new one although there are others.
+   */
+  async choose(): Promise<boolean> {
     const folders = await Promise.all((await this.#list()).map(readOwner));
     const isOwn = ({ port }: Owner) => Number(port === this.#own.port);
     folders.sort((a, b) => isOwn(b) - isOwn(a) || b.touchedMs - a.touchedMs);
@@ -48,9 +51,10 @@ export class CountsFolder {
     for (const [index, folder] of folders.entries()) {
       if (!(await areFree[index])) continue;
       [this.path, this.#former] = [folder.path, folder];
-      return;
+      return false;
     }
     this.path = await this.#unused();
+    return folders.length > 0;
   }
 
   /**

@@ -68,7 +68,11 @@ export class SavedCounts {
   /** Loads all that can be read. No fault of the disk makes it fail. */
   async load(): Promise<void> {
     const { timers, logger } = this.#options;
-    await this.#folder.choose();
+    if (await this.#folder.choose())
+      logger.warn(
+        { folder: this.#folder.path },
+        "starting without counts: the saved ones are in use by another service",
+      );
     const hold = () => this.#hold().catch(() => undefined);
     await hold();
     // A long write must not delay the sign of life.

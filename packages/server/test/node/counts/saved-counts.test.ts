@@ -47,6 +47,7 @@ async function open(directory: string, httpPort = 8080, whileWaiting = (): unkno
   const node = {
     problems: [] as readonly string[],
     isStopping: false,
+    log: logger.lines,
     save: counts.save,
     close() {
       node.isStopping = true;
@@ -228,6 +229,16 @@ test("a service that cannot start leaves a folder to the port that had it", asyn
   const { directory } = await withThreeKeys(t);
   await (await open(directory, 1)).fail();
   assert.equal(readFileSync(join(directory, "counts", "owner"), "utf8"), '{"port":8080}');
+});
+
+test("a service warns if it starts without counts because they are in use", async (t) => {
+  const { directory } = await withThreeKeys(t);
+  const first = await open(directory, 1);
+  const second = await open(directory, 2, first.save);
+  const warnings = [first, second].map(({ log }) => log.filter(({ level }) => level === "warn"));
+  assert.deepEqual(warnings[0], []);
+  assert.match(warnings[1]![0]!.message, /starting without counts/);
+  await Promise.all([first.close(), second.close()]);
 });
 
 test("a service that has lost its folder while it was frozen moves to another one", async (t) => {
