@@ -84,6 +84,11 @@ export class CountsFile {
     }
   }
 
+  /** Writes to a deleted file succeed, but nobody can read them. */
+  async isDeleted(): Promise<boolean> {
+    return (await this.#handle?.stat())?.nlink === 0;
+  }
+
   async sync(): Promise<void> {
     await this.#handle?.sync();
   }

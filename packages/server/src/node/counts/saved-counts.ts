@@ -150,6 +150,7 @@ export class SavedCounts {
 
   async #currentFile(): Promise<CountsFile> {
     const file = this.#file;
+    if (await file?.isDeleted()) this.#isFileGone = true;
     if (file !== undefined && !this.#isFileGone) {
       // A file that cannot be written is tried again. New ones would pile up on a full disk.
       await file.write();

@@ -241,6 +241,18 @@ test("a service warns if it starts without counts because they are in use", asyn
   await Promise.all([first.close(), second.close()]);
 });
 
+test("a file that is deleted while it is in use is written again", async (t) => {
+  const directory = temporaryDirectory(t);
+  const node = await open(directory);
+  node.take("a");
+  await node.save();
+  rmSync(join(directory, "counts", "1.rows"));
+  await node.close();
+  const next = await open(directory);
+  assert.equal(next.used("a"), 1);
+  await next.close();
+});
+
 test("a service that has lost its folder while it was frozen moves to another one", async (t) => {
   const { directory } = await withThreeKeys(t);
   const frozen = await open(directory, 1);
