@@ -87,6 +87,26 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
     assert.deepEqual(await one(2 * 86_400e6), [], "the mark has expired");
   });
 
+  test("the warning about a missing mark names eviction as a cause", async (context) => {
+    const { client } = await start(context);
+    const messages: string[] = [];
+    const data = new DataWatch({
+      commands: {
+        cluster: false,
+        ordered: true,
+        send: (_, [name, ...args]) => client.call(name!, ...args),
+      },
+      shards: { isKnown: true, groupOf: undefined },
+      prefix: "t",
+      listeners: { all: [{ warned: ({ message }) => void messages.push(message) }] },
+      connect: undefined,
+    });
+    await data.inspect(0);
+    await client.del(MARK);
+    await data.inspect(0);
+    assert.match(messages.join(), /evicted keys.*noeviction/);
+  });
+
   test("a loss of any master of a Cluster is reported", { skip: onlyLong }, async (context) => {
     const cluster = await startRedisCluster();
     context.after(() => cluster.stop());

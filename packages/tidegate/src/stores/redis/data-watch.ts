@@ -35,8 +35,8 @@ return info .. '\\nnow:' .. time .. '\\nmay_ask:' .. (isKnown and mayAsk and 1 o
 const LOST: Warning = {
   code: "TIDEGATE_REDIS_LOST_DATA",
   message:
-    "Redis has lost data: it was restarted, flushed or replaced. Keys have lost their counts, and may be admitted " +
-    "again. To keep counts over a restart, set appendonly yes in Redis.",
+    "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. Keys that have lost their " +
+    "counts are admitted again. Set appendonly yes and maxmemory-policy noeviction in Redis.",
 };
 
 export interface DataWatchOptions {
