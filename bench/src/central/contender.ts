@@ -1,5 +1,5 @@
-// One way to decide in Redis, in its own process. Arguments: its name, the number of keys, and the port of Redis, or
-// those of all nodes of a Cluster.
+// One way to decide in Redis, in its own process. Arguments: its name, the number of keys, and the port of Redis. For a
+// Cluster, pass the port of each node.
 
 import { Cluster, Redis } from "ioredis";
 import { RateLimiterRedis, RateLimiterUnion } from "rate-limiter-flexible";

@@ -1,5 +1,5 @@
-// Gives two services a million keys, of which one saves its counts. Compares their speed and their slowest answer, and
-// measures the start of the one that saves.
+// Gives two services a million keys each. Only one service saves its counts. Compares their speed and their slowest
+// answer, and measures the start of the service that saves.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -7,7 +7,7 @@ local function calendarWindow()
     width = 3,
     arity = 4,
     isPlain = true,
-    -- The arguments are the boundaries of two windows, one of which contains now, in seconds.
+    -- The arguments are the boundaries of two adjacent windows, in seconds. One of the windows contains now.
     create = function(capacity, start, middle, finish)
       if now < middle * 1e6 then finish = middle else start = middle end
       start, finish = start * 1e6, finish * 1e6
