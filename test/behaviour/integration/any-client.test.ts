@@ -5,6 +5,8 @@ import { after, before, describe, type TestContext, test } from "node:test";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { extendDeadlines, patiently } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
@@ -60,6 +62,50 @@ describe("any client", { skip: withoutRedis }, () => {
       assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
     });
   }
+
+  test("each shard behind send gets the script's text once: at the start, and after it lost it", async (t) => {
+    const shards = await Promise.all([startRedis(), startRedis(), startRedis()]);
+    t.after(() => Promise.all(shards.map((shard) => shard.stop())));
+    let texts: number[] = [];
+    const { limiter } = open(t, {
+      send(command, args) {
+        const shard = slotOf(args[2]!) % shards.length;
+        if (args[0] === SCRIPT.text) texts.push(shard);
+        return shards[shard]!.client.call(command, args);
+      },
+    });
+    const requests = Array.from({ length: 60 }, (_, key) => ({ policy: "api", key: `${key}` }));
+    const checkEach = async (remaining: number) => {
+      for (const decision of await limiter.checkAll(requests))
+        assert.partialDeepStrictEqual(decision, { source: "store", remaining });
+    };
+    await limiter.check({ policy: "api", key: "first" });
+    assert.deepEqual(texts.toSorted(), [0, 1, 2], "before the first deadline begins");
+    await checkEach(2);
+    assert.equal(texts.length, 3);
+    texts = [];
+    await Promise.all(shards.map(({ client }) => client.script("FLUSH")));
+    await checkEach(1);
+    assert.deepEqual(texts.toSorted(), [0, 1, 2]);
+  });
+
+  test("a check that sends the script's text counts under the same key, whatever the keyPrefix", async (t) => {
+    // As a Cluster of ioredis 5.4.1: see findings/ioredis-key-prefix-needs-lower-case.sh.
+    const client = {
+      isCluster: true,
+      options: { keyPrefix: "app:" },
+      evalsha: () => assert.fail(),
+      call(name: string, ...args: string[]) {
+        const keys = name === name.toLowerCase() ? Number(args[1]) : 0;
+        const prefixed = args.map((arg, at) => (at >= 2 && at < 2 + keys ? `app:${arg}` : arg));
+        return send(name, prefixed);
+      },
+    };
+    const { check } = open(t, { client });
+    await check();
+    await redis.client.script("FLUSH");
+    assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
+  });
 
   test("a turn's checks stay in one call if the client may reorder two", async (t) => {
     const spy = t.mock.fn(send);

@@ -33,7 +33,7 @@ import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
 import type { Script } from "./script.ts";
 import { ScriptCalls } from "./script-calls.ts";
-import { REPEAT_US, type ShardOptions, Shards } from "./shards.ts";
+import { REPEAT_US, type ShardOptions, Shards, spreadTags } from "./shards.ts";
 
 /** Group of all batches if Redis has no shards. */
 const ANY_GROUP = -1;
@@ -271,12 +271,16 @@ export class InRedis implements Store {
       await (this.#commands.whenReady?.(ping, isAgain) ?? ping());
     await this.#shards.find();
     works();
-    await this.#connectToNodes();
+    if (this.nodeOf !== undefined) await this.#connectToNodes();
+    else if (!isAgain && this.#shards.groupOf !== undefined) {
+      // Shards without names get the script now, while no deadline runs.
+      const names = spreadTags().map((tag) => `${this.#options.prefix}:{${tag}}:ping`);
+      await Promise.allSettled(names.map((name) => this.#pingKey(name)));
+    }
   }
 
   /** Connects to all masters of a Cluster. Otherwise, ioredis connects to each with the first call to it. */
   async #connectToNodes(): Promise<void> {
-    if (this.nodeOf === undefined) return;
     for (let tag = 0; tag < SAMPLE_TRIES; tag += 1) {
       this.#sample(`${this.#options.prefix}:{${tag}}`);
     }
@@ -285,10 +289,14 @@ export class InRedis implements Store {
     await Promise.allSettled([...this.#samples.keys()].map(ping));
   }
 
-  async ping(node?: string): Promise<void> {
+  ping(node?: string): Promise<void> {
     const sample = node === undefined ? undefined : this.#samples.get(node);
     // The braces hold a hash tag, so all keys of the probe are in one slot: that of the sample.
     const name = sample === undefined ? `${this.#options.prefix}:{ping}` : `${sample}:ping`;
+    return this.#pingKey(name);
+  }
+
+  async #pingKey(name: string): Promise<void> {
     await this.#calls.sendAlone("ping", this.#probe.write(this.#script.sha, name));
   }
 

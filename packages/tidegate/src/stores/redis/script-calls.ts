@@ -13,6 +13,8 @@ import type { Script } from "./script.ts";
 
 /** Attempts for a call whose calendar windows do not contain Redis' time. */
 const CALENDAR_TRIES = 3;
+/** Maximum of servers whose last load of the script is remembered. */
+const MAX_SERVERS = 1_000;
 
 interface ScriptCall {
   /** Its name in the telemetry. */
@@ -20,7 +22,6 @@ interface ScriptCall {
   /** In microseconds. The call is not sent later than `deadlineMs` after it. */
   readonly askedAt: number;
   readonly deadlineMs: number;
-  readonly isRepeated?: boolean;
 }
 
 export interface ScriptCallsOptions {
@@ -41,8 +42,9 @@ export class ScriptCalls {
   readonly #listeners: Listeners;
   readonly #warn: ScriptCallsOptions["warn"];
   readonly #data: DataWatch | undefined;
-  /** Servers to which a call is sending the script's text. */
-  readonly #loading = new Set<string>();
+  /** Number of calls that have carried the script's text, and by server the number of the last one. */
+  #loads = 0;
+  readonly #lastLoads = new Map<string, number>();
   /** Redis' clock minus this node's clock, as of the last reply. */
   #aheadUs = 0;
   #hasCheckedEviction = false;
@@ -80,6 +82,7 @@ export class ScriptCalls {
     // Before the call, so that its answer is the last one: the process may be frozen right after it.
     if (data && !this.isFailing && Math.abs(askedAt - data.at) >= data.waitUs)
       void data.inspect(askedAt);
+    const loads = this.#loads;
     try {
       const reply = await this.#commands.send(args[3]!, args, deadlineMs);
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
@@ -92,30 +95,26 @@ export class ScriptCalls {
       data?.failed();
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
       if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
-      return this.#loadScript(call, args);
+      return this.#loadScript(call, args, loads);
     }
   }
 
   /**
-   * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. Only one call sends the
-   * long text: the calls behind it on the same connection find the script loaded.
+   * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. If another call has sent
+   * the long text since this one was sent, it tries the hash again. So each server gets the text once, also behind a
+   * proxy: there all servers have the name "", and each round trip loads one more.
+   * @param loads the number of loads when the call was sent.
    */
-  async #loadScript(call: ScriptCall, args: string[]): Promise<unknown> {
+  #loadScript(call: ScriptCall, args: string[], loads: number): Promise<unknown> {
     // A late ping does no harm, and the process may have been frozen while it connected.
     if (call.operation !== "ping") this.requireTime(call);
     const server = this.serverOf(args[3]!);
-    if (this.#loading.has(server) && !call.isRepeated)
-      return this.#call({ ...call, isRepeated: true }, args);
-    this.#loading.add(server);
-    try {
-      const operation = call.operation === "evalsha" ? "eval" : call.operation;
-      return await this.#call(
-        { ...call, operation },
-        args.toSpliced(0, 2, "EVAL", this.#script.text),
-      );
-    } finally {
-      this.#loading.delete(server);
-    }
+    if ((this.#lastLoads.get(server) ?? 0) > loads) return this.#call(call, args);
+    if (this.#lastLoads.size >= MAX_SERVERS) this.#lastLoads.clear();
+    this.#loads += 1;
+    this.#lastLoads.set(server, this.#loads);
+    const operation = call.operation === "evalsha" ? "eval" : call.operation;
+    return this.#call({ ...call, operation }, args.toSpliced(0, 2, "EVAL", this.#script.text));
   }
 
   /** Returns the name of the server that has a Redis key; "" without a Cluster. */

@@ -1,0 +1,56 @@
+// Nodes of an earlier version share the counts of plain limits with this one. The fixture has the Redis keys, decisions
+// and values of commit 9c87c4f1, the last one before the script had two stages. Do not record it again: if a value must
+// change, raise KEY_VERSION.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, before, describe, test } from "node:test";
+import { calendarWindow, fixedWindow, leakyBucket, slidingWindow, tokenBucket } from "tidegate";
+import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+const POLICIES = {
+  bucket: [tokenBucket({ capacity: 20, refill: "10/s" })],
+  seventh: [tokenBucket({ capacity: 20, refill: "7/s" })],
+  leaky: [leakyBucket({ queue: 20, rate: "7/s" })],
+  fixed: [fixedWindow({ limit: 20, window: "2s" })],
+  sliding: [slidingWindow({ limit: 20, window: "2s" })],
+  calendar: [calendarWindow({ limit: 20, per: "day", timeZone: "Europe/Berlin" })],
+  two: [
+    tokenBucket({ name: "burst", capacity: 20, refill: "10/s" }),
+    calendarWindow({ name: "quota", limit: 30, per: "month" }),
+  ],
+};
+
+/** Each line has a Redis key, the time in microseconds, a cost, `allowed`, `remaining`, and the value in hex. */
+const lines = readFileSync(new URL("../../fixtures/stored-values.txt", import.meta.url), "utf8")
+  .trim()
+  .split("\n")
+  .map((line) => line.split(" ") as [string, string, string, string, string, string]);
+
+describe("the values of an earlier version", { skip: withoutRedis }, () => {
+  let server: RedisServer;
+  before(async () => {
+    server = await startRedis();
+  });
+  after(() => server.stop());
+
+  for (const [name, limits] of Object.entries(POLICIES)) {
+    test(`${name}: checks read and write the same bytes`, async () => {
+      const policy = createPolicy(name, { limits });
+      const own = lines.filter(([key]) => key.includes(`{${name}:`));
+      assert.notEqual(own.length, 0);
+      let nowUs = 0;
+      const store = openManualRedis(server, { now: () => nowUs }, "tidegate");
+      // Each check reads the value that the line before it has shown to be that of the earlier version.
+      for (const [key, atUs, cost, ...expected] of own) {
+        nowUs = Number(atUs);
+        await setRedisClock(server, nowUs);
+        const { allowed, remaining } = await store.decide(policy, "user%1", Number(cost), true);
+        const value = await server.client.getBuffer(key);
+        assert.deepEqual([`${allowed}`, `${remaining}`, value?.toString("hex")], expected, atUs);
+      }
+    });
+  }
+});
