@@ -14,10 +14,12 @@ const MAX_POLICIES = 12;
 const MAX_CALLERS = 5;
 
 /** Describes the store, without its password. */
-export function sayStore({ store, peers, data }: Configuration): string {
+export function sayStore({ store, peers, data }: Configuration, isUnwritable = false): string {
   if (store !== "memory") return redactRedisUrl(store);
   if (peers !== undefined) return "memory of each node (the nodes exchange their counts)";
   if (!data.counts) return "memory of this process (lost when it stops)";
+  if (isUnwritable)
+    return `memory of this process (lost when it stops: ${data.directory} is not writable)`;
   return `memory of this process, saved in ${data.directory ?? "files"}`;
 }
 

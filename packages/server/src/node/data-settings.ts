@@ -1,7 +1,10 @@
 // The section `data`: the directory in which a node keeps its counts, its changes and its history.
 
-import { join, resolve } from "node:path";
+import { existsSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { flag, optional, type SectionOf, section } from "tidegate-schema";
+import { namesIn } from "../base/names-in.ts";
+import { sayFirst } from "../base/words.ts";
 import { fileName } from "../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../config/find-file.ts";
 import type { ChangesSettings } from "./control/changes-settings.ts";
@@ -21,14 +24,15 @@ export const dataSchema = {
   data: optional(section(entries, "{ directory: /var/lib/tidegate }"), { default: {} }),
 };
 
-export type DataSettings = SectionOf<typeof dataSchema> & { readonly store: string };
+export type DataSettings = SectionOf<typeof dataSchema> &
+  ChangesSettings & { readonly store: string; readonly ports: { readonly http: number } };
 
 /** Sets the full paths of the node's files. Without Redis, their default is beside the configuration file. */
-export function withDataPaths<Settings extends DataSettings & ChangesSettings>(
+export function withDataPaths<Settings extends DataSettings>(
   settings: Settings,
-  { file = DEFAULT_FILE, directory }: Pick<LoadOptions, "file" | "directory">,
+  { file, directory }: Pick<LoadOptions, "file" | "directory">,
 ): Settings {
-  const beside = settings.store === "memory" ? `${file.replace(/\.ya?ml$/, "")}.data` : undefined;
+  const beside = settings.store === "memory" ? `${stemOf(file)}.data` : undefined;
   const pathOf = (name: string | undefined) => name && resolve(directory, name.trim());
   const changesFile = pathOf(settings.changes?.file);
   return {
@@ -38,16 +42,41 @@ export function withDataPaths<Settings extends DataSettings & ChangesSettings>(
   };
 }
 
-/** Gives `changes.file` its default. */
-export function withChangesFile<Settings extends DataSettings & ChangesSettings>(
-  settings: Settings,
-): Settings {
-  const { directory } = settings.data;
-  if (directory === undefined || settings.changes?.file !== undefined) return settings;
-  return { ...settings, changes: { file: join(directory, "changes.jsonl") } };
+function stemOf(file = DEFAULT_FILE): string {
+  return file.replace(/\.ya?ml$/, "");
 }
 
-/** Returns undefined if the node does not save its counts. */
-export function countsDirectoryOf({ store, data }: DataSettings): string | undefined {
-  return store === "memory" && data.counts ? data.directory : undefined;
+/** Returns the node's folder in the data directory. A container may get another host name, but keeps its port. */
+export function ownFolderOf({ data, ports }: DataSettings): string | undefined {
+  return data.directory && join(data.directory, `port-${ports.http}`);
+}
+
+/** Gives `changes.file` its default. */
+export function withChangesFile<Settings extends DataSettings>(settings: Settings): Settings {
+  const folder = ownFolderOf(settings);
+  if (folder === undefined || settings.changes?.file !== undefined) return settings;
+  return { ...settings, changes: { file: join(folder, "changes.jsonl") } };
+}
+
+/** Returns warnings about files that the node does not read, but that may be its own. Call it before its start. */
+export async function findUnread(
+  settings: DataSettings,
+  { file, directory }: Pick<LoadOptions, "file" | "directory">,
+): Promise<string[]> {
+  const folder = ownFolderOf(settings);
+  if (folder === undefined || settings.store !== "memory") return [];
+  const warnings: string[] = [];
+  const old = resolve(directory, `${stemOf(file)}.changes.jsonl`);
+  if (settings.changes?.file === undefined && existsSync(old))
+    warnings.push(
+      `${old} is not read; set changes.file to keep its blocks and overrides, or delete it`,
+    );
+  const names = existsSync(folder) ? [] : await namesIn(dirname(folder)).catch(() => []);
+  const others = names.filter((name) => /^port-\d+$/.test(name));
+  if (others.length > 0)
+    warnings.push(
+      `${folder} is new, so this service starts without counts and changes; ` +
+        `if it only has another port now, stop it and replace that folder with its old one: ${sayFirst(others)}`,
+    );
+  return warnings;
 }

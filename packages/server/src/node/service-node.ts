@@ -12,7 +12,7 @@ import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
 import { SavedCounts } from "./counts/saved-counts.ts";
-import { countsDirectoryOf, type DataSettings, withChangesFile } from "./data-settings.ts";
+import { type DataSettings, ownFolderOf, withChangesFile } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import { openHistory } from "./history/open-history.ts";
@@ -56,7 +56,7 @@ type NodeParts = WatchedLimiter &
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
 export async function openNode(
-  settings: ServiceNode["configuration"] & DataSettings & { readonly ports: { http: number } },
+  settings: ServiceNode["configuration"] & DataSettings & { readonly host: string },
   rules: PolicyRules,
   around: NodeSurroundings,
 ): Promise<ServiceNode> {
@@ -81,17 +81,18 @@ export async function openNode(
   }
 }
 
-/** Creates the data directory, and loads the counts if the node saves them. */
+/** Creates the folder of the node, and loads the counts if the node saves them. */
 async function openData(
   settings: Parameters<typeof openNode>[0],
   around: NodeSurroundings,
 ): Promise<SavedCounts | undefined> {
-  const { data, ports, maxMemory: maxBytes } = settings;
-  // Each user of the directory reports its own failure.
-  if (data.directory) await mkdir(data.directory, { recursive: true, mode: 0o700 }).catch(() => {});
-  const directory = around.store ? undefined : countsDirectoryOf(settings);
+  const { data, host, store, maxMemory: maxBytes } = settings;
+  const directory = ownFolderOf(settings);
   if (directory === undefined) return undefined;
-  const counts = new SavedCounts({ ...around, directory, httpPort: ports.http, maxBytes });
+  // Each user of the folder reports its own failure.
+  await mkdir(directory, { recursive: true, mode: 0o700 }).catch(() => undefined);
+  if (around.store || store !== "memory" || !data.counts) return undefined;
+  const counts = new SavedCounts({ ...around, directory, name: `${hostname()} ${host}`, maxBytes });
   await counts.load();
   return counts;
 }

@@ -14,6 +14,8 @@ export interface BannerFacts {
   /** The configuration file; undefined if there is none. */
   readonly file: string | undefined;
   readonly storeAnswers: boolean;
+  /** Whether the service cannot write to its folder in the data directory. */
+  readonly isUnwritable?: boolean;
 }
 
 const MINIMAL_FILE = `
@@ -43,7 +45,7 @@ export function writeBanner(facts: BannerFacts): string {
     ["gRPC", [authority(grpc)]],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
-    ["Store", [`${sayStore(configuration)}${away}`]],
+    ["Store", [`${sayStore(configuration, facts.isUnwritable)}${away}`]],
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
     ...sayRules(configuration, (door) => addresses[door] && authority(addresses[door])),

@@ -1,12 +1,13 @@
 // `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
 
+import { access, constants } from "node:fs/promises";
 import { TidegateError } from "tidegate";
 import { formatProblem } from "tidegate-schema";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
 import { type Configuration, type LoadedConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
-import { withDataPaths } from "../../node/data-settings.ts";
+import { findUnread, ownFolderOf, withDataPaths } from "../../node/data-settings.ts";
 import type { DoorList, Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
@@ -57,9 +58,11 @@ export async function serve(
       log?.error({ problem: formatProblem(problem) }, "the configuration is wrong");
     return EXIT.unusable;
   }
-  if (log === undefined) reportWarnings(loaded.warnings, stderr);
   const source = { ...options, file: loaded.file };
   const configuration = withDataPaths(loaded.configuration, source);
+  const unread = await findUnread(configuration, source);
+  for (const warning of unread) log?.warn({ warning }, "check the files");
+  if (log === undefined) reportWarnings([...loaded.warnings, ...unread], stderr);
   let service: Service;
   try {
     service = await startWithDoors(configuration, variant?.doors);
@@ -109,6 +112,10 @@ async function showBanner(service: Service, loaded: Accepted, context: Context):
     file: loaded.file,
     // Waits for a second at most. If the store does not answer, the banner says so.
     storeAnswers: await service.storeAnswers(),
+    isUnwritable: await access(`${ownFolderOf(loaded.configuration)}/.`, constants.W_OK).then(
+      () => false,
+      () => true,
+    ),
   });
   context.stdout.write(banner);
 }

@@ -1,23 +1,32 @@
 // The file in which a node keeps the log of changes: a line of JSON for the log's head, and one for each change. New
 // changes are appended. Anything else replaces the file as a whole, so a crash cuts off the last line at most.
+//
+// Several processes may have the same path. Each appends only to a file that it has written, and deletes only files
+// whose changes it has. If the path is taken, its file is `PATH.part-ID`. A start merges all of them.
 
-import { constants, open, rename, rm } from "node:fs/promises";
+import type { Stats } from "node:fs";
+import { constants, link, open, rename, rm, stat } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/validation";
+import { namesIn } from "../../base/names-in.ts";
 import { drawBytes } from "../../base/random.ts";
 import { PAGE_BYTES } from "../cluster/cluster.ts";
 import { type Change, ChangeLog, DAMAGED, parseChange } from "./change-log.ts";
 
 const FORMAT = 2;
+/** A read starts again if another process has renamed a file. */
+const MAX_READS = 10;
 
 export class ChangeFile {
   readonly #path: string;
+  /** By path: the state of each file whose changes the log has. After a save, that is only its own. */
+  #stamps = new Map<string, string>();
   /** The file's first line; undefined if the file must be replaced. */
   #head: string | undefined;
   /** The log's list at the last save. The file has its first `#count` changes. */
   #changes: readonly Change[] = [];
   #count = 0;
-  #exists = false;
 
   constructor(path: string) {
     this.#path = path;
@@ -27,20 +36,30 @@ export class ChangeFile {
    * Returns undefined if there is no such file.
    * @throws TidegateError INVALID_OPTION if it cannot be read: without it, a node would lift blocks and overrides.
    */
-  async read(): Promise<ChangeLog | undefined> {
+  async read(attempt = 1): Promise<ChangeLog | undefined> {
+    const logs: ChangeLog[] = [];
+    let path = this.#path;
     try {
-      const log = await readLog(this.#path);
-      this.#exists = true;
-      this.#changes = log.changes;
-      this.#count = log.changes.length;
-      return log;
+      for (path of await this.#list()) {
+        this.#stamps.set(path, stampOf(await stat(path)));
+        logs.push(await readLog(path));
+      }
     } catch (cause) {
-      if ((cause as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+      const { code } = cause as NodeJS.ErrnoException;
+      if (code === "ENOENT" && attempt < MAX_READS) return this.read(attempt + 1);
       const message =
-        `changes.file ${this.#path} cannot be read: ${messageOf(cause)}. ` +
+        `changes.file ${path} cannot be read: ${messageOf(cause)}. ` +
         "Restore it, or remove it to start without its changes";
       throw new TidegateError("INVALID_OPTION", message, { field: "changes.file", cause });
     }
+    // The latest compaction goes first, so that an older file cannot bring dropped changes back.
+    const [log, ...others] = logs.sort((a, b) => (a.compactedAt > b.compactedAt ? -1 : 1));
+    if (log === undefined) return undefined;
+    for (const change of others.flatMap(({ changes }) => changes))
+      if (log.lacks(change)) log.add(change);
+    this.#changes = log.changes;
+    this.#count = log.changes.length;
+    return log;
   }
 
   /**
@@ -52,38 +71,78 @@ export class ChangeFile {
     const head = JSON.stringify({ format: FORMAT, secret, compactedAt });
     const isSame = changes === this.#changes;
     const added = [...changes.slice(isSame ? this.#count : 0), ...coming];
-    if (added.length === 0 && (!this.#exists || (isSame && head === (this.#head ?? head)))) return;
+    if (
+      added.length === 0 &&
+      (this.#stamps.size === 0 || (isSame && head === (this.#head ?? head)))
+    )
+      return;
     const canAppend = isSame && head === this.#head;
     this.#head = undefined;
-    const isAppended = canAppend && (await this.#append(added));
+    const isAppended = canAppend && (await this.#append(added).catch(() => false));
     if (!isAppended) await this.#replace(head, [...changes, ...coming]);
-    this.#exists = true;
     this.#head = head;
     this.#changes = changes;
     this.#count = changes.length + coming.length;
   }
 
-  /** Returns false if it fails, for example because the file was deleted. */
-  #append(changes: readonly Change[]): Promise<boolean> {
-    return writeLines(this.#path, constants.O_WRONLY | constants.O_APPEND, "", changes).then(
-      () => true,
-      () => false,
-    );
+  async #list(): Promise<string[]> {
+    const [folder, own] = [dirname(this.#path), basename(this.#path)];
+    return (await namesIn(folder))
+      .filter((name) => name === own || name.startsWith(`${own}.part-`))
+      .map((name) => join(folder, name));
+  }
+
+  /** Returns false or rejects if the file was deleted or replaced. */
+  async #append(changes: readonly Change[]): Promise<boolean> {
+    const [path, before] = this.#stamps.entries().next().value!;
+    this.#stamps.set(path, await writeLines(path, before, "", changes));
+    return isAt(path, this.#stamps.get(path)!);
   }
 
   async #replace(head: string, changes: readonly Change[]): Promise<void> {
-    const temporary = `${this.#path}.${drawBytes(6).toString("hex")}`;
+    const [draft, part] = [this.#newPath("draft"), this.#newPath("part")];
+    let stamp: string;
     try {
-      await writeLines(temporary, "wx", `${head}\n`, changes);
-      await rename(temporary, this.#path);
+      stamp = await writeLines(draft, undefined, `${head}\n`, changes);
+      await rename(draft, part);
     } catch (cause) {
-      await rm(temporary).catch(() => undefined);
+      await rm(draft).catch(() => undefined);
       const { code } = cause as NodeJS.ErrnoException;
       const remedy =
         "set data.directory to a writable directory, or set changes.file to a file in one";
       throw new Error(`${this.#path} cannot be written (${code}); ${remedy}`, { cause });
     }
+    // The changes are saved. If one of the next steps fails, there is only a file too many.
+    for (const earlier of this.#stamps) await this.#delete(...earlier).catch(() => undefined);
+    // Unlike rename(), link() fails if the path is taken.
+    const path = await link(part, this.#path)
+      .then(() => rm(part))
+      .then(
+        () => this.#path,
+        () => part,
+      );
+    this.#stamps = new Map([[path, stamp]]);
   }
+
+  /** Deletes a file, unless it has changed. After the rename, its writer cannot confirm another change in it. */
+  async #delete(path: string, stamp: string): Promise<void> {
+    if (!(await isAt(path, stamp))) return;
+    const aside = this.#newPath("part");
+    await rename(path, aside);
+    if (await isAt(aside, stamp)) await rm(aside);
+  }
+
+  #newPath(kind: "draft" | "part"): string {
+    return `${this.#path}.${kind}-${drawBytes(6).toString("hex")}`;
+  }
+}
+
+function stampOf({ ino, size, mtimeMs }: Stats): string {
+  return `${ino} ${size} ${mtimeMs}`;
+}
+
+async function isAt(path: string, stamp: string): Promise<boolean> {
+  return stampOf(await stat(path)) === stamp;
 }
 
 async function readLog(path: string): Promise<ChangeLog> {
@@ -119,14 +178,19 @@ function parseHead(line: string): Pick<ChangeLog, "secret" | "compactedAt"> {
   throw new Error(DAMAGED);
 }
 
+/** Appends to the file with the stamp `before`, or creates one. Returns its new stamp. */
 async function writeLines(
   path: string,
-  flags: string | number,
+  before: string | undefined,
   start: string,
   changes: readonly Change[],
-): Promise<void> {
-  const file = await open(path, flags, 0o600);
-  const { size } = await file.stat();
+): Promise<string> {
+  const file = await open(path, before ? constants.O_WRONLY | constants.O_APPEND : "wx", 0o600);
+  const stats = await file.stat();
+  if (before && before !== stampOf(stats)) {
+    await file.close();
+    throw new Error("another process has replaced the file");
+  }
   try {
     let text = start;
     for (const change of changes) {
@@ -137,9 +201,10 @@ async function writeLines(
     }
     await file.writeFile(text);
     await file.sync();
+    return stampOf(await file.stat());
   } catch (error) {
     // The changes are refused, so a restart must not find some of them.
-    await file.truncate(size);
+    await file.truncate(stats.size);
     throw error;
   } finally {
     await file.close();

@@ -6,7 +6,7 @@ import { fileName } from "../../config/file-name.ts";
 const file = optional(fileName("the name of a file", { asWritten: false }), {
   description:
     "the file in which this node keeps [changes made at run time](admin.md#where-changes-are-kept)",
-  otherwise: "`changes.jsonl` in `data.directory`",
+  otherwise: "`port-PORT/changes.jsonl` in `data.directory`",
 });
 
 export const changesSchema = { changes: optional(section({ file }, "{ file: changes.jsonl }")) };

@@ -1,19 +1,19 @@
 // A file of counts. Each line has a checksum and a page of the store's rows. Files are numbered: a later file overrides
 // the earlier ones, as a later line does.
 
-import { type FileHandle, open, readdir } from "node:fs/promises";
+import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/validation";
+import { namesIn } from "../../base/names-in.ts";
 
+/** The page after the last one of a snapshot. */
+export const SNAPSHOT_END = "end";
 const SUM_CHARACTERS = 8;
 
 /** Returns the paths of a folder's files, the oldest first, and the path of the next one. */
 export async function listFiles(folder: string): Promise<{ paths: string[]; next: string }> {
-  const names = await readdir(folder).catch((error) => {
-    if (error.code === "ENOENT" || error.code === "ENOTDIR") return [];
-    throw error;
-  });
+  const names = await namesIn(folder);
   const numbers = names.map((name) => Number.parseInt(name, 10) || 0);
   const paths = names
     .filter((name) => /^\d+\.rows$/.test(name))

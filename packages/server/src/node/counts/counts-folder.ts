@@ -1,5 +1,6 @@
-// Gives each service in a data directory a folder of its own for its counts: `counts`, `counts-2`, and so on. Node has
-// no file locks, and containers cannot see each other's processes. So the owner of a folder touches a file in it.
+// Gives each running service a folder of its own for its counts: `counts`, `counts-2`, and so on. Containers may share
+// a volume and a port. Node has no file locks, and containers cannot see each other's processes. So the owner of a
+// folder touches a file in it.
 
 import { mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
@@ -8,10 +9,10 @@ import { toMs } from "../../base/dates.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
 
-/** The content of the file `owner`. After an orderly stop, it has only the port. */
+/** The content of the file `owner`. After an orderly stop, it has only the name. */
 interface Owner {
-  /** The HTTP port, by which a service finds its folder again. */
-  readonly port?: number;
+  /** A service prefers the folder that has its name. */
+  readonly name?: string;
   readonly id?: string;
   readonly host?: string;
   readonly pid?: number;
@@ -33,19 +34,19 @@ export class CountsFolder {
   #former: Owner | undefined;
   #isClaimed = false;
 
-  constructor(directory: string, port: number, timers: Timers) {
+  constructor(directory: string, name: string, timers: Timers) {
     this.#directory = directory;
     this.#timers = timers;
-    this.#own = { port, id: drawBytes(8).toString("hex"), host: hostname(), pid: process.pid };
+    this.#own = { name, id: drawBytes(8).toString("hex"), host: hostname(), pid: process.pid };
   }
 
   /**
-   * Chooses a free folder: that of the same port, or else the one used last, or else a new one. Writes nothing.
+   * Chooses a free folder: that of the same name, or else the one used last, or else a new one. Writes nothing.
    * @returns whether it is a new one although there are others.
    */
   async choose(): Promise<boolean> {
     const folders = await Promise.all((await this.#list()).map(readOwner));
-    const isOwn = ({ port }: Owner) => Number(port === this.#own.port);
+    const isOwn = ({ name }: Owner) => Number(name === this.#own.name);
     folders.sort((a, b) => isOwn(b) - isOwn(a) || b.touchedMs - a.touchedMs);
     const areFree = folders.map((folder) => this.#becomesFree(folder));
     for (const [index, folder] of folders.entries()) {
@@ -81,14 +82,14 @@ export class CountsFolder {
   }
 
   /**
-   * A service that could not start must not leave its port in a folder. That port is often in use by another service,
-   * which would choose the wrong folder at its next start.
+   * A service that could not start must not leave its name in a folder. Its port is often in use by another service of
+   * that name, which would choose the wrong folder at its next start.
    */
   async release({ hasServed, isEmpty }: { hasServed: boolean; isEmpty: boolean }): Promise<void> {
     if ((await readOwner(this.path)).id !== this.#own.id) return;
     const owner = hasServed ? this.#own : this.#former;
     if (owner === undefined && isEmpty) await rm(this.path, { recursive: true });
-    else await this.#write({ port: (owner ?? this.#own).port! });
+    else await this.#write({ name: (owner ?? this.#own).name! });
   }
 
   async #write(owner: Owner): Promise<void> {

@@ -8,12 +8,13 @@ import { messageOf } from "tidegate/validation";
 import { type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
-import { CountsFile, listFiles, readFile } from "./counts-file.ts";
+import { CountsFile, listFiles, readFile, SNAPSHOT_END } from "./counts-file.ts";
 import { CountsFolder } from "./counts-folder.ts";
 
 export interface CountsOptions {
   readonly directory: string;
-  readonly httpPort: number;
+  /** Tells apart the services that share the directory. It may change in a restart. */
+  readonly name: string;
   readonly maxBytes: number | undefined;
   readonly clock?: Clock | undefined;
   readonly timers: Timers;
@@ -59,9 +60,9 @@ export class SavedCounts {
   #replacing: Promise<void> | undefined;
 
   constructor(options: CountsOptions) {
-    const { directory, httpPort, maxBytes, clock, timers } = options;
+    const { directory, name, maxBytes, clock, timers } = options;
     this.#options = options;
-    this.#folder = new CountsFolder(directory, httpPort, timers);
+    this.#folder = new CountsFolder(directory, name, timers);
     this.store = new SavedStore(clock ? { maxBytes, clock } : { maxBytes });
   }
 
@@ -85,11 +86,19 @@ export class SavedCounts {
     const listed = await listFiles(folder).catch((error) => {
       this.#faults.set(folder, messageOf(error));
     });
-    for (const path of listed?.paths ?? []) {
-      const fault = await readFile(path, (page) => reader.read(page));
+    if (!listed?.paths.length) return;
+    let hasSnapshot = false;
+    for (const path of listed.paths) {
+      const fault = await readFile(path, (page) => {
+        if (page === SNAPSHOT_END) hasSnapshot = true;
+        else reader.read(page);
+      });
       if (fault !== undefined) this.#faults.set(path, fault);
     }
-    if (listed?.paths.length) logger.info({ folder, keys: this.store.size }, "loaded the counts");
+    // A crash may cut a snapshot short, but then the file before it is still there.
+    if (!hasSnapshot && this.#faults.size === 0)
+      this.#faults.set(listed.paths[0]!, "the end of its snapshot is missing");
+    logger.info({ folder, keys: this.store.size }, "loaded the counts");
   }
 
   /** Begins to save. */
@@ -181,6 +190,8 @@ export class SavedCounts {
     if (!isDone) return;
     // Rows that the snapshot has left to the changes must be in the file too.
     await this.#writeChanges(file);
+    file.add(SNAPSHOT_END);
+    await file.write();
     this.#snapshot = undefined;
     this.#replacing = this.#replaceEarlier(file)
       .catch((error) => this.#report(error))

@@ -1,7 +1,8 @@
 // Where a node without Redis keeps its steps: one file for each, or its memory if it has no file of changes either.
 
-import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { namesIn } from "../../base/names-in.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { StepStore } from "../cluster/cluster.ts";
 
@@ -13,7 +14,7 @@ const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
 };
 
 export async function removeExpired(directory: string, isExpired: IsExpired): Promise<void> {
-  for (const name of (await readdir(directory).catch(ignoring("ENOENT"))) ?? [])
+  for (const name of await namesIn(directory))
     if (isExpired(name)) await rm(join(directory, name), { force: true });
 }
 

@@ -1,7 +1,7 @@
 // Copies of the log: peers on a network that the test cuts, nodes on a Redis that loses its data, and files.
 
 import assert from "node:assert/strict";
-import { appendFile, rm, stat } from "node:fs/promises";
+import { appendFile, copyFile, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/redis";
@@ -304,16 +304,17 @@ test("among thousands of changes, a node reads only the new one", async (context
   assert.deepEqual([reads.changes, reader.blocked.has("a")], [1, true]);
 });
 
+/** Returns the log of a single node with a file. */
+async function openLog(path: string) {
+  const file = new ChangeFile(path);
+  const replica = createLog(file, await file.read());
+  replica.follow(singleNode({ name: "", replica, claims: async () => [], report: async () => "" }));
+  return replica;
+}
+
 test("the file gets a line for a change, and survives a cut line and its deletion", async (context) => {
   const path = join(temporaryDirectory(context), "changes.jsonl");
-  const open = async () => {
-    const file = new ChangeFile(path);
-    const replica = createLog(file, await file.read());
-    replica.follow(
-      singleNode({ name: "", replica, claims: async () => [], report: async () => "" }),
-    );
-    return replica;
-  };
+  const open = () => openLog(path);
   const first = await open();
   await first.update(edit("ab"));
   const { ino } = await stat(path);
@@ -329,6 +330,34 @@ test("the file gets a line for a change, and survives a cut line and its deletio
   // The first poll chooses the cut, and the second makes it.
   for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
   assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
+});
+
+test("writers that share a path lose no change, also while others start", async (context) => {
+  const path = join(temporaryDirectory(context), "changes.jsonl");
+  const saved: string[] = [];
+  const write = async (keys: string) => {
+    for (const three of keys.match(/.../g)!) {
+      const before = [...saved];
+      const replica = await openLog(path);
+      assert.deepEqual(
+        before.filter((key) => !keysOf(replica.log).includes(key)),
+        [],
+      );
+      for (const key of three) await replica.update(edit(key)).then(() => saved.push(key));
+    }
+  };
+  await Promise.all(["abcdefghi", "jklmnopqr", "stuvwxyz0"].map(write));
+  assert.deepEqual([...keysOf((await openLog(path)).log)].sort(), saved.sort());
+});
+
+test("the file of another writer brings no dropped change back", async (context) => {
+  const path = join(temporaryDirectory(context), "changes.jsonl");
+  const first = await openLog(path);
+  await first.update(edit("e"));
+  await copyFile(path, `${path}.part-old`);
+  for (let count = 0; count < 40; count += 1) await first.update(edit("e"));
+  for (let poll = 0; poll < 2; poll += 1) await first.catchUp();
+  assert.equal((await openLog(path)).log.digest, first.log.digest);
 });
 
 test("a node that stops saves the changes that it has just received", async (context) => {

@@ -16,8 +16,11 @@ const policies = (limit: number, window = "36500d") => `policies:
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
 `;
 
-async function serve(context: TestContext, directory: string, yaml: string) {
-  writeFileSync(join(directory, "tidegate.yaml"), `ports: { http: 0, grpc: 0, admin: 0 }\n${yaml}`);
+async function serve(context: TestContext, directory: string, yaml: string, port = 0) {
+  writeFileSync(
+    join(directory, "tidegate.yaml"),
+    `ports: { http: ${port}, grpc: 0, admin: 0 }\n${yaml}`,
+  );
   const { child, ended, stdout, stderr } = start(["serve", "--banner"], { directory });
   const stop = (signal: NodeJS.Signals) => {
     child.kill(signal);
@@ -30,7 +33,16 @@ async function serve(context: TestContext, directory: string, yaml: string) {
     (await http("POST", `/v1/${name}`, body)).json as Record<string, unknown>;
   const take = async (cost: number, more = {}) =>
     (await call("check", { policy: "quota", key: "ann", cost, ...more })).remaining;
-  return { banner: stdout(), stop, call, take };
+  const admin = createHttpClient(Number(/Admin +http:.*:(\d+)/.exec(stdout())![1]));
+  const block = async (key: string) => {
+    const body = { key, blocked: true, reason: "a test" };
+    assert.equal((await admin("PUT", "/admin/v1/policies/quota/overrides", body)).status, 200);
+  };
+  const blocked = async () => {
+    const { json } = await admin("GET", "/admin/v1/policies/quota/overrides");
+    return (json as { overrides: { key: string }[] }).overrides.map(({ key }) => key).join("");
+  };
+  return { banner: stdout(), log: stderr, stop, call, take, block, blocked };
 }
 
 test("counts, ids and permits outlast a stop, a kill, and a change of the limit", async (t) => {
@@ -48,7 +60,7 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
   assert.equal(await second.take(123), 377);
   await second.take(1, { key: "the last call" });
   await eventually(() => {
-    const files = globSync(join(directory, "tidegate.data/counts/*.rows"));
+    const files = globSync(join(directory, "tidegate.data/port-0/counts/*.rows"));
     assert.match(files.map((file) => readFileSync(file, "utf8")).join(), /the last call/);
   });
   await second.stop("SIGKILL");
@@ -56,6 +68,54 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
   const third = await serve(t, directory, policies(2_000, "36000d"));
   assert.equal(await third.take(1), 1_376);
   await third.stop("SIGTERM");
+});
+
+test("services in one directory find their own counts, blocks and history again", async (t) => {
+  const directory = temporaryDirectory(t);
+  const ports = [await freePort(), await freePort()];
+  const open = (at: number) => serve(t, directory, policies(1_000), ports[at]);
+  const stopped = await open(0);
+  await stopped.take(100);
+  await stopped.block("a");
+  await stopped.stop("SIGTERM");
+  const services = [await open(1), await open(0)] as const;
+  assert.match(services[0].log(), new RegExp(`is new, so .* old one: port-${ports[0]}`));
+  assert.doesNotMatch(services[1].log(), /is new/);
+  assert.deepEqual([await services[0].take(1), await services[1].take(1)], [999, 899]);
+  await services[0].block("b");
+  await services[1].block("c");
+  for (const service of services) await service.stop("SIGTERM");
+  for (const [at, left, keys] of [
+    [0, 899, "ac"],
+    [1, 999, "b"],
+  ] as const) {
+    const service = await open(at);
+    assert.deepEqual([await service.take(0), await service.blocked()], [left, keys]);
+    assert.ok(existsSync(join(directory, `tidegate.data/port-${ports[at]}/changes.history`)));
+  }
+});
+
+test("services with one port and one directory, as in containers, lose no block", async (t) => {
+  const directory = temporaryDirectory(t);
+  const open = () => serve(t, directory, policies(1_000));
+  const services = [await open(), await open()];
+  for (const keys of ["ab", "cd"])
+    await Promise.all(services.map((service, at) => service.block(keys[at]!)));
+  for (const service of services) await service.stop("SIGKILL");
+  const next = await open();
+  assert.equal(await next.blocked(), "abcd");
+  await next.block("e");
+  const files = globSync("changes.jsonl*", { cwd: join(directory, "tidegate.data/port-0") });
+  assert.deepEqual(files, ["changes.jsonl"]);
+});
+
+test("a start reports a directory that is not writable, and an old file of changes", async (t) => {
+  const directory = temporaryDirectory(t);
+  for (const name of ["tidegate.data", "tidegate.changes.jsonl"])
+    writeFileSync(join(directory, name), "");
+  const { banner, log } = await serve(t, directory, policies(1_000));
+  assert.match(banner, /lost when it stops: \S+tidegate\.data is not writable/);
+  assert.match(log(), /tidegate\.changes\.jsonl is not read; set changes\.file/);
 });
 
 test("data.counts switches the files off, and data.directory moves them", {
@@ -71,9 +131,9 @@ test("data.counts switches the files off, and data.directory moves them", {
     const service = await serve(t, directory, yaml);
     assert.equal(await service.take(1), left);
     await service.stop("SIGTERM");
-    assert.equal(existsSync(join(directory, "a/b/counts")), counts);
+    assert.equal(existsSync(join(directory, "a/b/port-0/counts")), counts);
   }
-  assert.ok(existsSync(join(directory, "a/b/changes.history")));
+  assert.ok(existsSync(join(directory, "a/b/port-0/changes.history")));
   assert.ok(!existsSync(join(directory, "tidegate.data")));
 });
 
@@ -93,6 +153,6 @@ peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of th
     await service.take(10, { policy: "shared" });
     await service.stop("SIGTERM");
   }
-  const [file] = globSync(join(directory, "tidegate.data/counts/*.rows"));
+  const [file] = globSync(join(directory, "tidegate.data/port-0/counts/*.rows"));
   assert.doesNotMatch(readFileSync(file!, "utf8"), /shared/);
 });

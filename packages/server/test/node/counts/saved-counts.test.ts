@@ -36,11 +36,18 @@ function timersWith(whileWaiting: () => unknown): Timers {
   };
 }
 
-async function open(directory: string, httpPort = 8080, whileWaiting = (): unknown => undefined) {
+async function open(directory: string, host = 0, whileWaiting = (): unknown => undefined) {
   const clock = manualClock();
   const timers = timersWith(whileWaiting);
   const logger = createLogLines();
-  const counts = new SavedCounts({ directory, httpPort, maxBytes: 2 ** 27, clock, timers, logger });
+  const counts = new SavedCounts({
+    directory,
+    name: `host-${host}`,
+    maxBytes: 2 ** 27,
+    clock,
+    timers,
+    logger,
+  });
   await counts.load();
   const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
   const limiter = createLimiter({ policies: { api: { limits } }, store: counts.store, clock });
@@ -108,6 +115,21 @@ for (const [name, damage, used] of [
     await next.close();
   });
 }
+
+test("a snapshot that is cut at the end of a line is reported, unless the file before it is there", async (t) => {
+  const { directory, file } = await withThreeKeys(t);
+  const earlier = readFileSync(file);
+  await (await open(directory)).close();
+  const later = join(directory, "counts", "2.rows");
+  writeFileSync(later, readFileSync(later, "utf8").replace(/\n.*/s, "\n"));
+  const crashed = temporaryDirectory(t);
+  cpSync(directory, crashed, { recursive: true });
+  writeFileSync(join(crashed, "counts", "1.rows"), earlier);
+  const nodes = [await open(directory), await open(crashed)] as const;
+  assert.match(nodes[0].problems.join(), /2\.rows is damaged \(the end of its snapshot is missing/);
+  assert.deepEqual([nodes[1].problems, nodes[1].used("c")], [[], 5]);
+  for (const node of nodes) await node.close();
+});
 
 test("a full disk is reported, and nothing is lost once it has room", async (t) => {
   const { directory, file } = await withThreeKeys(t);
@@ -179,7 +201,7 @@ test("two services in one directory keep their own counts, in whichever order th
   await second.close();
   await first.close();
   const again = await open(directory, 2);
-  // The first service has another port now.
+  // The first service has another host name now.
   const moved = await open(directory, 3, again.save);
   assert.deepEqual([moved.used("a"), again.used("a")], [1, 2]);
   await Promise.all([again.close(), moved.close()]);
@@ -190,7 +212,7 @@ test("a new service waits for the last counts of one that is stopping", async (t
   const old = await open(directory);
   old.isStopping = true;
   let waits = 0;
-  const next = await open(directory, 8080, () => {
+  const next = await open(directory, 0, () => {
     old.take("a");
     waits += 1;
     return waits < 60 ? old.save() : old.close();
@@ -216,7 +238,7 @@ test("a service that cannot start leaves no folder for the next one to choose", 
   const { directory } = await withThreeKeys(t);
   const running = await open(directory);
   // Its port is in use. It ends later than the last sign of life of the other one.
-  const failed = await open(directory, 8080, running.save);
+  const failed = await open(directory, 0, running.save);
   await running.close();
   await failed.fail();
   assert.deepEqual(readdirSync(directory), ["counts"]);
@@ -225,10 +247,10 @@ test("a service that cannot start leaves no folder for the next one to choose", 
   await next.close();
 });
 
-test("a service that cannot start leaves a folder to the port that had it", async (t) => {
+test("a service that cannot start leaves a folder to the name that had it", async (t) => {
   const { directory } = await withThreeKeys(t);
   await (await open(directory, 1)).fail();
-  assert.equal(readFileSync(join(directory, "counts", "owner"), "utf8"), '{"port":8080}');
+  assert.equal(readFileSync(join(directory, "counts", "owner"), "utf8"), '{"name":"host-0"}');
 });
 
 test("a service warns if it starts without counts because they are in use", async (t) => {
@@ -261,11 +283,11 @@ test("a service that has lost its folder while it was frozen moves to another on
   frozen.take("a", 100);
   await frozen.close();
   await other.close();
-  for (const [port, used] of [
+  for (const [host, used] of [
     [1, 105],
     [2, 15],
   ] as const) {
-    const node = await open(directory, port);
+    const node = await open(directory, host);
     assert.equal(node.used("a"), used);
     await node.close();
   }
