@@ -49,6 +49,11 @@ export interface LimiterOptions<Name extends string = string> {
    */
   readonly clock?: Clock | undefined;
   /**
+   * Returns the milliseconds to add to the date of `clock` before it is compared with the `until` of an override. The
+   * service corrects a wrong date with it. Default: 0.
+   */
+  readonly dateOffsetMs?: (() => number) | undefined;
+  /**
    * Maximum size of the counts in the memory store that the limiter creates, in bytes. Also for the counts while a
    * shared store is unavailable, and for gossip. A store in memory passed in `store` has its own. Default: 128 MiB, or
    * less with a small heap; see {@link MemoryStoreOptions}.
@@ -88,6 +93,7 @@ const OPTIONS = [
   "coordination",
   "telemetry",
   "clock",
+  "dateOffsetMs",
   "maxBytes",
   "random",
   "timer",
@@ -189,6 +195,8 @@ function validateLimiter(options: LimiterOptions): void {
     throw optionError("telemetry", "an object with decided()", telemetry);
   }
   validateClock("clock", options.clock);
+  if (options.dateOffsetMs !== undefined && typeof options.dateOffsetMs !== "function")
+    throw optionError("dateOffsetMs", "a function", options.dateOffsetMs);
   validatePort("random", random, "next");
   validatePort("timer", options.timer, "after");
   validatePort("scheduler", options.scheduler, "afterTurn");
@@ -227,13 +235,13 @@ function openPolicies(
   clock: SteadyClock,
   telemetry: Telemetry | undefined,
 ): { entries: PolicyEntries; stores: Stores } {
-  const { region = "", coordination } = options;
+  const { region = "", coordination, dateOffsetMs } = options;
   const stores: Stores = new Map();
   const open = storeOpener(options, clock, telemetry, () => entries);
   const entries = new PolicyEntries({
     coordination: coordination ?? (options.store?.open === undefined ? "local" : "central"),
     region,
-    clock,
+    clock: dateOffsetMs ? { now: () => clock.now() + 1_000 * dateOffsetMs() } : clock,
     storeOf(name) {
       const known = stores.get(name);
       if (known !== undefined) return known;

@@ -13,6 +13,7 @@ import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
+import { SharedDate } from "./cluster/shared-date.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
@@ -38,6 +39,7 @@ export interface WatchedLimiter {
   /** The coordination of policies that set none. */
   readonly defaultCoordination: CoordinationName;
   readonly storeWatch: StoreWatch;
+  readonly date: SharedDate;
   readonly gossip: ServiceGossip | undefined;
   /** Resolves when gossip, if it is used, has the counts of the peers. */
   readonly joined: Promise<void>;
@@ -89,7 +91,8 @@ export async function openLimiter(
     // Loaded by the first scrape, so that the service starts sooner.
     yield* (await import("./traffic/metrics.ts")).trafficMetrics(telemetry, timers);
   });
-  const limiter = await createOrClose(configuration, { store, telemetry, gossip }, around);
+  const date = new SharedDate(timers);
+  const limiter = await createOrClose(configuration, { store, telemetry, gossip, date }, around);
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
   const storeWatch = watchStore({
     // The ping of the limiter also waits for the peers.
@@ -117,16 +120,8 @@ export async function openLimiter(
     const closed = limiter.close().catch(() => undefined);
     await within(CLOSE_TIMEOUT_MS, timers, closed);
   }
-  const watched = {
-    storeName,
-    isShared,
-    defaultCoordination,
-    storeWatch,
-    gossip,
-    joined,
-    readiness,
-  };
-  return { ...watched, limiter, telemetry, overload, close };
+  const watched = { storeName, isShared, defaultCoordination, storeWatch, gossip, joined };
+  return { ...watched, readiness, limiter, date, telemetry, overload, close };
 }
 
 /** Without `saved`, the limiter creates a store in memory. The section `redis` has options of `redisStore`. */
@@ -139,7 +134,10 @@ async function openStore({ store: url, redis }: NodeSettings, saved: Store | und
 /** Closes the port of the peers if the options are wrong. */
 async function createOrClose(
   configuration: NodeSettings,
-  parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<NodeSurroundings, "store">,
+  {
+    date,
+    ...parts
+  }: Pick<WatchedLimiter, "telemetry" | "gossip" | "date"> & Pick<NodeSurroundings, "store">,
   { clock, timer }: NodeSurroundings,
 ): Promise<Limiter> {
   const { coordination, defaultPolicy, expectedNodes, region } = configuration;
@@ -161,6 +159,7 @@ async function createOrClose(
       maxBytes: hasOwnBound ? undefined : configuration.maxMemory,
       ...parts,
       clock,
+      dateOffsetMs: () => date.offsetMs,
       timer,
       gossip: parts.gossip?.gossip,
     });

@@ -2,7 +2,6 @@
 
 import { unknownName } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
-import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import type { StatusView } from "../../node/insight/status.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
@@ -39,4 +38,5 @@ export function policyNames({ node, caller }: AdminCall): string[] {
   return [...node.control.policies.byName.keys()].filter((name) => caller.may("read", name));
 }
 
-export const nowOf = ({ node }: AdminCall) => toMs(node.timers.timestamp());
+/** Returns the date by which changes end. */
+export const nowOf = ({ node }: AdminCall) => node.date.nowMs();

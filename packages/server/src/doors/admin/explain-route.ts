@@ -7,7 +7,7 @@ import { readQuery } from "../../net/http/read-json.ts";
 import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/insight/explain.ts";
 import type { Explanation } from "../../node/resources.ts";
-import { type AdminCall, findPolicy, nowOf } from "./admin-call.ts";
+import { type AdminCall, findPolicy } from "./admin-call.ts";
 import { loadHistory, readRange } from "./history-route.ts";
 import { keyQuery } from "./read-edits.ts";
 
@@ -47,7 +47,7 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
     policy,
     key,
     fromMs: toMs(denial.at) - RECENT_MS,
-    toMs: Math.min(toMs(denial.at) + RECENT_MS, nowOf(call) + 1),
+    toMs: Math.min(toMs(denial.at) + RECENT_MS, call.node.date.own().dateMs + 1),
   });
   return { ...(await explain(node, { policy, key, cost, plan }, history)), denial };
 }

@@ -6,7 +6,7 @@ import { toMs } from "../../base/dates.ts";
 import { parameter } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";
-import { type AdminCall, nowOf, requireRight } from "./admin-call.ts";
+import { type AdminCall, requireRight } from "./admin-call.ts";
 
 const HOUR_MS = 3_600_000;
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
@@ -41,7 +41,7 @@ export function readRange(
   { from, to = "now" }: Partial<Record<"from" | "to", string | undefined>>,
   spanMs: number,
 ) {
-  const endMs = to === "now" ? nowOf(call) + 1 : readTime("to", to);
+  const endMs = to === "now" ? call.node.date.own().dateMs + 1 : readTime("to", to);
   const fromMs = from === undefined ? endMs - spanMs : readTime("from", from);
   if (fromMs >= endMs) throw requestError("from", `a time before ${to}`, from);
   return { fromMs, toMs: endMs };

@@ -16,14 +16,20 @@ export interface LogHead {
   readonly lastAt: string;
 }
 
-export interface LogPage extends LogHead {
+/** The date of a machine. */
+export interface DateReading {
+  /** In milliseconds since the epoch. */
+  readonly dateMs: number;
+  /** How long it has gone without a jump. Absent for Redis, whose date always wins. */
+  readonly dateAgeMs?: number;
+}
+
+export interface LogPage extends LogHead, DateReading {
   /** Changes as JSON, in the order of their arrival at the copy. */
   readonly texts: readonly string[];
   /** The start of the next page. Positions may shift; the digest then shows that changes were skipped. */
   readonly position: number;
   readonly isLast: boolean;
-  /** The date of the copy's machine, in milliseconds since the epoch. */
-  readonly dateMs: number;
 }
 
 /** A change: its part in the digest, and its JSON. */

@@ -63,7 +63,7 @@ if digest ~= tonumber(ARGV[1]) then
     end
   end
 end
-return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME')[1], position, texts, rest }`;
+return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME'), position, texts, rest }`;
 
 const DISCARD = `${HEAD}
 if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
@@ -159,12 +159,12 @@ export class ThroughRedis implements Cluster, LogReplica {
   async read(known: number, after: number): Promise<LogPage> {
     const [[watched], reply] = await Promise.all([
       this.#get("watched"),
-      this.#onLog<[string, string, string, string, string, number, string[], string]>(READ, [
+      this.#onLog<[string, string, string, string, string[], number, string[], string]>(READ, [
         known,
         after,
       ]),
     ]);
-    const [digest, secret, compactedAt, lastAt, seconds, position, texts, rest] = reply;
+    const [digest, secret, compactedAt, lastAt, [seconds, us], position, texts, rest] = reply;
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
     return {
@@ -175,7 +175,7 @@ export class ThroughRedis implements Cluster, LogReplica {
       texts,
       position: Number(rest || position),
       isLast: rest === "",
-      dateMs: 1_000 * Number(seconds),
+      dateMs: 1_000 * Number(seconds) + Number(us) / 1_000,
     };
   }
 

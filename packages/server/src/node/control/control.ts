@@ -1,6 +1,5 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
-import { toMs } from "../../base/dates.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Metric } from "../../telemetry/exposition.ts";
 import type { Logger } from "../../telemetry/logger.ts";
@@ -32,7 +31,7 @@ const MAX_LINES = 20;
 
 /** @throws TidegateError INVALID_OPTION if the file of changes cannot be read. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
-  const { configuration, timers, logger } = options;
+  const { configuration, timers, date, logger } = options;
   const path = configuration.changes?.file;
   const file = path === undefined ? undefined : new ChangeFile(path);
   const problems = new Problems(logger, timers);
@@ -45,15 +44,13 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
     report(options, policies, added);
   };
   const saved = await file?.read();
-  const changes = new SharedLog({ file, timers, problems, changed }, saved);
+  const changes = new SharedLog({ file, timers, date, problems, changed }, saved);
   const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
   await policies.setFile(configuration, rules);
   options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
     logger.info({ file: path, revision: policies.revision }, "applied the saved changes of limits");
-  const repeatBatches = withoutOverlap(() =>
-    batches.repeat(changes, policies, toMs(timers.timestamp())),
-  );
+  const repeatBatches = withoutOverlap(() => batches.repeat(changes, policies, date.nowMs()));
   const stopExpiry = timers.every(POLL_MS, () => {
     repeatBatches();
     policies.expire();

@@ -3,10 +3,10 @@
 
 import type { CoordinationName, Limiter, PolicyOptions } from "tidegate";
 import { canonicalKey, optionError } from "tidegate/validation";
-import { toMs } from "../../base/dates.ts";
 import { createQueue } from "../../base/queue.ts";
 import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
 import type { TelemetrySettings } from "../../telemetry/telemetry-settings.ts";
+import type { SharedDate } from "../cluster/shared-date.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
@@ -31,6 +31,7 @@ export interface LivePoliciesOptions {
   readonly limiter: Limiter;
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
+  readonly date: SharedDate;
   readonly problems: Problems;
   readonly log: ChangeLog;
 }
@@ -70,7 +71,7 @@ export class LivePolicies {
     this.#context = {
       log: options.log,
       nowMs: () => {
-        const nowMs = toMs(options.timers.timestamp());
+        const nowMs = options.date.nowMs();
         this.#latestMs = Math.max(this.#latestMs, nowMs);
         return nowMs;
       },

@@ -6,7 +6,7 @@
 // as lost: the node keeps the changes that it can read, and deletes the copy.
 
 import { messageOf } from "tidegate/validation";
-import { toIso, toMs } from "../../base/dates.ts";
+import { toIso } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { createQueue } from "../../base/queue.ts";
 import { drawBytes } from "../../base/random.ts";
@@ -48,8 +48,6 @@ const GRACE_POLLS = 30_000 / POLL_MS;
 const ANTI_ENTROPY_MS = 1_000;
 /** Shorter failures are no problem: a peer restarts, or Redis fails over. */
 const PATIENCE_MS = 5_000;
-/** Dates that differ by more are reported. */
-const MAX_SKEW_MS = 5_000;
 /** An attempt fails only if that of another node succeeds. */
 const MAX_ATTEMPTS = 50;
 /** More copies than there are peers. */
@@ -138,7 +136,7 @@ export class SharedLog implements LogReplica {
         const seen = this.#head();
         const changes = await this.#run(changesOf(this.log));
         // An update without changes takes a time too, so that later changes follow it whatever their node's date is.
-        const lastAt = changes[0]?.at ?? this.log.nextTime(toMs(this.#options.timers.timestamp()));
+        const lastAt = changes[0]?.at ?? this.log.nextTime(this.#options.date.nowMs());
         const head = { ...seen, lastAt };
         const added = await this.#run(mapSteps(changes, entryOf));
         const outcome = primary === this || added.length === 0 ? "Nothing was changed" : UNCERTAIN;
@@ -196,9 +194,7 @@ export class SharedLog implements LogReplica {
   async #sync(replica: LogReplica, isPrimary: boolean): Promise<void> {
     const { log } = this;
     const before = this.#cursors.get(replica.name);
-    const askedAtMs = this.#options.timers.now();
     let page = await this.#pull(replica, log.digest, before?.position ?? 0);
-    this.#compareDates(replica, page, askedAtMs);
     const isWiped = page.secret === "" && log.changes.length > 0;
     if (isWiped) this.#options.problems.recur("lost", "", LOST);
     const digests = `${log.digest} ${page.digest}`;
@@ -211,16 +207,15 @@ export class SharedLog implements LogReplica {
       await replica.write({ head: this.#head(), added: [], removed: [] });
   }
 
-  /** Each node ends blocks and overrides by its own date. So a wrong one must not go unnoticed. */
-  #compareDates({ name }: LogReplica, { dateMs }: LogPage, askedAtMs: number): void {
-    const { timers, problems } = this.#options;
-    const aheadMs = toMs(timers.timestamp()) - dateMs;
-    // The answer may be as old as the request.
-    if (Math.abs(aheadMs) <= MAX_SKEW_MS + timers.now() - askedAtMs) return;
+  /** A wrong date must not go unnoticed: the shared one may be the wrong one. */
+  #compareDates({ name }: LogReplica, page: LogPage, askedAtMs: number): void {
+    const { date, problems } = this.#options;
+    const aheadMs = date.note(name, page, askedAtMs);
+    if (aheadMs === 0) return;
     const seconds = `${Math.round(Math.abs(aheadMs) / 1_000)} s`;
     const problem =
-      `the date of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}, so blocks and ` +
-      `overrides end ${seconds} ${aheadMs > 0 ? "earlier" : "later"} here; correct the wrong clock, for example by NTP`;
+      `the date of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}; blocks and ` +
+      "overrides end by the date of Redis, or of most peers; correct the wrong clock, for example by NTP";
     problems.recur("clock", "", problem);
   }
 
@@ -235,7 +230,9 @@ export class SharedLog implements LogReplica {
     visit?: (changes: readonly Change[], page: LogPage) => void,
   ): Promise<LogPage> {
     const parse = replica.discard ? tryParseChange : parseChange;
+    const askedAtMs = this.#options.timers.now();
     let page = await replica.read(known, after);
+    this.#compareDates(replica, page, askedAtMs);
     for (;;) {
       const parsed = await this.#run(mapSteps(page.texts, parse));
       const changes = parsed.filter((one) => one !== undefined);
@@ -298,9 +295,9 @@ export class SharedLog implements LogReplica {
 
   async #chooseCut(): Promise<void> {
     const { log } = this;
-    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, timers } = this.#options;
+    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, date } = this.#options;
     if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
-    const history = await this.#run(historyOf(log, toMs(timers.timestamp())));
+    const history = await this.#run(historyOf(log, date.nowMs()));
     const untilMs = findCut(history, historyBytes);
     // Changes in force count for the size of the log too. Measure again only after it has grown.
     this.#compactAtBytes = untilMs === undefined ? log.bytes + historyBytes / 16 : 0;

@@ -9,7 +9,7 @@ import {
   type Limit,
 } from "tidegate";
 import { describeLimit, hasTrait, validateLimit, writtenLimits } from "tidegate/validation";
-import { toIso, toMs } from "../../base/dates.ts";
+import { toIso } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
@@ -73,7 +73,7 @@ export async function explain(
     historyNote: history && historyNoteOf(history),
     summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
     ...outlook,
-    admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
+    admittedAt: retryAfterMs === null ? null : toIso(node.date.nowMs() + retryAfterMs),
     definitions: limits,
     override,
     candidate:

@@ -9,6 +9,7 @@ import { fc } from "../../../../../test/support/fast-check.ts";
 import { startRedis } from "../../../../../test/support/redis-server.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { singleNode } from "../../../src/node/cluster/cluster.ts";
+import { SharedDate } from "../../../src/node/cluster/shared-date.ts";
 import { throughPeers } from "../../../src/node/cluster/through-peers.ts";
 import { ThroughRedis } from "../../../src/node/cluster/through-redis.ts";
 import { ChangeFile } from "../../../src/node/control/change-file.ts";
@@ -56,7 +57,15 @@ function createLog(file?: ChangeFile, saved?: ChangeLog) {
     }
   };
   const replica: SharedLog = new SharedLog(
-    { file, timers, problems, changed, historyBytes: 4_000, gracePolls: 1 },
+    {
+      file,
+      timers,
+      date: new SharedDate(timers),
+      problems,
+      changed,
+      historyBytes: 4_000,
+      gracePolls: 1,
+    },
     saved,
   );
   return Object.assign(replica, { blocked });

@@ -1,4 +1,4 @@
-// Trap 15: a node whose date is wrong ends blocks at the wrong time. It reports that, and recovers.
+// Trap 15: a node whose date is wrong reports that, and still holds each block for its duration.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -24,7 +24,19 @@ function portsWith(date: { aheadMs: number }) {
 const linesOf = ({ log }: Awaited<ReturnType<typeof startNode>>) =>
   log.lines.flatMap(({ message }) => (message.startsWith("the date") ? message : []));
 
-test("a node reports a date that differs from that of Redis, once", {
+/** Each node blocks a key for an hour. Each must deny all of them for that long, and list the right end. */
+async function assertBlocksLast(nodes: Awaited<ReturnType<typeof startNode>>[]): Promise<void> {
+  const isAnHour = (ms: number) => ms > 0.9 * HOUR_MS && ms < HOUR_MS + 1_000;
+  for (const [at, author] of nodes.entries()) {
+    const key = `${at} of ${nodes.length}`;
+    const { after } = await author.override({ key, blocked: true, for: "1h" });
+    assert.ok(isAnHour(Date.parse((after as { until: string }).until) - Date.now()));
+    for (const node of nodes)
+      await eventually(async () => assert.ok(isAnHour((await node.check(key, 0)).retryAfterMs!)));
+  }
+}
+
+test("a node reports a date that differs from that of Redis once, and blocks last as long there", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
@@ -33,13 +45,14 @@ test("a node reports a date that differs from that of Redis, once", {
     startNode(context, { policies, store: redis.url }, portsWith({ aheadMs }));
   const [right, ahead, behind] = await Promise.all([0, 2 * HOUR_MS, -2 * HOUR_MS].map(start));
   await eventually(() => {
-    assert.match(linesOf(ahead!).join(), /^the date .* 7\d{3} s ahead of that of Redis.* earlier/);
-    assert.match(linesOf(behind!).join(), /^the date .* 7\d{3} s behind that of Redis.* later/);
+    assert.match(linesOf(ahead!).join(), /^the date .* 7\d{3} s ahead of that of Redis.* NTP/);
+    assert.match(linesOf(behind!).join(), /^the date .* 7\d{3} s behind that of Redis.* NTP/);
   });
   assert.deepEqual([linesOf(right!).length, linesOf(ahead!).length], [0, 1]);
+  await assertBlocksLast([right!, ahead!, behind!]);
 });
 
-test("peers report dates that differ", async (context) => {
+test("peers report dates that differ, and blocks last as long on each", async (context) => {
   const settingsOf = (members: string[]) =>
     ({ policies, coordination: "gossip", ...gossipWith({ members }) }) as const;
   const right = await startNode(context, settingsOf([]));
@@ -49,6 +62,10 @@ test("peers report dates that differ", async (context) => {
     assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/);
     assert.match(linesOf(right).join(), /behind that of 127.0.0.1:/);
   });
+  await assertBlocksLast([right, ahead]);
+  const behind = await startNode(context, settingsOf(members), portsWith({ aheadMs: -HOUR_MS }));
+  await eventually(() => assert.match(linesOf(behind).join(), /behind that of 127.0.0.1:/));
+  await assertBlocksLast([right, ahead, behind]);
 });
 
 test("blocks that a wrong date has ended apply again once it is right", async (context) => {

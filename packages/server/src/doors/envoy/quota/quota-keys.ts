@@ -3,7 +3,6 @@
 import { hash } from "node:crypto";
 import type { CompiledPolicy } from "tidegate/validation";
 import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
-import { toMs } from "../../../base/dates.ts";
 import type { DoorContext } from "../../door.ts";
 
 /** Returns a function that creates the key for the node `nodeName`. */
@@ -14,7 +13,7 @@ export function createQuotaKeys(
   const { policies } = node.control;
   const { region = "" } = node.configuration;
   const buckets = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
-  const nowUs = () => 1_000 * toMs(timers.timestamp());
+  const nowUs = () => 1_000 * node.date.nowMs();
   const limitOf = (policy: string, key: string) => {
     const compiled = policies.byName.get(policy)?.compiled;
     if (compiled === undefined) return UNLIMITED;
