@@ -107,6 +107,16 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
     assert.match(messages.join(), /evicted keys.*noeviction/);
   });
 
+  test("an evicted mark is reported as eviction, not as lost data", async (context) => {
+    const { url, client } = await start(context, "--maxmemory-policy", "volatile-lru");
+    const inspect = await watch(context, url);
+    await inspect();
+    await client.config("SET", "maxmemory", "1");
+    await eventually(async () => assert.equal(await client.exists(MARK), 0));
+    await client.config("SET", "maxmemory", "0");
+    assert.deepEqual(await inspect(), ["TIDEGATE_REDIS_EVICTS"]);
+  });
+
   test("a loss of any master of a Cluster is reported", { skip: onlyLong }, async (context) => {
     const cluster = await startRedisCluster();
     context.after(() => cluster.stop());

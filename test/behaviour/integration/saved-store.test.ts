@@ -6,6 +6,7 @@ import {
   adaptive,
   type Clock,
   calendarWindow,
+  concurrency,
   createLimiter,
   fixedWindow,
   type Limit,
@@ -13,6 +14,7 @@ import {
   type MemoryStoreOptions,
   manualClock,
   memoryStore,
+  slidingLog,
   tokenBucket,
 } from "tidegate";
 import { SavedStore } from "tidegate/internal/saved-store";
@@ -186,6 +188,48 @@ for (const from of ["changes", "snapshot"] as const) {
   });
 }
 
+test("long logs and many permits are saved in short pages, and only as a whole", async () => {
+  const clock = manualClock();
+  const limits = [
+    slidingLog({ limit: 5_000, window: "5s" }),
+    concurrency({ limit: 5_000, ttl: "5s" }),
+  ];
+  const { restarting, limiter } = open({ clock }, limits);
+  const request = { policy: "api", key: "a" };
+  const reserve = () => limiter.reserve(request).then(() => clock.advanceMs(1));
+  const look = () => limiter.peek({ ...request, cost: 4_500 });
+  for (let count = 0; count < 2_500; count += 1) await reserve();
+  const { saved, pages } = restarting;
+  Array.from(saved.changes());
+  for (const page of saved.snapshot()) {
+    pages.push(page);
+    if (pages.length !== 2) continue;
+    // This change is later than the copy in the snapshot.
+    await reserve();
+    pages.push(...saved.changes());
+  }
+  assert.ok(pages.every((page) => page.length < 100_000));
+  clock.advanceMs(3_700);
+  const expected = await look();
+  restarting.restart();
+  assert.deepEqual(await look(), expected);
+  restarting.pages = [...restarting.saved.snapshot()].toSpliced(1, 1);
+  restarting.restart();
+  assert.equal(restarting.saved.size, 0);
+});
+
+test("the shared counts of one policy do not take the room of another's limited keys in a restart", () => {
+  const clock = manualClock();
+  const { restarting, limiter, take } = open({ clock, maxBytes: 10_000 });
+  limiter.setPolicy("other" as "api", HOURLY.api);
+  const takeOther = () => limiter.checkNow({ policy: "other" as "api", key: "a", cost: 2 })!;
+  take("first", 2);
+  takeOther();
+  for (let key = 0; key < 300; key += 1) take(`${key}`, 2);
+  restarting.restart("snapshot");
+  assert.equal(takeOther().allowed, false);
+});
+
 test("keys that were evicted do not take the room of limited keys in a restart", () => {
   const seeded = createSeededRandom(1);
   const options = {
@@ -200,7 +244,10 @@ test("keys that were evicted do not take the room of limited keys in a restart",
     if (take(`${count}`, cost).remaining === 0) limited.push(`${count}`);
     if (count % 50 === 0) restarting.pages.push(...restarting.saved.changes());
   }
+  const { size } = restarting.saved;
   restarting.restart();
+  // The store had missed a few keys to evict, and the load finds room for them.
+  assert.ok(restarting.saved.size < size + 100, "the load keeps the bound");
   assert.equal(limited.filter((key) => take(key).allowed).length, 0);
   options.maxBytes = 20_000;
   restarting.restart();

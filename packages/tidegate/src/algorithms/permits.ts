@@ -10,15 +10,15 @@ export interface PermitHeld {
   startsAt: number;
 }
 
-interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
+export interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
   readonly id: string;
   expiresAt: number;
 }
 
 export class Permits {
-  /** Only this class changes it. */
+  /** Only this class changes these two. */
   readonly held = new Map<string, LinkedPermit>();
-  readonly #list = new LinkedList<LinkedPermit>();
+  readonly list = new LinkedList<LinkedPermit>();
   /**
    * The permit inserted last, or its neighbour if that is gone. The next one usually belongs beside it: at the end of
    * the list or, after ttls have become shorter, before all permits with longer ones.
@@ -58,15 +58,15 @@ export class Permits {
   /** Removes all expired permits and returns their units. */
   expire(now: number): number {
     let units = 0;
-    while (this.#list.first !== undefined && this.#list.first.expiresAt <= now)
-      units += this.remove(this.#list.first.id);
+    while (this.list.first !== undefined && this.list.first.expiresAt <= now)
+      units += this.remove(this.list.first.id);
     return units;
   }
 
   /** Shortens all permits that would expire after `latest`. */
   endBy(latest: number): void {
     for (
-      let held = this.#list.last;
+      let held = this.list.last;
       held !== undefined && held.expiresAt > latest;
       held = held.before
     ) {
@@ -84,7 +84,7 @@ export class Permits {
 
   copy(): Permits {
     const copy = new Permits();
-    for (let held = this.#list.first; held !== undefined; held = held.after) {
+    for (let held = this.list.first; held !== undefined; held = held.after) {
       copy.add(held.id, held.units, held.expiresAt, held.startsAt);
     }
     return copy;
@@ -97,18 +97,18 @@ export class Permits {
 
   /** Returns the first expiry; 0 if there are no permits. */
   earliest(): number {
-    return this.#list.first?.expiresAt ?? 0;
+    return this.list.first?.expiresAt ?? 0;
   }
 
   /** Returns the last expiry; 0 if there are no permits. */
   latest(): number {
-    return this.#list.last?.expiresAt ?? 0;
+    return this.list.last?.expiresAt ?? 0;
   }
 
   /** Returns the time at which `missing` units will have expired. At least as many must be held. */
   endOf(missing: number): number {
     let left = missing;
-    for (let held = this.#list.first; held !== undefined; held = held.after) {
+    for (let held = this.list.first; held !== undefined; held = held.after) {
       left -= held.units;
       if (left <= 0) return held.expiresAt;
     }
@@ -119,17 +119,17 @@ export class Permits {
   #link(held: LinkedPermit): void {
     let before = this.#recent;
     while (before !== undefined && before.expiresAt > held.expiresAt) before = before.before;
-    let after = before === undefined ? this.#list.first : before.after;
+    let after = before === undefined ? this.list.first : before.after;
     while (after !== undefined && after.expiresAt <= held.expiresAt) {
       before = after;
       after = after.after;
     }
-    this.#list.insertAfter(before, held);
+    this.list.insertAfter(before, held);
     this.#recent = held;
   }
 
   #unlink(held: LinkedPermit): void {
     if (this.#recent === held) this.#recent = held.before ?? held.after;
-    this.#list.remove(held);
+    this.list.remove(held);
   }
 }

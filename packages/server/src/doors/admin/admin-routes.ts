@@ -5,18 +5,20 @@ import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { inSlices, mapSteps } from "../../base/timers.ts";
+import { inSlices, mapSteps, type Steps } from "../../base/timers.ts";
 import { readQuery } from "../../net/http/read-json.ts";
-import type { Change, ChangeLog } from "../../node/control/change-log.ts";
+import type { Change, ChangeLog, ChangeTarget } from "../../node/control/change-log.ts";
 import { defineOverride, definePolicy, isPlanOnly } from "../../node/control/definitions.ts";
 import {
   type Authorship,
   changesOf,
   type Edit,
   findChange,
+  nothingToRemove,
   showChange,
   undoOf,
 } from "../../node/control/edits.ts";
+import type { RecentBatch } from "../../node/control/recent-batches.ts";
 import { history } from "../../node/history-resources.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
@@ -37,7 +39,7 @@ import {
   serviceStatus,
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
-import { editsOf, repeatable } from "./batch-edits.ts";
+import { editsOf, repeatable, repeatableRemoval } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
 import { getHistory, historyQuery, readTime } from "./history-route.ts";
@@ -256,22 +258,46 @@ async function changeOverrides(
   lists: FieldsOf<typeof batchRequest>,
 ): Promise<BatchResult> {
   const policy = requireRight(call, call.name);
-  const { changes, policies, batches } = call.node.control;
+  const { policies } = call.node.control;
   const batch = { policy, ...lists, ...call.by };
-  let [at, seen] = ["", 0];
   let conflicts: BatchResult["conflicts"][number][] = [];
-  const stored = await changes.update(function* (log) {
+  const stored = await updateAndRemember(call, repeatable(batch, policies), function* (log) {
     // The overrides of a removed policy can still be removed.
     if (lists.set?.length || ![...log.policies()].includes(policy)) findPolicy(call, policy);
     conflicts = [];
-    [at, seen] = [log.nextTime(nowOf(call)), log.changes.length];
     const edits = yield* editsOf(batch, { log, policies }, nowOf(call), conflicts);
     return yield* changesOf(log, edits, policies, nowOf(call));
   });
-  batches.add({ at, ...repeatable(batch, policies) });
+  return { revision: policies.revision, changed: stored.length, conflicts };
+}
+
+/** Updates the log. The node repeats the request if an earlier change of its targets arrives later. */
+async function updateAndRemember(
+  call: EditCall,
+  request: Omit<RecentBatch, "at">,
+  changesIn: (log: ChangeLog) => Steps<Change[]>,
+): Promise<Change[]> {
+  const { changes, batches } = call.node.control;
+  let [at, seen] = ["", 0];
+  const stored = await changes.update((log) => {
+    [at, seen] = [log.nextTime(nowOf(call)), log.changes.length];
+    return changesIn(log);
+  });
+  batches.add({ at, ...request });
   // A peer may have sent changes meanwhile.
   batches.arrived(changes.log.changes.slice(seen));
-  return { revision: policies.revision, changed: stored.length, conflicts };
+  return stored;
+}
+
+/** Returns a target to the file. If there is nothing to remove, this node may only lack that change so far. */
+async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry> {
+  const { changes, policies } = call.node.control;
+  const removal = repeatableRemoval({ ...target, value: null, ...call.by });
+  const [stored] = await updateAndRemember(call, removal, function* (log) {
+    return yield* changesOf(log, yield* removal.editsOf(log, nowOf(call)), policies, nowOf(call));
+  });
+  if (stored === undefined) throw nothingToRemove(changes.log, target, policies, nowOf(call));
+  return showChange(changes.log, stored);
 }
 
 function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
@@ -281,7 +307,7 @@ function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest
 
 function revertPolicy(call: EditCall) {
   const policy = requireRight(call, call.name);
-  return record(call, () => ({ kind: "policy", policy, value: null }));
+  return remove(call, { kind: "policy", policy });
 }
 
 function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
@@ -297,7 +323,7 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
 
 function removeOverride(call: EditCall, { key, plan }: FieldsOf<typeof removalRequest>) {
   const policy = requireRight(call, call.name);
-  return record(call, () => ({ kind: plan ? "plan" : "override", policy, key, value: null }));
+  return remove(call, { kind: plan ? "plan" : "override", policy, key });
 }
 
 async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {

@@ -13,6 +13,9 @@ import type { RecentBatch } from "../../node/control/recent-batches.ts";
 import type { BatchResult, OverrideDefinition } from "../../node/resources.ts";
 import { readBody } from "./read-edits.ts";
 
+/** The size of a remembered request, besides its text. */
+const OBJECT_BYTES = 1_000;
+
 export interface Batch extends Authorship {
   readonly policy: string;
   readonly set?: readonly unknown[] | undefined;
@@ -78,10 +81,19 @@ export function* editsOf(
 export function repeatable(batch: Batch, policies: LivePolicies): Omit<RecentBatch, "at"> {
   const json = new TextEncoder().encode(JSON.stringify({ ...batch, revision: undefined }));
   return {
-    // With the objects around it.
-    bytes: json.length + 1_000,
+    bytes: json.length + OBJECT_BYTES,
     editsOf: (log, nowMs) =>
       editsOf(JSON.parse(new TextDecoder().decode(json)), { log, policies }, nowMs, []),
+  };
+}
+
+export function repeatableRemoval(edit: Edit & Authorship): Omit<RecentBatch, "at"> {
+  return {
+    bytes: JSON.stringify(edit).length + OBJECT_BYTES,
+    *editsOf(log, nowMs) {
+      yield;
+      return log.inForce(edit, nowMs) ? [edit] : [];
+    },
   };
 }
 

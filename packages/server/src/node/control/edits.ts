@@ -81,15 +81,6 @@ function draftOf(
     (inFile && isPlanOnly(inFile as OverrideDefinition)) === (edit.kind === "plan");
   const written = isOwnKind ? inFile : null;
   refuseConflict(log, edit, last, wasSet);
-  if (value === null && !wasSet && edit.undoes === undefined) {
-    const hasPlan = edit.kind === "override" && log.inForce({ ...edit, kind: "plan" }, nowMs);
-    const missing =
-      inFile === null ? "does not exist" : "is from the configuration file; edit the file";
-    const reason = hasPlan
-      ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
-      : missing;
-    throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
-  }
   return {
     id,
     ...fields,
@@ -101,6 +92,24 @@ function draftOf(
     isSet: value !== null,
     replaces: last?.id,
   };
+}
+
+/** Returns the error for the removal of a target that has no change in force. */
+export function nothingToRemove(
+  log: ChangeLog,
+  target: ChangeTarget,
+  policies: LivePolicies,
+  nowMs: number,
+): ProblemError {
+  const hasPlan = target.kind === "override" && log.inForce({ ...target, kind: "plan" }, nowMs);
+  const missing =
+    policies.inFile(target.policy, target.key) === null
+      ? "does not exist"
+      : "is from the configuration file; edit the file";
+  const reason = hasPlan
+    ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
+    : missing;
+  return new ProblemError("not-found", `${subjectOf(target)} ${reason}.`);
 }
 
 /**

@@ -1,6 +1,7 @@
 // A batch of overrides records no change for a key that is right already. But the node may have lacked an earlier
 // change of that key, which Redis had lost, or which was made beyond a partition. If such a change arrives later, the
-// node repeats the batch for that key, with the batch's own time. So the later request still wins.
+// node repeats the batch for that key, with the batch's own time. So the later request still wins. A removal counts
+// as a batch of one.
 
 import { ProblemError } from "../../base/problem.ts";
 import type { Steps } from "../../base/timers.ts";

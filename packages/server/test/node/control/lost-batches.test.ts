@@ -81,6 +81,17 @@ describe("the later batch wins", { skip: withoutRedis, concurrency: true }, () =
     });
   }
 
+  test("and so does a removal that finds nothing", async (context) => {
+    const { nodes, send, flush, settle } = await start(context);
+    await send(0, { set: [...onPlan("pro", ["a"]), { key: "b", limits: bucket(3) }] });
+    await flush();
+    await send(1, { set: onPlan("team", ["c"]) });
+    await eventually(() =>
+      assert.rejects(nodes[1]!.call("DELETE", "/policies/api/overrides", { key: "b" }), /404/),
+    );
+    await settle({ a: "pro", c: "team" }, 4);
+  });
+
   test("also if it follows one from a node whose date is ahead", async (context) => {
     const { send, settle } = await start(context, [0, 3_000]);
     await send(0, { set: onPlan("team", ["a"]) });

@@ -89,9 +89,9 @@ export class KeySpace {
     return size;
   }
 
-  /** The used part of the room. It may exceed 1. */
-  get fill(): number {
-    return this.#usage.bytes / this.#maxBytes;
+  /** Below 0 if the store has outgrown its bound. */
+  get freeBytes(): number {
+    return this.#maxBytes - this.#usage.bytes;
   }
 
   /** Adapts all states to a change of the date. */
@@ -211,7 +211,7 @@ export class KeySpace {
 
   /** Whether makeRoom() would succeed. Evicts nothing. */
   hasRoom(policy: Policy, now: number): boolean {
-    return this.#usage.bytes < this.#maxBytes || this.#victim(policy, now) !== undefined;
+    return this.freeBytes > 0 || this.#victim(policy, now) !== undefined;
   }
 
   /** Evicts keys until the store has at most `maxBytes`. Returns false if it found none that may be evicted. */

@@ -31,7 +31,7 @@ const EVICTION_SAMPLES = 16;
 const NO_SLOT = 0;
 
 /** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
-const KEY_BYTES = 64;
+export const KEY_BYTES = 64;
 
 /** The name of a count: a key, or a number if keys share the count for lack of room. */
 export type CountName = string | number;
@@ -320,7 +320,7 @@ export class KeyTable {
       const resetAfter = this.resetAfter(slot, now);
       // Reading the keys of all samples would take a third of the time of a new key.
       if (resetAfter >= least || this.isShared(slot) || isKept(slot)) continue;
-      if (resetAfter === 0 || !this.#limited(slot, now)) {
+      if (resetAfter === 0 || !this.isLimited(slot, now)) {
         victim = slot;
         least = resetAfter;
       }
@@ -329,7 +329,7 @@ export class KeyTable {
   }
 
   /** Whether the key's last request was denied, or it is blocked, or any limit has no units left or holds permits. */
-  #limited(slot: number, now: number): boolean {
+  isLimited(slot: number, now: number): boolean {
     if (this.#denied.get(slot) === 1) return true;
     const extras = this.#extras?.[slot];
     if (extras !== undefined && isLimiting(extras, now)) return true;

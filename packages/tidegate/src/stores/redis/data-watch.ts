@@ -32,6 +32,10 @@ local info = redis.pcall('INFO', 'persistence')
 if type(info) ~= 'string' then return '' end
 return info .. '\\nnow:' .. time .. '\\nmay_ask:' .. (isKnown and mayAsk and 1 or 0)`;
 
+const EVICTED = `
+local info = redis.pcall('INFO', 'stats')
+return type(info) == 'string' and string.match(info, 'evicted_keys:(%d+)') or 0`;
+
 const LOST: Warning = {
   code: "TIDEGATE_REDIS_LOST_DATA",
   message:
@@ -88,7 +92,7 @@ export class DataWatch {
       isAsked ? this.#findUnsaved(keys[0]!).catch(() => undefined) : undefined,
       ...keys.map((key) => this.#isLost(key, now).catch(() => false)),
     ]);
-    if (losses.includes(true)) warn(LOST);
+    if (losses.includes(true)) warn(await this.#explainLoss(keys[losses.indexOf(true)]!));
     if (reason === undefined) return;
     this.#isPersistenceKnown = true;
     const message =
@@ -104,6 +108,16 @@ export class DataWatch {
     // Fewer writes show an older snapshot.
     const differs = since !== last?.since || Number(writes) <= last.writes;
     return last !== undefined && at - last.at < 0.9 * DAY_US && differs;
+  }
+
+  /** A restart resets the count of evicted keys. So if there are any, only the mark may be gone. */
+  async #explainLoss(key: string): Promise<Warning> {
+    const count = await this.#run(EVICTED, key).catch(() => "0");
+    if (count === "0") return LOST;
+    const message =
+      `Redis is full, and has evicted ${count} keys since its start. Keys that have lost their counts are admitted ` +
+      "again. Give Redis more memory, and set maxmemory-policy to noeviction.";
+    return { code: "TIDEGATE_REDIS_EVICTS", message };
   }
 
   /** Returns the reason to believe that Redis takes no snapshots, if it has no append-only file either. */

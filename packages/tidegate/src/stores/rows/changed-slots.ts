@@ -2,6 +2,7 @@
 // names made a call over gRPC a fifth slower.
 
 import type { KeyTable } from "../memory/key-table.ts";
+import { CHUNK_SLOTS } from "../memory/slot-numbers.ts";
 
 export class ChangedSlots {
   readonly policy: string;
@@ -26,12 +27,14 @@ export class ChangedSlots {
     this.#bits[at]! |= 1 << slot;
   }
 
-  /** Returns the slots in ascending order, in which the table is read fastest. */
-  list(): number[] {
-    const slots: number[] = [];
-    for (let at = 0; at < this.#bits.length; at += 1)
-      for (let bits = this.#bits[at]!; bits !== 0; bits &= bits - 1)
-        slots.push(32 * at + 31 - Math.clz32(bits & -bits));
-    return slots;
+  /** Returns the slots in short lists, and in ascending order, in which the table is read fastest. */
+  *lists(): Generator<number[]> {
+    for (let at = 0; at < this.#bits.length; ) {
+      const slots: number[] = [];
+      for (; at < this.#bits.length && slots.length < CHUNK_SLOTS; at += 1)
+        for (let bits = this.#bits[at]!; bits !== 0; bits &= bits - 1)
+          slots.push(32 * at + 31 - Math.clz32(bits & -bits));
+      yield slots;
+    }
   }
 }

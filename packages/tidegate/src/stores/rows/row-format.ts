@@ -1,5 +1,5 @@
 // The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
-// text of JSON that needs no other page. Each of its rows replaces one key, history, record or common bucket as a
+// text of JSON. Each of its rows replaces one key, history, record or common bucket as a
 // whole, so the last row wins, and a row that is read twice counts nothing twice.
 
 import type { NodeDemand } from "../../algorithms/lease.ts";
@@ -11,9 +11,16 @@ import type { Recorded } from "../memory/recorded-answers.ts";
 export const VERSION = 1;
 
 /** Rows refer to limits by their index in `limits`, which has texts of writeLimits(). */
-export type Page = [version: number, limits: string[], rows: SavedRow[]];
+export type Page = [version: number, limits: string[], rows: SavedRow[], piecesBefore?: number];
 
-export type SavedRow = KeyRow | PlainKeysRow | HistoryRow | RecordRow | CommonRow | StoreRow;
+export type SavedRow =
+  | KeyRow
+  | PlainKeysRow
+  | HistoryRow
+  | RecordRow
+  | CommonRow
+  | StoreRow
+  | PieceRow;
 
 /** Without `limits`, the key was removed. */
 export type KeyRow = [
@@ -50,8 +57,16 @@ export function unpackNumbers(packed: string): Float64Array {
 }
 
 /** By limit. A log has `movedUs`, and then the time and the units of each entry. */
-export type SavedEntries = (number[] | SavedPermit[] | null)[] | null;
+export type SavedEntries = (number[] | SavedPermit[] | PieceRange | null)[] | null;
 export type SavedPermit = [id: string, units: number, expiresAt: number, startsAt: number];
+
+/**
+ * A part of a long log, as packed numbers, or of many permits. Each has a page of its own, so that no page takes long.
+ * The page with their key follows the last one, and they have no effect without it.
+ */
+export type PieceRow = [kind: "e", piece: string | SavedPermit[]];
+/** The indexes of the pieces that make up a list, without `to`. */
+export type PieceRange = { readonly from: number; readonly to: number };
 
 export type SavedExtras = [
   choice: string,

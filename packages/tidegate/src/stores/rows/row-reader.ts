@@ -7,7 +7,7 @@ import type { KeyExtras } from "../../algorithms/extras.ts";
 import { rulesOf } from "../../algorithms/limit-base.ts";
 import { briefState, type State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { CountName } from "../memory/key-table.ts";
+import { type CountName, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { Recorded } from "../memory/recorded-answers.ts";
 import type { Records, Remembered } from "../memory/records.ts";
@@ -29,12 +29,6 @@ import {
 
 type Limits = readonly CompiledLimit[];
 
-/**
- * Pages also have keys that were evicted later, and the random search for a key to evict can miss them. So a load may
- * overfill the store, rather than drop a limited key. New keys evict the excess.
- */
-const MAX_FILL = 1.25;
-
 /** Keeps the limits and policies that it has read, so that the rows of all pages share them. */
 export class RowReader {
   readonly #memory: InMemory;
@@ -42,6 +36,12 @@ export class RowReader {
   readonly #byIdentity = new Map<string, Policy>();
   /** The limits of the present page. */
   #limits: readonly Limits[] = [];
+  /** The pieces just before the present page. */
+  #pieces: (number[] | SavedPermit[])[] = [];
+  /** Shared counts come on top of a full store. They must not take the room of the keys that are read after them. */
+  #sharedBytes = 0;
+  /** The keys that may be evictable. Undefined until the random search for one has failed. */
+  #spare: { readonly table: KeyTable; readonly key: CountName }[] | undefined;
 
   constructor(memory: InMemory) {
     this.#memory = memory;
@@ -49,14 +49,19 @@ export class RowReader {
 
   /** @throws Error if the text is no page of this version. */
   read(text: string): void {
-    const [version, limits, rows] = JSON.parse(text) as Page;
+    const [version, limits, rows, piecesBefore = 0] = JSON.parse(text) as Page;
     if (version !== VERSION) throw new Error(`its format is ${version}, not ${VERSION}`);
+    if (piecesBefore === 0) this.#pieces = [];
+    // A piece was damaged, so this page is incomplete.
+    if (piecesBefore !== this.#pieces.length) return;
     this.#limits = limits.map((one) => cached(this.#limitsByText, one, readLimits));
     const now = this.#memory.now();
     const { commons, histories } = this.#memory.commands.keys;
     for (const row of rows) {
       if (row[0] === "k") this.#key(row, now);
       else if (row[0] === "p") this.#plainKeys(row, now);
+      else if (row[0] === "e")
+        this.#pieces.push(typeof row[1] === "string" ? [...unpackNumbers(row[1])] : row[1]);
       else if (row[0] === "h") this.#history(row);
       else if (row[0] === "r") this.#record(row);
       else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
@@ -68,8 +73,8 @@ export class RowReader {
     const policy = storedPolicy(name, index === undefined ? [] : this.#limits[index]!);
     const before = this.#memory.keys.findAnywhere(policy, key);
     before?.table.remove(before.slot);
-    if (numbers === undefined || !(before || this.#makeRoom(policy, key, now))) return;
-    const state = briefState(policy.width, now, readEntries(policy.limits, entries));
+    if (numbers === undefined || !(this.#makeRoom(policy, key, now, !before) || before)) return;
+    const state = briefState(policy.width, now, this.#entries(policy.limits, entries));
     state.numbers.set(numbers, state.at);
     const whole = extras ? { ...state, extras: this.#extras(extras) } : state;
     this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole, receiptsUntil);
@@ -98,13 +103,42 @@ export class RowReader {
     }
   }
 
-  /** Like KeySpace.makeRoom(), but sweeps only a full store. Shared counts need no room. */
-  #makeRoom(policy: Policy, key: CountName, now: number): boolean {
+  /**
+   * Like KeySpace.makeRoom(), but sweeps only a full store, and misses no key that may be evicted. Pages also have keys
+   * that were evicted later, and those must not take the room of limited ones.
+   */
+  #makeRoom(policy: Policy, key: CountName, now: number, isNew = true): boolean {
     const { keys } = this.#memory;
-    if (typeof key === "number") return true;
-    if (!keys.hasRoom(policy, now)) return keys.fill < MAX_FILL || keys.makeRoom(policy, now);
+    if (typeof key === "number") {
+      if (isNew) this.#sharedBytes += KEY_BYTES + 8 * policy.width;
+      return true;
+    }
     keys.trim(policy, [], now);
+    while (keys.freeBytes + this.#sharedBytes <= 0) {
+      this.#spare ??= [...keys.tables()].flatMap(({ table }) =>
+        table.keys.filter((one) => typeof one === "string").map((one) => ({ table, key: one })),
+      );
+      const spare = this.#spare.pop();
+      if (spare === undefined) return keys.makeRoom(policy, now);
+      const slot = spare.table.find(spare.key);
+      if (slot !== undefined && !spare.table.isLimited(slot, now)) spare.table.remove(slot);
+    }
+    this.#spare?.push({ table: keys.tableOf(policy), key });
     return true;
+  }
+
+  #entries(limits: Limits, saved: SavedEntries | undefined): State["entries"] {
+    return saved?.map((own, index) => {
+      if (own === null) return undefined;
+      const list = "to" in own ? this.#pieces.slice(own.from, own.to).flat() : own;
+      const entries = createEntries(limits[index]!);
+      if (entries instanceof EntryLog) {
+        const numbers = list as number[];
+        entries.movedUs = numbers[0]!;
+        for (let at = 1; at < numbers.length; at += 2) entries.push(numbers[at]!, numbers[at + 1]!);
+      } else for (const permit of list as SavedPermit[]) entries!.add(...permit);
+      return entries;
+    });
   }
 
   #extras([choice, block, [units, from, until], absentUntil, counts]: SavedExtras): KeyExtras {
@@ -112,7 +146,7 @@ export class RowReader {
       id,
       limit: this.#limits[index]![0]!,
       numbers: Float64Array.from(numbers),
-      entries: readEntries(this.#limits[index]!, entries),
+      entries: this.#entries(this.#limits[index]!, entries),
     }));
     const [blockedUntil, blockUs] = block;
     return { choice, blockedUntil, blockUs, absent, merged: { units, from, until }, absentUntil };
@@ -156,18 +190,6 @@ function storedPolicy(name: string, limits: Limits): Policy {
   const width = limits.reduce((sum, limit) => sum + limit.width, 0);
   const fairShare = limits.find((limit) => limit.algorithm === "fair-share");
   return { name, limits, width, fairShare } as Policy;
-}
-
-function readEntries(limits: Limits, saved: SavedEntries | undefined): State["entries"] {
-  return saved?.map((own, index) => {
-    const entries = own === null ? undefined : createEntries(limits[index]!);
-    if (entries instanceof EntryLog) {
-      const numbers = own as number[];
-      entries.movedUs = numbers[0]!;
-      for (let at = 1; at < numbers.length; at += 2) entries.push(numbers[at]!, numbers[at + 1]!);
-    } else if (entries) for (const permit of own as SavedPermit[]) entries.add(...permit);
-    return entries;
-  });
 }
 
 function remove<Value extends Remembered<Value>>(records: Records<Value>, name: string): void {

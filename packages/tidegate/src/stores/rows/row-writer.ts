@@ -3,7 +3,7 @@
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/entry-log.ts";
 import { extrasOf, type KeyExtras } from "../../algorithms/extras.ts";
-import type { Permits } from "../../algorithms/permits.ts";
+import type { LinkedPermit, Permits } from "../../algorithms/permits.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Part } from "../../ports/store.ts";
@@ -19,6 +19,7 @@ import { writeLimits } from "./limit-text.ts";
 import {
   type KeyRow,
   type Page,
+  type PieceRow,
   packNumbers,
   type SavedEntries,
   type SavedExtras,
@@ -31,6 +32,7 @@ import {
 
 /** The weight of a page that takes less than a millisecond. */
 const PAGE_WEIGHT = 2_000;
+const PIECE_ENTRIES = 1_000;
 
 /** A record belongs to the first part of the command that made it. */
 export interface RecordPlace {
@@ -48,13 +50,17 @@ export function recordsOf(command: Command): RecordPlace[] {
   return command.kind === "give" && command.undoes ? [...own, command.undoes] : own;
 }
 
-/** Collects rows until page() is called. Do not use the store in between. */
+/** Collects rows until pages() is called. Do not use the store in between. */
 export class RowWriter {
   readonly #memory: InMemory;
   readonly #limits = new Map<readonly CompiledLimit[], number>();
   #rows: SavedRow[] = [];
   /** The work for the page so far. A key with one token bucket counts 1. */
   #weight = 0;
+  /** They create the pieces that the rows refer to, from copies. */
+  #pieces: (() => PieceRow[1])[] = [];
+  /** The pages that pages() has yet to return. A later call returns them first, so that no older row comes last. */
+  readonly #queue: (() => string)[] = [];
 
   constructor(memory: InMemory) {
     this.#memory = memory;
@@ -64,13 +70,22 @@ export class RowWriter {
     return this.#weight >= PAGE_WEIGHT;
   }
 
-  /** Returns the rows so far as a text without line breaks, and begins a new page. */
-  page(): string {
-    const page: Page = [VERSION, Array.from(this.#limits.keys(), writeLimits), this.#rows];
+  /** Returns the rows so far as texts without line breaks, and begins anew. The store may be used between two. */
+  *pages(): Generator<string, void> {
+    const page: Page = [
+      VERSION,
+      Array.from(this.#limits.keys(), writeLimits),
+      this.#rows,
+      this.#pieces.length,
+    ];
+    for (const [index, create] of this.#pieces.entries())
+      this.#queue.push(() =>
+        JSON.stringify([VERSION, [], [["e", create()]], index] satisfies Page),
+      );
+    this.#queue.push(() => JSON.stringify(page));
     this.#limits.clear();
-    this.#rows = [];
-    this.#weight = 0;
-    return JSON.stringify(page);
+    [this.#rows, this.#pieces, this.#weight] = [[], [], 0];
+    while (this.#queue.length > 0) yield this.#queue.shift()!();
   }
 
   /** Adds the state of a key, or its absence. Also adds the count that it shares if the store is full. */
@@ -181,9 +196,19 @@ export class RowWriter {
     if (entries === undefined) return null;
     return Array.from(entries, (one) => {
       if (one === undefined) return null;
-      const saved = one instanceof EntryLog ? writeLog(one) : writePermits(one);
-      this.#weight += saved.length;
-      return saved;
+      const size = one instanceof EntryLog ? one.size : one.held.size;
+      this.#weight += 2 * size;
+      if (size <= PIECE_ENTRIES)
+        return one instanceof EntryLog ? writeLog(one, 0) : listPermits(one).map(writePermit);
+      const copy = one instanceof EntryLog ? one.copy() : listPermits(one);
+      const from = this.#pieces.length;
+      for (let at = 0; at < size; at += PIECE_ENTRIES)
+        this.#pieces.push(() =>
+          copy instanceof EntryLog
+            ? packNumbers(writeLog(copy, at))
+            : copy.slice(at, at + PIECE_ENTRIES).map(writePermit),
+        );
+      return { from, to: this.#pieces.length };
     });
   }
 
@@ -209,16 +234,21 @@ function pushNumbers(into: number[], limits: readonly CompiledLimit[], key: Stat
   return at - key.at;
 }
 
-function writeLog(log: EntryLog): number[] {
-  const numbers = [log.movedUs];
-  for (let index = 0; index < log.size; index += 1)
+/** Returns the entries of one piece. */
+function writeLog(log: EntryLog, from: number): number[] {
+  const numbers = from === 0 ? [log.movedUs] : [];
+  for (let index = from; index < Math.min(from + PIECE_ENTRIES, log.size); index += 1)
     numbers.push(log.timeAt(index), log.unitsAt(index));
   return numbers;
 }
 
 /** In the order of their expiry, in which they are added fastest. */
-function writePermits({ held }: Permits): SavedPermit[] {
-  return [...held.values()]
-    .sort((a, b) => a.expiresAt - b.expiresAt)
-    .map(({ id, units, expiresAt, startsAt }) => [id, units, expiresAt, startsAt]);
+function listPermits({ list }: Permits): LinkedPermit[] {
+  const permits: LinkedPermit[] = [];
+  for (let permit = list.first; permit; permit = permit.after) permits.push(permit);
+  return permits;
+}
+
+function writePermit({ id, units, expiresAt, startsAt }: LinkedPermit): SavedPermit {
+  return [id, units, expiresAt, startsAt];
 }

@@ -31,6 +31,7 @@ const MAX_CHANGES = 500_000;
 
 export class SavedStore implements MemoryStore {
   readonly #memory: InMemory;
+  readonly #rows: RowWriter;
   readonly #clock: SteadyClock;
   readonly #sweeps: boolean;
   #changed = new Map<string, ChangedKeys>();
@@ -47,6 +48,7 @@ export class SavedStore implements MemoryStore {
     this.#steppedUs = this.#clock.steppedUs;
     this.#sweeps = options.sweepSlots !== 0;
     this.#memory = new InMemory({ ...options, clock: this.#clock }, grantLease);
+    this.#rows = new RowWriter(this.#memory);
   }
 
   get size(): number {
@@ -69,23 +71,23 @@ export class SavedStore implements MemoryStore {
     if (this.#count === 0 && this.#slots.size === 0) return;
     const [changed, records, slots] = [this.#changed, this.#records, this.#slots];
     this.#clear();
-    const rows = new RowWriter(this.#memory);
+    const rows = this.#rows;
     const now = this.#memory.now();
-    for (const own of slots.values()) yield* writeTable(rows, own, [own.list()]);
+    for (const own of slots.values()) yield* writeTable(rows, own, own.lists());
     for (const { policy, keys, hasCommands } of changed.values()) {
       rows.common(policy.name);
       for (const key of keys) {
         rows.key(policy, key);
         if (hasCommands) rows.historyOf(policy, key);
-        if (rows.isFull) yield rows.page();
+        if (rows.isFull) yield* rows.pages();
       }
     }
     for (const record of records) {
       rows.recordAt(record, now);
-      if (rows.isFull) yield rows.page();
+      if (rows.isFull) yield* rows.pages();
     }
     rows.store();
-    yield rows.page();
+    yield* rows.pages();
   }
 
   /** Returns pages that replace all earlier ones, together with the changes() from the first page on. */
@@ -94,7 +96,7 @@ export class SavedStore implements MemoryStore {
     const { histories, commons } = commands.keys;
     const now = this.#memory.now();
     [this.#hasForgotten, this.#steppedUs] = [false, this.#clock.steppedUs];
-    const rows = new RowWriter(this.#memory);
+    const rows = this.#rows;
     rows.store();
     for (const name of commons.byName.keys()) rows.common(name);
     for (const { name, table } of keys.tables()) {
@@ -109,10 +111,10 @@ export class SavedStore implements MemoryStore {
         const isKept = !this.#sweeps || now < one.expiresAt;
         if (isKept && "status" in one) rows.record(one);
         if (isKept && "refunds" in one) rows.history(one);
-        if (rows.isFull || left % CHUNK_SLOTS === 0) yield rows.page();
+        if (rows.isFull || left % CHUNK_SLOTS === 0) yield* rows.pages();
       }
     }
-    yield rows.page();
+    yield* rows.pages();
   }
 
   /** Returns the slots with keys that have not expired, for each chunk that the table has at first. */
@@ -202,7 +204,7 @@ function* writeTable(
     let next = 0;
     do {
       next = rows.slots(policy, table, slots, next);
-      yield rows.page();
+      yield* rows.pages();
     } while (next < slots.length);
   }
   // Keys that have not been written yet may have moved.
