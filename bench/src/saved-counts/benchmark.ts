@@ -5,13 +5,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { freePort } from "../../../test/support/free-port.ts";
+import { restartTidegate, startTidegate } from "../../../test/support/tidegate-process.ts";
 import { readTotals } from "../against/grpc.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
+import { measureLongLists } from "./long-lists.ts";
 
 const POLICIES = `maxMemory: 256MiB
 policies: { api: { limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/d }] } }`;
@@ -33,7 +35,8 @@ export const savedCountsBenchmark: Benchmark = {
     try {
       for (const used of [10_000, keys]) yield await compare(nodes, { keys, used }, effort);
       for (const node of nodes) await node.stop();
-      yield await measureStarts(yaml, keys);
+      yield await measureStarts(yaml, nodes[1]!.httpPort, keys);
+      yield await measureLongLists(keys);
     } finally {
       for (const node of nodes) await node.stop();
       rmSync(directory, { recursive: true });
@@ -42,7 +45,11 @@ export const savedCountsBenchmark: Benchmark = {
 };
 
 async function fill(yaml: string, keys: number) {
-  const service = await startTidegate(yaml);
+  const turnPort = await freePort();
+  const preload = new URL(`./longest-turn.ts?${turnPort}`, import.meta.url);
+  const service = await startTidegate(yaml, undefined, undefined, [`--import=${preload}`]);
+  const longestTurn = async () =>
+    Number(await (await fetch(`http://127.0.0.1:${turnPort}`)).text());
   const file = new URL("./load.ts", import.meta.url);
   const load = await startContender("the load", file, [String(service.grpcPort)]);
   while ((await load.measure({ sliceMs: 1_000, keys, fills: 1 })).sent! < keys);
@@ -50,16 +57,21 @@ async function fill(yaml: string, keys: number) {
     workerData: service.httpPort,
   });
   return {
-    /** Returns the calls per second of processor time, and the slowest answer. */
+    httpPort: service.httpPort,
+    /** Returns the calls per second of processor time, the slowest answer, and the longest turn of the event loop. */
     async turn(used: number) {
       const slowest = () =>
         new Promise<number>((resolve) => probe.once("message", resolve).postMessage(""));
       const before = await readTotals(service);
-      await slowest();
+      await Promise.all([slowest(), longestTurn()]);
       await load.measure({ sliceMs: TURN_MS, keys: used });
-      const slowestMs = await slowest();
+      const [slowestMs, turnMs] = await Promise.all([slowest(), longestTurn()]);
       const { decisions, seconds } = await readTotals(service);
-      return { rate: (decisions - before.decisions) / (seconds - before.seconds), slowestMs };
+      return {
+        rate: (decisions - before.decisions) / (seconds - before.seconds),
+        slowestMs,
+        turnMs,
+      };
     },
     async stop() {
       await probe.terminate();
@@ -82,13 +94,16 @@ async function compare(
       turns[at]!.push(await nodes[at]!.turn(used));
   return {
     title: `gRPC, with calls for ${count(used)} of ${count(keys)} keys`,
-    how: "Calls per second of the service's processor time. Another client sends one check after another.",
+    how:
+      "Calls per second of the service's processor time. A turn of the event loop is in processor time too, and " +
+      "includes the calls and the garbage collector. The slowest answer is in real time, as another client sees it.",
     comparator: NAMES[0],
     measurements: turns.map((own, at) => ({
       contender: NAMES[at]!,
       unit: "per second",
       values: own.map(({ rate }) => rate),
       columns: [
+        { title: "longest turn", unit: "ms", value: Math.max(...own.map(({ turnMs }) => turnMs)) },
         {
           title: "slowest answer",
           unit: "ms",
@@ -99,10 +114,10 @@ async function compare(
   };
 }
 
-async function measureStarts(yaml: string, keys: number): Promise<Section> {
+async function measureStarts(yaml: string, httpPort: number, keys: number): Promise<Section> {
   const measurements: Section["measurements"][number][] = [];
   for (const contender of ["after a kill under load", "after an orderly stop"]) {
-    const service = await startTidegate(yaml);
+    const service = await restartTidegate(yaml, httpPort);
     const ms = cpuMsOf(service.pid);
     await service.drain();
     measurements.push({ contender, unit: "ms", values: [ms] });

@@ -43,17 +43,13 @@ export type PlainKeysRow = [
   numbers: string,
 ];
 
-/** Returns the bytes of a few thousand numbers in Base64. */
+/** Returns the bytes of numbers in Base64. With btoa(), that took 4 % of the service's time under load. */
 export function packNumbers(numbers: readonly number[]): string {
-  const bytes = new Uint8Array(new Float64Array(numbers).buffer);
-  return btoa(Reflect.apply(String.fromCharCode, undefined, bytes));
+  return Buffer.from(new Float64Array(numbers).buffer).toString("base64");
 }
 
 export function unpackNumbers(packed: string): Float64Array {
-  const text = atob(packed);
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
-  return new Float64Array(bytes.buffer);
+  return new Float64Array(new Uint8Array(Buffer.from(packed, "base64")).buffer);
 }
 
 /** By limit. A log has `movedUs`, and then the time and the units of each entry. */
