@@ -1,5 +1,5 @@
-// Loaded into a service by `--import FILE?PORT`. Answers each request on that port with the most processor time that the
-// main thread has used between two timers since the last request. Unlike a wait, other processes do not lengthen it.
+// Loaded into a service by `--import FILE?PORT`. Answers a request on that port with the most processor time that the
+// main thread has used between two timers since the last request. Other processes do not lengthen that time.
 
 import { createServer } from "node:http";
 import { isMainThread } from "node:worker_threads";
