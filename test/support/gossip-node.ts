@@ -9,6 +9,7 @@ import {
   httpTransport,
   type PeerTls,
 } from "tidegate/gossip";
+import { freePort } from "./free-port.ts";
 
 /** Returns the path of a file in test/fixtures/tls. */
 export function tlsFixture(name: string): string {
@@ -48,7 +49,17 @@ export interface TestNodeOptions extends Partial<HttpTransportOptions> {
   readonly shut?: boolean;
 }
 
-/** Starts a node, and closes it after the test. */
+/** Returns addresses of the loopback with free ports. */
+export async function freeAddresses(count: number): Promise<string[]> {
+  const addresses: string[] = [];
+  while (addresses.length < count) addresses.push(`127.0.0.1:${await freePort()}`);
+  return addresses;
+}
+
+/** The members of each test, and those of their addresses that have no node yet. */
+const clusters = new WeakMap<object, { members: string[]; unused: string[] }>();
+
+/** Starts a node, and closes it after the test. By default, the first five nodes of a test list each other. */
 export async function startNode(
   context: Pick<TestContext, "after">,
   { maxBytes = 262_144, shut = false, ...options }: TestNodeOptions = {},
@@ -56,9 +67,14 @@ export async function startNode(
   const received: string[] = [];
   const refused: string[] = [];
   const lost: string[] = [];
+  if (!clusters.has(context)) {
+    const members = await freeAddresses(5);
+    clusters.set(context, { members, unused: [...members] });
+  }
+  const { members, unused } = clusters.get(context)!;
   const transport = await httpTransport({
-    listen: "127.0.0.1:0",
-    members: [],
+    listen: unused.shift() ?? "127.0.0.1:0",
+    members,
     telemetry: {
       refused: (reason) => refused.push(reason),
       lost: (reason) => lost.push(reason),

@@ -16,6 +16,7 @@ import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { freePort } from "../../../../test/support/free-port.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { hashToken } from "../../src/access/token.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
@@ -237,13 +238,15 @@ for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
 test("a node sends and receives gossip with its renewed certificate", {
   skip: onlyLong,
 }, async (context) => {
-  const other = await httpTransport({ listen: "127.0.0.1:0", members: [], tls: NEW });
+  const port = await freePort();
+  const members = [`127.0.0.1:${port}`];
+  const other = await httpTransport({ listen: "127.0.0.1:0", members, tls: NEW });
   context.after(() => other.close());
   let received = 0;
   other.open(() => {
     received += 1;
   }, 1_000_000);
-  const section = `{ port: 0, members: ["${other.address}"], tls: { cert: cert, key: key, ca: ca } }`;
+  const section = `{ port: ${port}, members: ["${other.address}"], tls: { cert: cert, key: key, ca: ca } }`;
   const { peers, write } = await start(context, `coordination: gossip\npeers: ${section}`, OLD.ca);
   await assert.rejects(send(peers!.port, "/", NEW));
   assert.equal(received, 0);

@@ -129,10 +129,11 @@ test("if no token is needed, a pool's connection may wait long for its first cal
 test("a signed message lets the connection of a peer stay, and an unsigned one does not", async (context) => {
   const first = await start(context);
   const kept: Uint8Array[] = [];
-  const recorder = await httpTransport({ listen: "127.0.0.1:0", members: [] });
+  const recorder = await httpTransport({ listen: "127.0.0.1:0", members: ["sender:1"] });
   context.after(() => recorder.close());
   recorder.open((message) => kept.push(message), 65_536);
-  const yaml = POLICIES + PORTS.replace("127.0.0.1:1", recorder.address);
+  const yaml =
+    POLICIES + PORTS.replace('"127.0.0.1:1"]', `"${recorder.address}"], advertise: "sender:1"`);
   await startTestService(context, accepted(await load(yaml)));
   const signed = Buffer.from(await eventually(() => kept[0] ?? assert.fail()));
   const post = (body: Buffer) =>

@@ -89,7 +89,7 @@ export interface GossipMessage {
   readonly direction: "sent" | "received" | "refused";
   readonly bytes: number;
   /** Why it was refused. */
-  readonly reason?: "malformed" | "unsigned" | "version" | "too-large";
+  readonly reason?: "malformed" | "unsigned" | "version" | "too-large" | "unlisted";
 }
 
 /** Whether messages of a peer arrive, directly or through others. It has "left" if it shut down or was removed. */

@@ -1,6 +1,9 @@
 // Carries messages between nodes that gossip: over a network, a bus, or a simulation.
 
-/** Carries messages. It may lose, repeat, reorder and delay them: no count depends on a single message. */
+/**
+ * Carries messages. It may lose, repeat, reorder and delay them: no count depends on a single message. It must not
+ * deliver those of another cluster that has the same secret.
+ */
 export interface Transport {
   /** The address under which other nodes reach this one. */
   readonly address: string;
@@ -15,6 +18,8 @@ export interface Transport {
   send(address: string, message: Uint8Array): void;
   /** Addresses of all nodes that should exist, with or without this one. Called before each round. */
   members(): readonly string[];
+  /** Whether a member refuses the messages of this node because it does not list it. A new node then waits. */
+  isRefused?(): boolean;
   /** Closes the transport within about a second, after the messages in flight have arrived. */
   close(): void | Promise<void>;
 }

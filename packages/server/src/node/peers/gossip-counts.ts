@@ -6,23 +6,23 @@ export class GossipCounts {
   readonly messages = { sent: 0, received: 0 };
   readonly bytes = { sent: 0, received: 0 };
   /** Messages that this node refused, by reason. */
-  readonly refused = { malformed: 0, unsigned: 0, version: 0, "too-large": 0 };
+  readonly refused = { malformed: 0, unsigned: 0, version: 0, "too-large": 0, unlisted: 0 };
   /** Messages to other nodes that did not arrive, by reason. */
-  readonly lost = { queue: 0, unreachable: 0, refused: 0, "too-large": 0 };
+  readonly lost = { queue: 0, unreachable: 0, refused: 0, "too-large": 0, unlisted: 0 };
   /** Returns the state of gossip; undefined before it starts. */
   status: () => GossipStatus | undefined = () => undefined;
-  readonly #onRefused: (reason: string) => void;
+  readonly #onRefused: (reason: string, peer?: string) => void;
 
   /** @param onRefused called with the reason for each refused message. */
-  constructor(onRefused: (reason: string) => void = () => undefined) {
+  constructor(onRefused: (reason: string, peer?: string) => void = () => undefined) {
     this.#onRefused = onRefused;
   }
 
-  /** Counts a message. */
-  gossiped({ direction, bytes, reason = "malformed" }: GossipMessage): void {
+  /** Counts a message. `peer` is the address of an unlisted sender. */
+  gossiped({ direction, bytes, reason = "malformed" }: GossipMessage, peer?: string): void {
     if (direction === "refused") {
       this.refused[reason] += 1;
-      this.#onRefused(reason);
+      this.#onRefused(reason, peer);
     } else {
       this.messages[direction] += 1;
       this.bytes[direction] += bytes;

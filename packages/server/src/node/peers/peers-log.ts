@@ -10,7 +10,12 @@ const ADVICE: Readonly<Record<string, string>> = {
   version: "a node with a different version of Tidegate",
   "too-large": "a node with a larger gossip.maxMessageSize, or another program",
   malformed: "probably not a Tidegate node",
+  unlisted:
+    "a node of another cluster, or a new node that peers.members or peers.dns does not have yet",
 };
+
+const UNLISTED_REMEDY =
+  "if the peer belongs to another cluster, remove it from peers.members or peers.dns here; else add this node there";
 
 export type PeersLog = ReturnType<typeof createPeersLog>;
 
@@ -23,13 +28,11 @@ export function createPeersLog(
   timers: Timers,
   whyAway: (address: string) => string | undefined,
 ) {
-  const refusalLogs = new Map<string, (reason: string) => void>();
-  const logRefusal = (reason: string, leftOut: number) => {
-    logger.warn(
-      { reason, from: ADVICE[reason] ?? "unknown", leftOut },
-      "rejected a gossip message",
-    );
-  };
+  const refusalLogs = new Map<string, (peer: string | undefined) => void>();
+  const createRefusalLog = (reason: string) =>
+    seldom<string | undefined>(timers, (peer, leftOut) => {
+      logger.warn({ reason, from: ADVICE[reason], peer, leftOut }, "rejected a gossip message");
+    });
   return {
     changed({ peer, reachable, nodes }: PeerChange): void {
       const { address, region, state } = peer;
@@ -39,10 +42,14 @@ export function createPeersLog(
       else logger.warn({ ...fields, reason: whyAway(address) }, "peer is away");
     },
     /** A message was refused. */
-    refused(reason: string): void {
-      if (!refusalLogs.has(reason)) refusalLogs.set(reason, seldom(timers, logRefusal));
-      refusalLogs.get(reason)!(reason);
+    refused(reason: string, peer?: string): void {
+      if (!refusalLogs.has(reason)) refusalLogs.set(reason, createRefusalLog(reason));
+      refusalLogs.get(reason)!(peer);
     },
+    /** The node at this address refused a message. */
+    unlistedBy: seldom<string>(timers, (peer, leftOut) => {
+      logger.warn({ peer, remedy: UNLISTED_REMEDY, leftOut }, "a peer does not list this node");
+    }),
     /** Lookups of peers.dns began to fail, with this error, or succeed again, without one. */
     resolved(error: Error | undefined, { length: nodes }: readonly string[]): void {
       if (error === undefined) logger.info({ nodes }, "DNS lookup of peers.dns succeeded again");

@@ -64,7 +64,8 @@ const peers = {
   members: optional(
     list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }),
     {
-      description: "the nodes, as `host:port`; the default port is 8083",
+      description:
+        "all nodes, as `host:port`; the default port is 8083. [Other nodes are refused](#adding-a-node)",
     },
   ),
   dns: optional(address, {

@@ -109,10 +109,12 @@ async function openTransport(
         trust: (socket) => budget.trust(socket, RANK.named),
       },
       telemetry: {
-        lost: (reason) => {
+        lost: (reason, peer) => {
           counts.lost[reason] += 1;
+          if (reason === "unlisted") log.unlistedBy(peer);
         },
-        refused: (reason, bytes) => counts.gossiped({ direction: "refused", bytes, reason }),
+        refused: (reason, bytes, peer) =>
+          counts.gossiped({ direction: "refused", bytes, reason }, peer),
         resolved: log.resolved,
       },
     });

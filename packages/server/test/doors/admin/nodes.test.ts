@@ -14,7 +14,7 @@ import { onlyLong } from "../../../../../test/support/size.ts";
 import { DEADLINE_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { WRITE_BACK_MS } from "../../../src/node/control/shared-log.ts";
-import { gossipWith } from "../../node/peers/support.ts";
+import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode, temporaryDirectory } from "./support.ts";
 
@@ -37,10 +37,9 @@ async function prepare(context: TestContext, kind: string): Promise<() => Promis
   context.after(() => redis?.stop());
   return async () => {
     const nodes: Node[] = [];
-    for (const index of [0, 1, 2]) {
-      const members = nodes.map(({ service }) => `127.0.0.1:${service.addresses.peers?.port}`);
+    for (const [index, gossip] of (await gossipOf(3)).entries()) {
       const changes = { file: join(directory, `${index}.json`) };
-      const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changes };
+      const asPeer = { ...gossip, changes };
       nodes.push(
         await startNode(
           context,

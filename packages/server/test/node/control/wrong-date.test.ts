@@ -8,7 +8,7 @@ import { startRedis, withoutRedis } from "../../../../../test/support/redis-serv
 import { systemTimers } from "../../../src/base/timers.ts";
 import { startNode } from "../../doors/admin/support.ts";
 import { PATIENT_POLICIES as policies } from "../../service-support.ts";
-import { gossipWith } from "../peers/support.ts";
+import { gossipOf } from "../peers/support.ts";
 
 extendDeadlines();
 
@@ -53,17 +53,15 @@ test("a node reports a date that differs from that of Redis once, and blocks las
 });
 
 test("peers report dates that differ, and blocks last as long on each", async (context) => {
-  const settingsOf = (members: string[]) =>
-    ({ policies, coordination: "gossip", ...gossipWith({ members }) }) as const;
-  const right = await startNode(context, settingsOf([]));
-  const members = [`127.0.0.1:${right.service.addresses.peers?.port}`];
-  const ahead = await startNode(context, settingsOf(members), portsWith({ aheadMs: HOUR_MS }));
+  const [first, second, third] = await gossipOf(3);
+  const right = await startNode(context, { policies, ...first });
+  const ahead = await startNode(context, { policies, ...second }, portsWith({ aheadMs: HOUR_MS }));
   await eventually(() => {
     assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/);
     assert.match(linesOf(right).join(), /behind that of 127.0.0.1:/);
   });
   await assertBlocksLast([right, ahead]);
-  const behind = await startNode(context, settingsOf(members), portsWith({ aheadMs: -HOUR_MS }));
+  const behind = await startNode(context, { policies, ...third }, portsWith({ aheadMs: -HOUR_MS }));
   await eventually(() => assert.match(linesOf(behind).join(), /behind that of 127.0.0.1:/));
   await assertBlocksLast([right, ahead, behind]);
 });

@@ -15,7 +15,7 @@ import { onlyLong } from "../../../../../test/support/size.ts";
 import type { History } from "../../../src/node/history-resources.ts";
 import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
-import { gossipWith } from "../peers/support.ts";
+import { gossipOf } from "../peers/support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
 extendDeadlines();
@@ -129,9 +129,10 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
       login: { ...POLICIES.login!, coordination: "local" as const },
       api: POLICIES.api!,
     };
-    const start = (name: string, members: string[]) => {
+    const peers = await gossipOf(2);
+    const start = (name: string, index: number) => {
       const changes = { file: join(directory, `${name}.jsonl`) };
-      const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changes };
+      const asPeer = { ...peers[index], changes };
       return startRecording(
         context,
         { policies, ...(redis ? { store: redis.url } : asPeer) },
@@ -139,8 +140,8 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
       );
     };
     for (const denied of [2, 4]) {
-      const first = await start("a", []);
-      const nodes = [first, await start("b", [`127.0.0.1:${first.service.addresses.peers?.port}`])];
+      const first = await start("a", 0);
+      const nodes = [first, await start("b", 1)];
       for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
       if (redis) jump(10_000);
       await eventually(async () => {

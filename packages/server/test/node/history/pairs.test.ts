@@ -17,7 +17,7 @@ import { nameOf } from "../../../src/node/history/step.ts";
 import type { History } from "../../../src/node/history-resources.ts";
 import { adminOf, bucket, startNode, temporaryDirectory } from "../../doors/admin/support.ts";
 import { POLICIES, startTestService, TEST_CONFIGURATION } from "../../service-support.ts";
-import { gossipWith } from "../peers/support.ts";
+import { gossipOf, gossipWith } from "../peers/support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
 const ports = { http: 0, grpc: 0, admin: 0 };
@@ -104,17 +104,18 @@ test("peers that share a directory count its steps once", async (context) => {
   const changes = { file: join(temporaryDirectory(context), "changes.jsonl") };
   const { timers } = createClock(at("03:00"));
   const policies = { api: POLICIES.api! };
-  const start = (members: string[]) =>
-    startRecording(
-      context,
-      { policies, coordination: "gossip", ...gossipWith({ members }), changes },
-      timers,
-    );
-  const old = await start([]);
+  // The name of the directory has the port, so the nodes differ in their hosts.
+  const port = await freePort();
+  const members = [`127.0.0.1:${port}`, `127.0.0.2:${port}`];
+  const start = (host: string) => {
+    const peers = gossipWith({ members, host, port });
+    return startRecording(context, { policies, coordination: "gossip", ...peers, changes }, timers);
+  };
+  const old = await start("127.0.0.1");
   await old.check("a");
   await old.service.drain();
-  const first = await start([]);
-  await start([`127.0.0.1:${first.service.addresses.peers?.port}`]);
+  const first = await start("127.0.0.1");
+  await start("127.0.0.2");
   await eventually(async () => {
     assert.equal((await first.status()).nodes.length, 2);
     const { policies: shown, gaps } = await first.history();
@@ -125,15 +126,8 @@ test("peers that share a directory count its steps once", async (context) => {
 test("each of three peers shows the history of all", async (context) => {
   const { timers } = createClock(at("03:00"));
   const policies = { api: POLICIES.api! };
-  const start = (members: string[]) =>
-    startRecording(
-      context,
-      { policies, coordination: "gossip", ...gossipWith({ members }) },
-      timers,
-    );
-  const first = await start([]);
-  const members = [`127.0.0.1:${first.service.addresses.peers?.port}`];
-  const nodes = [first, await start(members), await start(members)];
+  const start = (peers: object) => startRecording(context, { policies, ...peers }, timers);
+  const nodes = await Promise.all((await gossipOf(3)).map(start));
   for (const node of nodes) for (let count = 0; count < 10; count += 1) await node.check("a", 0);
   await eventually(async () => {
     for (const node of nodes) {

@@ -64,7 +64,7 @@ test("three services share one count and report their peers", async (context) =>
     for (const name of ["rounds_total", 'messages_total{direction="received"}', "lag_seconds"]) {
       assert.ok((await metric(name))! > 0, name);
     }
-    for (const reason of ["malformed", "unsigned", "version", "too-large"]) {
+    for (const reason of ["malformed", "unsigned", "version", "too-large", "unlisted"]) {
       assert.equal(await metric(`refused_total{reason="${reason}"}`), 0);
     }
     for (const node of nodes) {
@@ -149,12 +149,14 @@ test("a frozen node is away; each side uses the whole limit or its share, by pol
 test("messages with another secret are rejected, counted and logged", {
   skip: onlyLong,
 }, async (context) => {
-  await withCluster(context, FILE, async (nodes, add) => {
-    const stranger = add({ TIDEGATE_PEERS_SECRET: "another secret, as long" });
+  await withCluster(context, FILE, async ([first, ...nodes]) => {
+    const stranger = first!;
+    await stranger.kill("SIGKILL");
+    stranger.restart({ TIDEGATE_PEERS_SECRET: "another secret, as long" });
     await stranger.waitForReachable(1);
     await eventually(() => {
       const [alone] = stranger.log(ALONE);
-      assert.deepEqual([alone?.level, alone?.reachable, alone?.nodes], ["warn", 1, 4]);
+      assert.deepEqual([alone?.level, alone?.reachable, alone?.nodes], ["warn", 1, 3]);
     });
     await eventually(async () => assert.equal(await stranger.check("api", 100), true));
     const [a] = nodes;
@@ -172,9 +174,9 @@ test("messages with another secret are rejected, counted and logged", {
     });
     const [line] = a!.log("rejected a gossip message");
     assert.deepEqual([line!.level, line!.reason], ["warn", "unsigned"]);
-    assert.equal(await a!.peer(stranger), undefined);
     for (const node of nodes) {
-      await node.waitForReachable(3);
+      await node.waitForReachable(2);
+      assert.equal((await node.peer(stranger))?.state, "away");
       assert.equal(await node.used("api"), 0);
     }
   });

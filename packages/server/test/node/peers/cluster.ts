@@ -23,7 +23,7 @@ export class ClusterNode {
   readonly http: HttpClient;
   readonly #admin: HttpClient;
   readonly #arguments: readonly string[];
-  readonly #environment: Readonly<Record<string, string>>;
+  #environment: Readonly<Record<string, string>>;
   #running: Running;
 
   constructor(
@@ -32,7 +32,7 @@ export class ClusterNode {
     environment: Readonly<Record<string, string>>,
   ) {
     const [http, grpc, admin, peers] = ports.map(String);
-    this.address = `127.0.0.1:${peers}`;
+    this.address = `127.0.0.1:${environment.TIDEGATE_PEERS_PORT ?? peers}`;
     this.http = createHttpClient(ports[0]!);
     this.#admin = createHttpClient(ports[2]!);
     this.#arguments = ["serve", "--config", file];
@@ -47,8 +47,9 @@ export class ClusterNode {
     this.#running = this.#start();
   }
 
-  /** Starts it again, on its ports, with an empty memory and log. */
-  restart(): void {
+  /** Starts it again, on its ports, with an empty memory and log, and with these variables changed. */
+  restart(environment: Readonly<Record<string, string>> = {}): void {
+    this.#environment = { ...this.#environment, ...environment };
     this.#running = this.#start();
   }
 
@@ -113,6 +114,17 @@ export class ClusterNode {
     return limit - remaining;
   }
 
+  /** Blocks all keys of a policy. */
+  async blockAll(policy: string): Promise<void> {
+    const path = `/admin/v1/policies/${policy}/overrides`;
+    const { status } = await this.#admin("PUT", path, {
+      key: "*",
+      blocked: true,
+      reason: "a test",
+    });
+    assert.equal(status, 200);
+  }
+
   async metric(series: string): Promise<number | undefined> {
     const { text } = await this.#admin("GET", "/metrics");
     const line = text.split("\n").find((one) => one.startsWith(`${series} `));
@@ -140,7 +152,7 @@ export async function withCluster(
   work: (nodes: readonly ClusterNode[], add: AddNode) => Promise<void>,
 ): Promise<void> {
   const ports = new Set<number>();
-  while (ports.size < 16) ports.add(await freePort());
+  while (ports.size < 20) ports.add(await freePort());
   const all = [...ports];
   const portsOf = (place: number) => all.slice(4 * place, 4 * place + 4);
   const members = [0, 1, 2].map((place) => `127.0.0.1:${portsOf(place)[3]}`).join(",");
@@ -162,5 +174,5 @@ export async function withCluster(
   });
 }
 
-/** Starts a fourth node. */
+/** Starts another node, two at most. */
 export type AddNode = (environment?: Readonly<Record<string, string>>) => ClusterNode;

@@ -91,8 +91,8 @@ test("a service joins and is ready even if the store of other policies is away",
   store.pingAnswer = async () => {
     throw new TidegateError("STORE_UNAVAILABLE", "refused");
   };
-  const node = await startNode(context);
-  const gossip = gossipWith({ members: [node.transport.address] });
+  const node = await startNode(context, { members: ["service:1"] });
+  const gossip = gossipWith({ members: [node.transport.address], advertise: "service:1" });
   const login: PolicyOptions = { ...GOSSIP.policies.login, coordination: "gossip" };
   const policies = { login, api: { limits: [fixedWindow({ limit: 2, window: "1m" })] } };
   const { http, service } = await startTestService(context, { ...gossip, policies }, { store });

@@ -40,6 +40,9 @@ const MAX_PROBES = 16;
 /** Joining ends if no new counts have arrived for ten rounds or this time, whichever is longer. */
 const JOIN_MS = 2_000;
 
+/** Longest wait of a joining node for a member that refuses it, if it reaches others. DNS caches last up to 30 s. */
+const REFUSED_US = 60_000_000;
+
 /** Longest wait for a confirmation when the node leaves. */
 const LEAVE_MS = 500;
 const LEAVE_STEP_MS = 20;
@@ -143,11 +146,24 @@ export class Gossiper {
       const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
       for (const address of [...away, ...peers.startOwnAddressChecks(now)]) this.#request(address);
       this.#requests.start(this.#chooseTargets(now), nextMs);
+      if (!cluster.hasJoined && this.#awaitsAdmission(now)) this.#openedAt = now;
       const stalledUs = now - Math.max(this.#openedAt, replica.grownAt);
       const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
       if (hasStalled || cluster.nodes === 1) this.#setJoined();
     }
     eachRound();
+  }
+
+  /**
+   * Whether a member may have counts, but does not list this node yet. It may also belong to another cluster. So nodes
+   * that reach each other stop waiting for it, or it would keep them from starting.
+   */
+  #awaitsAdmission(now: number): boolean {
+    const { gossip, peers } = this.#options;
+    const isAlone = peers.away().length === peers.addresses().length;
+    return (
+      gossip.transport.isRefused?.() === true && (isAlone || now - this.#startedAt < REFUSED_US)
+    );
   }
 
   /** Returns the nodes to ask, in order: some of this region, and every `regionInterval` one of each other region. */

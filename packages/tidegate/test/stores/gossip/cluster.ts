@@ -66,6 +66,8 @@ export class Cluster {
   };
   /** Addresses that all nodes get as members. */
   members: string[];
+  /** Whether the transports report that a member does not list their node. */
+  isRefused = false;
   bytes = 0;
   /** The error with which a new node's transport fails to open; undefined if it can be opened. */
   openError: Error | undefined;
@@ -85,6 +87,7 @@ export class Cluster {
   /** Starts a node, with an empty memory. */
   start(index: number): ClusterNode {
     const { policies, random, interval = "100ms", region, secret, skewUs } = this.#options;
+    const { regionInterval } = this.#options;
     const { time } = this;
     const address = `node-${index}`;
     const node = {
@@ -119,15 +122,14 @@ export class Cluster {
           },
           send: (to, message) => this.#send(address, to, message),
           members: () => this.members,
+          isRefused: () => this.isRefused,
           close: () => {
             life = false;
             node.isDown = true;
           },
         },
         interval,
-        ...(this.#options.regionInterval === undefined
-          ? {}
-          : { regionInterval: this.#options.regionInterval }),
+        ...(regionInterval === undefined ? {} : { regionInterval }),
         ...(secret === undefined ? {} : { secret: secret(index) }),
         ...(this.#options.maxMessageBytes === undefined
           ? {}

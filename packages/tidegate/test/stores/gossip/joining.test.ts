@@ -47,3 +47,27 @@ test("a node is ready two seconds after its first copy has stalled", async () =>
   const { keys } = cluster.nodes[1]!.status();
   assert.ok(keys > 0 && keys < KEYS, `${keys} keys`);
 });
+
+test("a node that all members refuse waits until one lists it and has sent the counts", async () => {
+  const cluster = await startSecond();
+  cluster.isRefused = true;
+  cluster.weather.blocks = () => true;
+  await cluster.pass(120_000);
+  assert.equal(cluster.nodes[1]!.status().joined, false);
+  cluster.isRefused = false;
+  cluster.weather.blocks = () => false;
+  await untilJoined(cluster);
+  for (let key = 0; key < KEYS; key += 1) assert.equal(await cluster.ask(1, "day", `k${key}`), 0);
+});
+
+test("nodes that reach each other wait a minute for a member that refuses them", async () => {
+  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
+  const cluster = new Cluster({ policies, nodes: 3, random: createSeededRandom(5) });
+  cluster.isRefused = true;
+  cluster.kill(2);
+  const joined = () => [0, 1].map((node) => cluster.nodes[node]!.status().joined);
+  await cluster.pass(60_000);
+  assert.deepEqual(joined(), [false, false]);
+  await cluster.pass(2_500);
+  assert.deepEqual(joined(), [true, true]);
+});

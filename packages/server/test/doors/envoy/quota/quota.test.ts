@@ -18,7 +18,7 @@ import type { History } from "../../../../src/node/history-resources.ts";
 import type { Service } from "../../../../src/service.ts";
 import { runHere } from "../../../cli/support.ts";
 import { accepted, inDirectory, load, problemsOf } from "../../../config/support.ts";
-import { gossipWith } from "../../../node/peers/support.ts";
+import { gossipOf } from "../../../node/peers/support.ts";
 import { createHttpClient, protobuf, startTestService } from "../../../service-support.ts";
 import { startNode, temporaryDirectory } from "../../admin/support.ts";
 
@@ -123,15 +123,11 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   }, async (context) => {
     const redis =
       kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
-    const members: string[] = [];
     const envoys = [];
-    for (const _ of [0, 1]) {
-      const shared = redis
-        ? { store: redis.url }
-        : { coordination: "gossip" as const, ...gossipWith({ members: [...members] }) };
+    for (const peers of await gossipOf(2)) {
+      const shared = redis ? { store: redis.url } : peers;
       const { service } = await startTestService(context, await configure(undefined, shared));
       await service.ready();
-      members.push(`127.0.0.1:${service.addresses.peers?.port}`);
       envoys.push(connect(context, service));
     }
     context.after(() => redis?.stop());
@@ -168,15 +164,11 @@ test("each bucket of a large report gets its answer", async (context) => {
 
 test("peers go on sharing after the node with their log has stopped", async (context) => {
   const nodes = new Map<string, Service>();
-  for (const _ of [0, 1, 2]) {
-    const peers = {
-      coordination: "gossip" as const,
-      ...gossipWith({ members: [...nodes.keys()] }),
-    };
+  for (const peers of await gossipOf(3)) {
     const { service } = await startTestService(context, await configure(undefined, peers));
-    await service.ready();
     nodes.set(`127.0.0.1:${service.addresses.peers?.port}`, service);
   }
+  for (const service of nodes.values()) await service.ready();
   const [primary, ...others] = [...nodes.keys()].sort().map((address) => nodes.get(address)!);
   const envoys = others.map((service) => connect(context, service));
   await Promise.all(envoys.map((envoy) => envoy.gets("ann", "50, 50/s")));

@@ -1,4 +1,8 @@
 // Carries gossip from node to node over HTTP: a server for incoming messages, and a link to each peer.
+//
+// A node accepts requests from its members, and from the processes that it sends messages to itself: a member under
+// another address, or a node that a member has reported. So two clusters stay apart, even if one of them lists a node
+// of the other: that node refuses its messages, and sends none.
 
 import { Agent, type IncomingMessage, request } from "node:http";
 import { request as requestSecurely, Agent as SecureAgent } from "node:https";
@@ -12,12 +16,14 @@ import {
 import type { FieldName } from "../../../options/problem.ts";
 import { type Timer, waitAtMost } from "../../../ports/timer.ts";
 import type { Transport } from "../../../ports/transport.ts";
-import { systemTimer } from "../../../runtime/system.ts";
-import { watchDns } from "./dns-members.ts";
+import { createSystemId, systemTimer } from "../../../runtime/system.ts";
+import { type DnsMembers, type DnsMembersOptions, watchDns } from "./dns-members.ts";
 import { findOwnHost, isAnyHost } from "./own-host.ts";
 import { DEADLINE_MS, type LossReason, PeerLink } from "./peer-link.ts";
 import {
+  addressOf,
   MAX_REQUEST_BYTES,
+  NODE_HEADER,
   PATH,
   type PeerConnections,
   type PeerTls,
@@ -42,9 +48,12 @@ const NO_VALID_ANSWER =
 /** Receives events of a transport. Every method is optional, is called synchronously, and must not throw. */
 export interface HttpTransportTelemetry {
   /** A message to a peer did not arrive, as far as is known. */
-  lost?(reason: LossReason): void;
-  /** A request was refused before gossip read its message. `bytes` is 0 if its size is not known. */
-  refused?(reason: RefusalReason, bytes: number): void;
+  lost?(reason: LossReason, peer: string): void;
+  /**
+   * A request was refused before gossip read its message. `bytes` is 0 if its size is not known. `peer` is the address
+   * of an unlisted sender.
+   */
+  refused?(reason: RefusalReason, bytes: number, peer?: string): void;
   /**
    * Lookups of `members.dns` began to fail, with this error, or succeed again, without one. `members` are those of the
    * last answer.
@@ -58,7 +67,7 @@ export interface HttpTransportOptions {
   readonly listen: string;
   /**
    * All nodes, as a list of addresses or as a DNS name that has the address of each: `{ dns: "tidegate-peers:8083" }`.
-   * The node itself may be among them. The default port is 8083.
+   * The node itself may be among them. The default port is 8083. Other nodes are refused until a member lists them.
    */
   readonly members: readonly string[] | { readonly dns: string };
   /**
@@ -111,25 +120,29 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   if (advertise !== undefined) validateAddress("advertise", advertise);
   let receiver: Receiver | undefined;
   let handler: RequestHandler | undefined;
+  let known: DnsMembers = { members: () => (Array.isArray(members) ? members : []), close() {} };
+  let name = "";
+  const links = new PeerLinks({ tls, timer, telemetry, name: () => name });
   const server = await startPeerServer({
     listen,
     tls,
     connections,
     receiver: () => receiver,
     handler: () => handler,
-    refused: (reason, bytes) => telemetry?.refused?.(reason, bytes),
+    name: () => name,
+    admits: (sender) =>
+      sender === name || known.members().includes(addressOf(sender)) || links.leadTo(sender),
+    refused: (...refusal) => telemetry?.refused?.(...refusal),
   });
   const { port } = server;
   const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
   const address = formatPeerAddress(parsePeerAddress(advertise ?? "", port) ?? { host, port });
-  const known = Array.isArray(members)
-    ? { members: () => members, close: () => undefined }
-    : await watchDns({
-        name: members,
-        timer,
-        resolved: (...result) => telemetry?.resolved?.(...result),
-      });
-  const links = new PeerLinks(tls, timer, (reason) => telemetry?.lost?.(reason));
+  // The host name of a machine may have characters that a header cannot carry.
+  name = `${address.replace(/[^!-~]/g, "?")} ${createSystemId()}`;
+  if (!Array.isArray(members)) {
+    const resolved: DnsMembersOptions["resolved"] = (...result) => telemetry?.resolved?.(...result);
+    known = await watchDns({ name: members, timer, resolved });
+  }
   const close = async () => {
     known.close();
     await links.close();
@@ -149,10 +162,11 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     },
     send(to, message) {
       const isTooLarge = receiver !== undefined && message.length > receiver.maxBytes;
-      if (isTooLarge) telemetry?.lost?.("too-large");
+      if (isTooLarge) telemetry?.lost?.("too-large", to);
       else links.send(to, message);
     },
     members: () => known.members(),
+    isRefused: () => known.members().some((member) => links.isUnlistedBy(member)),
     request: (peer, body) => links.request(peer, body),
     serve(given) {
       handler = given;
@@ -184,18 +198,24 @@ function validateMembers(members: HttpTransportOptions["members"]): string[] | P
   return validateAddress(["members", "dns"], (members as { readonly dns: string }).dns);
 }
 
+interface PeerLinksOptions {
+  readonly tls: PeerTls | undefined;
+  readonly timer: Timer;
+  readonly telemetry: HttpTransportTelemetry | undefined;
+  /** Returns this node's value of NODE_HEADER. */
+  readonly name: () => string;
+}
+
 /** The links to all peers, by address. The link that was used last is last. */
 class PeerLinks {
   readonly #links = new Map<string, PeerLink>();
   readonly #agent: Agent;
-  readonly #timer: Timer;
-  readonly #lost: (reason: LossReason) => void;
+  readonly #options: PeerLinksOptions;
   #isClosed = false;
 
-  constructor(tls: PeerTls | undefined, timer: Timer, lost: (reason: LossReason) => void) {
-    this.#agent = createAgent(tls);
-    this.#timer = timer;
-    this.#lost = lost;
+  constructor(options: PeerLinksOptions) {
+    this.#agent = createAgent(options.tls);
+    this.#options = options;
   }
 
   /** The agent pools connections by these options, so the old ones become idle and close. */
@@ -205,7 +225,7 @@ class PeerLinks {
 
   send(address: string, message: Uint8Array): void {
     const link = this.#isClosed ? undefined : this.#linkTo(address);
-    if (link === undefined) this.#lost("unreachable");
+    if (link === undefined) this.#options.telemetry?.lost?.("unreachable", address);
     else link.send(message);
   }
 
@@ -213,7 +233,7 @@ class PeerLinks {
     const target = validateAddress("address", address);
     if (this.#isClosed) throw new Error("the transport is closed");
     const sent = this.#post(target, REQUEST_PATH).end(body);
-    const cancel = this.#timer.after(DEADLINE_MS, () => {
+    const cancel = this.#options.timer.after(DEADLINE_MS, () => {
       sent.destroy(new Error(`no answer within ${DEADLINE_MS} ms`));
     });
     sent.on("close", cancel);
@@ -231,11 +251,20 @@ class PeerLinks {
     return link === undefined ? undefined : (link.reason ?? NO_VALID_ANSWER);
   }
 
+  /** Whether the process with this value of NODE_HEADER answers at the end of a link. */
+  leadTo(name: string): boolean {
+    return [...this.#links.values()].some((link) => link.name === name);
+  }
+
+  isUnlistedBy(address: string): boolean {
+    return this.#links.get(address)?.isUnlisted === true;
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     const links = [...this.#links.values()];
     const idle = Promise.all(links.map((link) => link.idle()));
-    await waitAtMost(FLUSH_MS, this.#timer, idle);
+    await waitAtMost(FLUSH_MS, this.#options.timer, idle);
     for (const link of links) link.close();
     // Ends the requests that are still in flight.
     this.#agent.destroy();
@@ -244,7 +273,8 @@ class PeerLinks {
 
   #post(target: PeerAddress, path: string) {
     const send = this.#agent instanceof SecureAgent ? requestSecurely : request;
-    return send({ ...target, agent: this.#agent, method: "POST", path });
+    const headers = { [NODE_HEADER]: this.#options.name() };
+    return send({ ...target, agent: this.#agent, method: "POST", path, headers });
   }
 
   #linkTo(address: string): PeerLink | undefined {
@@ -254,7 +284,8 @@ class PeerLinks {
       const target = parsePeerAddress(address);
       if (target === undefined) return undefined;
       const post = () => this.#post(target, PATH);
-      link = new PeerLink({ post, timer: this.#timer, lost: this.#lost });
+      const { timer, telemetry } = this.#options;
+      link = new PeerLink({ post, timer, lost: (reason) => telemetry?.lost?.(reason, address) });
     }
     this.#links.delete(address);
     this.#links.set(address, link);

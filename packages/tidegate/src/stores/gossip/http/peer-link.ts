@@ -3,6 +3,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Timer } from "../../../ports/timer.ts";
 import { systemScheduler } from "../../../runtime/system.ts";
+import { NODE_HEADER, UNLISTED } from "./peer-server.ts";
 
 /** Messages that wait at most. The newest stay: they repeat the content of older ones. */
 export const MAX_QUEUE = 8;
@@ -17,9 +18,9 @@ const BACK_OFF_MS_MAX = 1_000;
 
 /**
  * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it refused the message,
- * or the message was too large.
+ * the message was too large, or this node is not among the members of the peer.
  */
-export type LossReason = "queue" | "unreachable" | "refused" | "too-large";
+export type LossReason = "queue" | "unreachable" | "refused" | "too-large" | "unlisted";
 
 export interface PeerLinkOptions {
   /** Opens a request to the peer, without its body. */
@@ -32,6 +33,10 @@ export interface PeerLinkOptions {
 export class PeerLink {
   /** Why the last message did not arrive; undefined if it did. */
   reason: string | undefined;
+  /** The value of NODE_HEADER in the last response. */
+  name: string | undefined;
+  /** Whether the peer refused the last message because this node is not among its members. */
+  isUnlisted = false;
   readonly #options: PeerLinkOptions;
   readonly #queue: Uint8Array[] = [];
   readonly #inFlight = new Set<Promise<void>>();
@@ -83,18 +88,20 @@ export class PeerLink {
 
   async #deliver(message: Uint8Array): Promise<void> {
     const answer = await this.#request(message);
+    this.isUnlisted = !(answer instanceof Error) && answer.statusCode === UNLISTED;
     if (answer instanceof Error) {
       this.#fail(answer);
       return;
     }
     this.#failures = 0;
-    const { statusCode, statusMessage } = answer;
+    const { statusCode, statusMessage, headers } = answer;
+    this.name = headers[NODE_HEADER] as string | undefined;
     if (statusCode === 204) {
       this.reason = undefined;
       return;
     }
     this.reason = clip(`the peer answered with HTTP status ${statusCode}: ${statusMessage}`);
-    this.#options.lost("refused");
+    this.#options.lost(this.isUnlisted ? "unlisted" : "refused");
   }
 
   /** Resolves to the answer, or to the reason why there is none. */

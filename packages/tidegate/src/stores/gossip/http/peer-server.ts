@@ -11,6 +11,10 @@ import { asTrustAnchors } from "../../../options/trust-anchors.ts";
 /** The paths of gossip, and of the application's own requests. */
 export const PATH = "/gossip";
 export const REQUEST_PATH = "/request";
+/** The header of each request and response that names its sender: its address, a space, and an id of its start. */
+export const NODE_HEADER = "tidegate-node";
+/** The status of the response to a node that is no member. */
+export const UNLISTED = 403;
 /** Size of the largest request of the application, and of the largest response. */
 export const MAX_REQUEST_BYTES = 16_777_216;
 
@@ -42,7 +46,7 @@ export interface PeerTls {
 }
 
 /** Why a request was refused before gossip read its message. */
-export type RefusalReason = "malformed" | "too-large";
+export type RefusalReason = "malformed" | "too-large" | "unlisted";
 
 /** Receives the messages of a server. */
 export interface Receiver {
@@ -67,8 +71,12 @@ export interface PeerServerOptions {
   /** Returns undefined while the node starts or stops. */
   readonly receiver: () => Receiver | undefined;
   readonly handler: () => RequestHandler | undefined;
+  /** Returns this node's value of NODE_HEADER. */
+  readonly name: () => string;
+  /** Whether the node with this value of NODE_HEADER belongs to the cluster. */
+  readonly admits: (name: string) => boolean;
   /** Called for each request that is refused. `bytes` is 0 if its size is not known. */
-  readonly refused: (reason: RefusalReason, bytes: number) => void;
+  readonly refused: (reason: RefusalReason, bytes: number, peer?: string) => void;
 }
 
 /**
@@ -133,7 +141,13 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
   }
 }
 
-function createListener({ receiver, handler, refused, connections }: PeerServerOptions) {
+/** Returns the address in a value of NODE_HEADER, short enough for a line of the log. */
+export function addressOf(name: string): string {
+  return name.slice(0, 300).split(" ")[0]!;
+}
+
+function createListener(options: PeerServerOptions) {
+  const { receiver, handler, refused, connections, name, admits } = options;
   let unfinishedBytes = 0;
   /** Returns undefined if the message did not arrive as a whole. */
   const read = async (request: IncomingMessage): Promise<Buffer | undefined> => {
@@ -161,7 +175,13 @@ function createListener({ receiver, handler, refused, connections }: PeerServerO
     if (socket.destroyed) return;
     const bytes = Number(headers["content-length"]);
     const target = receiver();
-    if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
+    const sender = headers[NODE_HEADER] as string | undefined;
+    response.setHeader(NODE_HEADER, name());
+    // Any program can write the header, or leave it out. It keeps clusters apart; a secret or TLS stops attackers.
+    if (sender !== undefined && !admits(sender)) {
+      refused("unlisted", 0, addressOf(sender));
+      answer(UNLISTED, "this node is not among the members of the peer");
+    } else if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
       const body = await read(request);
       const result = body && (await handler()?.(body).catch(() => undefined));
       if (result === undefined) answer(503, "the node is starting, or refuses the request");

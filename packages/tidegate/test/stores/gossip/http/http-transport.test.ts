@@ -237,7 +237,7 @@ test("it listens on IPv6 too, and names an address that other nodes reach", asyn
   }
   assert.equal(a.transport.address, `[::1]:${a.transport.port}`);
   assert.deepEqual(a.transport.members(), ["[::1]:7", "b:8083"]);
-  const b = await startNode(context);
+  const b = await startNode(context, { advertise: "b:8083" });
   b.transport.send(a.transport.address, bytes("hello"));
   await eventually(() => assert.deepEqual(a.received, ["hello"]));
 });

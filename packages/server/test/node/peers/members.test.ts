@@ -1,0 +1,82 @@
+// Real services with one secret: two clusters stay apart, and the list of members can change while they run.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { freeAddresses } from "../../../../../test/support/gossip-node.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { type ClusterNode, withCluster } from "./cluster.ts";
+
+const FILE = `
+coordination: gossip
+gossip: { interval: 200ms }
+policies:
+  api:
+    limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
+`;
+
+const REFUSED = "a peer does not list this node";
+
+const portOf = (address: string) => address.split(":")[1]!;
+
+test("a node of staging at a dead node's address does not merge the clusters", async (context) => {
+  await withCluster(context, FILE, async (nodes, add) => {
+    // The dead node has the lowest address, so it had the primary copy of the changes.
+    const [dead, ...production] = nodes.toSorted((a, b) => a.address.localeCompare(b.address));
+    await eventually(async () => assert.equal(await production[0]!.check("api", 5), true));
+    await dead!.kill("SIGKILL");
+    const [address] = await freeAddresses(1);
+    const members = { TIDEGATE_PEERS_MEMBERS: `${dead!.address},${address}` };
+    const heir = add({ ...members, TIDEGATE_PEERS_PORT: portOf(dead!.address) });
+    const other = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
+    for (const node of [heir, other]) await node.waitForReachable(2);
+    await heir.blockAll("api");
+    await eventually(async () => assert.equal(await other.check("api"), false));
+    // Production goes on sending to the address.
+    const series = 'rate_limiter_gossip_refused_total{reason="unlisted"}';
+    const before = (await heir.metric(series))!;
+    await eventually(async () => assert.ok((await heir.metric(series))! > before + 20));
+    for (const node of production) {
+      await node.waitForReachable(2);
+      assert.equal(await node.used("api"), 5);
+      assert.match((await node.peer(dead!))!.reason!, /403: this node is not among the members/);
+      const [line] = node.log(REFUSED);
+      assert.deepEqual([line?.level, line?.peer], ["warn", dead!.address]);
+      assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);
+    }
+    for (const node of production) await eventually(async () => assert.ok(await node.check("api")));
+    for (const node of [heir, other]) assert.equal((await node.ready()).gossip.nodes, 2);
+    const [line] = heir.log("rejected a gossip message");
+    assert.equal(line!.reason, "unlisted");
+    assert.ok(production.some(({ address }) => address === line!.peer));
+  });
+});
+
+test("a new node waits until a member lists it, and a rolling change of the list loses no count", {
+  skip: onlyLong,
+}, async (context) => {
+  await withCluster(context, FILE, async (nodes, add) => {
+    const [a, b, removed] = nodes as [ClusterNode, ClusterNode, ClusterNode];
+    await eventually(async () => assert.equal(await a.check("api", 5), true));
+    const [address] = await freeAddresses(1);
+    const members = { TIDEGATE_PEERS_MEMBERS: `${a.address},${b.address},${address}` };
+    const added = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
+    // Without the refusals, it would be ready after ten rounds.
+    await eventually(async () => {
+      assert.ok((await added.metric("rate_limiter_gossip_rounds_total"))! > 20);
+    });
+    assert.deepEqual([(await added.ready()).status, added.log(REFUSED).length > 0], [503, true]);
+    for (const node of [a, b]) {
+      await node.kill("SIGTERM");
+      node.restart(members);
+      for (const one of [node, added]) await one.waitForReachable(4);
+      assert.equal(await added.used("api"), 5);
+    }
+    // No other node lists it now, but it runs on, and still belongs to the cluster.
+    await eventually(async () => assert.equal(await removed.check("api", 7), true));
+    await removed.kill("SIGTERM");
+    for (const node of [a, b, added]) {
+      await eventually(async () => assert.equal(await node.used("api"), 12));
+    }
+  });
+});
