@@ -10,7 +10,7 @@ import { barsOf, show } from "../report/figures.ts";
 import { ratio } from "../report/section.ts";
 
 const SERVE = "tidegate serve from its package, until it is ready";
-const UNCACHED = "the same without a compile cache, as in a new container";
+const UNCACHED = "tidegate serve without a compile cache";
 const SOURCES = "tidegate serve from its sources";
 const BARE = "node -e 0, until it has ended";
 const CONFIGURATION =

@@ -28,7 +28,7 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
           : html`<${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />`
       }
       ${entry.policy && !isLong(entry.policy) && html`<span class="badge cut">${entry.policy}</span>`}
-      ${unit === "denials" && showsLimit(entry) && html`<span class="badge bad cut">by ${entry.limitName}</span>`}
+      ${unit === "denials" && showsLimit(entry) && html`<span class="badge bad cut">${sayLimit(entry)}</span>`}
       <span class="number">${exact(entry.count)}</span>
     </div>
     ${isLong(entry.policy) && html`<div class="badge whole">${entry.policy}</div>`}
@@ -44,6 +44,8 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
 
 /** A long name has a line of its own, because the names of Envoy's rules differ only at their ends. */
 const isLong = (name = "") => name.length > 20;
+/** @param {Ranked} entry */
+const sayLimit = ({ limitName }) => (limitName === "blocked" ? limitName : `by ${limitName}`);
 /** @param {Ranked} entry */
 const showsLimit = ({ policy, limitName }) =>
   limitName && !(isLong(policy) && limitName === policy);
