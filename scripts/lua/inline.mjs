@@ -26,8 +26,19 @@ export function inlineCalls(code, modules) {
       return `local kind = ${name}\n${branches.join("\nelse")}\nelse error(kind) end`;
     },
   );
-  // Lua would test these conditions in each run.
-  return inlined.replaceAll(/^ *if false\b.* end\n/gm, "").replaceAll(/\bnot false and /g, "");
+  return withoutKnownTests(inlined);
+}
+
+/** Removes conditions that are known, and the code that they rule out. Lua would test them in each run. */
+function withoutKnownTests(code) {
+  return code
+    .replaceAll(/\bnot (true|false)\b/g, (_all, value) => value === "false")
+    .replaceAll(/\bif (true and )+/g, "if ")
+    .replaceAll(/^ *if false(?: and (?:(?! or ).)*?)? then .* end\n/gm, "")
+    .replaceAll(/^( *)if false(?: and (?:(?! or ).)*)? then\n(?:\1 .*\n)+\1end\n/gm, "")
+    .replaceAll(/\b(true|false) and ('.*?') or ('.*?')/g, (_all, test, yes, no) =>
+      test === "true" ? yes : no,
+    );
 }
 
 /** A leaky bucket has the arithmetic of a token bucket. */
@@ -44,8 +55,8 @@ function inlineAll(code, functions) {
 
 /** Returns the body of a function as a block. `repeat … until true` lets `break` take the place of `return`. */
 function inline({ parameters, body }, args, results) {
-  const own = body.replace(FOR_KINDS, "");
-  if (/^( *)(while|for) .*\bdo(\n\1 .*)*?(\n\1 )?.*\breturn\b/m.test(own))
+  const plain = body.replace(FOR_KINDS, "");
+  if (/^( *)(while|for) .*\bdo(\n\1 .*)*?(\n\1 )?.*\breturn\b/m.test(plain))
     throw new Error(`a function that returns from a loop cannot be inlined:\n${body}`);
   const declared = [...body.matchAll(/\b(?:local|for) ([\w, ]+)/g)].flatMap(([, list]) =>
     namesIn(list),
@@ -55,9 +66,15 @@ function inline({ parameters, body }, args, results) {
   const isDirect = ([, arg]) =>
     /^\w+$/.test(arg) && ![...declared, ...namesIn(parameters)].includes(arg);
   const bound = names.filter((pair) => !isDirect(pair) && pair[0] !== "_" && pair[0] !== pair[1]);
-  const isHidden = namesIn(results).some((name) => [...declared, ...names.flat()].includes(name));
+  // If the caller has the function's own names for its results, they need no copies.
+  const isShared = body.includes(`\n  local ${results} = `) && body.includes(`return ${results}`);
+  const own = isShared
+    ? body.replace(`local ${results} = `, `${results} = `).replace(/\n {2}return .*$/, "")
+    : body;
+  const isHidden =
+    !isShared && namesIn(results).some((name) => [...declared, ...names.flat()].includes(name));
   const targets = namesIn(results).map((name) => (isHidden ? `${name}_` : name));
-  const block = replaceNames(body, new Map(names.filter(isDirect))).replaceAll(
+  const block = withoutKnownTests(replaceNames(own, new Map(names.filter(isDirect)))).replaceAll(
     new RegExp(`${FOR_KINDS.source}|\\breturn\\b(.*?)(?= end$|$)`, "gm"),
     (all, _indent, _name, _body, value, at, whole) => {
       if (value === undefined) return all;

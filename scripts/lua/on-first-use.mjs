@@ -9,10 +9,16 @@ import { functionsOf, namesIn, replaceNames, withoutFunctions } from "./module.m
 /** Lua refuses a function that captures more variables. */
 const MAX_VARIABLES = 60;
 
-/** Nearly every call needs these. To define them together takes half the time. */
-const WITH_ENTRY =
-  namesIn(`readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write
-  peek push append`);
+/** A call that needs one function of a group needs most of them. To define them together takes half the time. */
+const GROUPS = [
+  "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
+  "take peekAll takeFrom",
+  "partText writeRecord keepRefunds",
+  "loadHistory historyOf",
+  "settle eachReserved settlePart release readPart changeRecord receiptOf",
+  "tokenBucket takeBucket consumedOfBucket",
+  "answerStanding lookAt",
+].map(namesIn);
 
 /**
  * Returns the code of `modules`, with a variable for the function `entry`.
@@ -23,9 +29,11 @@ export function defineOnFirstUse(modules, earlier, entry) {
     .flatMap(functionsOf)
     .filter(({ module, name }) => module.outputs.includes(name));
   const all = [...exported, ...modules.flatMap(functionsOf)];
-  const early = WITH_ENTRY.map((name) => all.find((one) => one.name === name));
-  const late = all.filter((one) => !early.includes(one));
-  const functions = [...late, ...early];
+  const groups = [
+    ...GROUPS.map((names) => names.map((name) => all.find((one) => one.name === name))),
+    ...all.filter(({ name }) => !GROUPS.flat().includes(name)).map((one) => [one]),
+  ];
+  const functions = groups.flat();
   const elements = new Map(functions.map(({ name }, index) => [name, `F[${index + 1}]`]));
   const visibleIn = ({ inputs, locals }) => {
     return new Map(
@@ -35,13 +43,10 @@ export function defineOnFirstUse(modules, earlier, entry) {
   const textOf = ({ module, parameters, body }) => {
     return replaceNames(`function(${parameters})\n${body}\nend`, visibleIn(module));
   };
-  const definitions = late.map((one) => {
-    const others = one.name === entry ? early : [];
-    return [
-      `f = ${textOf(one)}`,
-      ...others.map((other) => `${elements.get(other.name)} = ${textOf(other)}`),
-    ].join("\n");
-  });
+  const definitions = groups.map((group) => ({
+    last: functions.indexOf(group.at(-1)) + 1,
+    code: group.map((one) => `${elements.get(one.name)} = ${textOf(one)}`).join("\n"),
+  }));
   const variables = [];
   const assignments = modules.flatMap((module) => {
     return statementsOf(module).flatMap(([, names, value]) => {
@@ -58,9 +63,9 @@ export function defineOnFirstUse(modules, earlier, entry) {
   return [
     `local ${variables.join(", ")}`,
     `local F = { ${functions.map(() => "nil")} }`,
-    "setmetatable(F, { __index = function(_, n)\nlocal f",
+    "setmetatable(F, { __index = function(_, n)",
     search(definitions, 0, definitions.length),
-    "F[n] = f\nreturn f\nend })",
+    "return F[n]\nend })",
     ...assignments,
     `local ${entry} = ${elements.get(entry)}`,
   ].join("\n");
@@ -81,7 +86,8 @@ function statementsOf(module) {
 
 /** Returns a binary search for the definition of function `n`. */
 function search(definitions, from, to) {
-  if (to - from === 1) return definitions[from];
+  if (to - from === 1) return definitions[from].code;
   const middle = (from + to) >> 1;
-  return `if n <= ${middle} then ${search(definitions, from, middle)} else ${search(definitions, middle, to)} end`;
+  const [low, high] = [search(definitions, from, middle), search(definitions, middle, to)];
+  return `if n <= ${definitions[middle - 1].last} then ${low} else ${high} end`;
 }

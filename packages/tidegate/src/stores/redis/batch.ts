@@ -167,8 +167,8 @@ export class ScriptBatch {
       policies += `${policies === "" ? "[" : ","}${text.before}${own.size}${text.after}`;
       for (const commands of own.values()) {
         const count = commands.own.length;
-        policies +=
-          count === 0 ? ",false" : count === 1 ? `,${commands.text}` : `,[${commands.text}]`;
+        const one = commands.text === "1" ? ",true" : `,${commands.text}`;
+        policies += count === 0 ? ",false" : count === 1 ? one : `,[${commands.text}]`;
         if (commands.isListed)
           for (const suffix of text.suffixes) keys.push(commands.name + suffix);
       }

@@ -20,7 +20,7 @@
 
 local tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare = ...
 
-local knownKinds = {}
+local knownKinds = { tb = nil }
 
 -- Returns the members of a kind; false for a kind of a later version.
 local function kindOf(name)

@@ -4,7 +4,8 @@
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, noteDemand,
   grantOf, historyEnd, NEVER, drop, NO_EXTRAS, blockedFor, block, noteOf, placeTaken, historyOf, states, stateOf,
   writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord, partText,
-  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeOrCharge, settle, extend = ...
+  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge, settle,
+  extend = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -15,7 +16,7 @@ end
 
 -- Like checkKey(), for a key with a block, another choice or other limits.
 local function checkAny(position, costs)
-  for _, cost in ipairs(type(costs) == 'table' and costs or { costs }) do
+  for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
     local state = (cost > 0 and stateOf or lookAt)(position)
     local s, ats = state.s, state.policy.ats
     pushNote(noteOf(state, cost < 0))
@@ -114,7 +115,8 @@ local function runCommands()
   while list and list[at] do
     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
     at = last + 3 + list[at + 2]
-    local run = (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
+    local run = commons and letter == 't' and at == first + 3 and takeShare
+      or (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
       or letter == 'e' and extend or letter == 'g' and give or letter == 'l' and leaseListed or letter == 'z' and reset
       or letter == 'b' and blockKey or look
     run(first, last, unpack(list, last + 3, at - 1))

@@ -127,7 +127,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   if not hasDetails then return end
   reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2
-  for i, limit in ipairs(state.limits) do
+  for i, limit in ipairs(policy.limits) do
     local mark = units and s[policy.marks[i]] or 0
     if refunds and limit.isBucket then mark = placeTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)

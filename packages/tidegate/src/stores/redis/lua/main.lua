@@ -14,6 +14,7 @@
 --         "block" and its `blockFor` in us, if it has one;
 --         for each key:
 --           5, [1,5,-1]  checks of plain limits by their costs; -1 only peeks;
+--           true         one check of cost 1, which Redis reads faster than a number;
 --           "l…"         a lease request, see leases.lua;
 --           false        its commands are in the list.
 --       2. With calendar windows: the time for which their boundaries were chosen, in seconds. Else "" or nothing.

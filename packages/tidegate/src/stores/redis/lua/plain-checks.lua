@@ -39,7 +39,8 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
       if ends > later then later = ends end
       new = pack(kind.width == 2 and '<c0dd' or '<c0ddd', new, s[1], s[2], s[3])
       filled, at = filled + 1, at + (1 + kind.arity)
-      reply[filled] = isCheck and 2 * (s[1] - now) or isLease and s[1] - now or s[1]
+      if isCheck then reply[filled] = 2 * (s[1] - now) end
+      if not isCheck then reply[filled] = isLease and s[1] - now or s[1] end
       if not (isCheck and limit.part == 0) then
         reply[filled + 1], filled = s[2], filled + (kind.width - 1)
         if kind.width == 3 then reply[filled] = s[3] end
@@ -58,9 +59,9 @@ end
 
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it.
 local function checkKey(from, position, costs)
-  local stored, n, cost = values[position], 1, costs
+  local stored, n, cost = values[position], 1, costs == true and 1 or costs
   local value, isWhole, isList, before, unused = stored, true, false, nil, nil
-  if costs ~= 1 and type(costs) == 'table' then isList, cost = true, costs[1] end
+  if costs ~= true and type(costs) == 'table' then isList, cost = true, costs[1] end
   while cost do
     local start, isTaking = filled, cost > 0 and isWhole
     local new, isAdmitted, old, later = decideKey(from, value, cost, isTaking, true, false)
@@ -154,7 +155,7 @@ do
       position = position + 1
       if starts then starts[position] = from end
       if costs then
-        if costs ~= 1 and type(costs) == 'string' then
+        if costs ~= true and type(costs) == 'string' then
           local isDone = leaseKey(from, position, costs)
           if not isDone then nextKey = position break end
         else

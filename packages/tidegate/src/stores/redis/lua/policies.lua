@@ -6,7 +6,7 @@ local find, sub, given, kindOf, NO_EXTRAS = ...
 local DOUBLES = '<dddddddddddddddddddddddddddddddd'
 
 -- By position in KEYS: the policy of each key.
-local policyOf = {}
+local policyOf = { nil }
 
 -- Reads the policy at given[from], whose keys follow those of the policies before it. Its values begin with `header`,
 -- then follow `width` numbers in `format`: `length` bytes in all. `kinds`, `ats` and `marks` have, by limit, its kind

@@ -34,8 +34,8 @@ local function write(key, written, unused, before)
   if before <= expiry and before > expiry - 1000000 then return end
   if expiry ~= lastExpiry then
     -- %d is faster than %f, but may have only 32 bits.
-    local ms = expiry / 1000 + EXPIRY_SLACK_MS
-    lastExpiry, lastExpiryText = expiry, string.format('%d%09d', ms / 1e9, ms % 1e9)
+    local seconds = expiry / 1e6 + EXPIRY_SLACK_MS / 1000
+    lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
   end
   call('PEXPIREAT', key, lastExpiryText)
 end

@@ -11,7 +11,7 @@ local HEAD, PART, FLAGGED_PART = '<c1ddddss', '<Hc0sdH', '<Hc0sdHd'
 local HEAD_SIZE = 35
 
 -- The letters that this call has changed, by the number of their record. To copy a value would take longer.
-local changed = {}
+local changed = { nil, nil }
 
 -- Reads a record by its number, which is its position in KEYS. Returns its letter, its end, its ttl, its instant, the
 -- positions of its parts and after them, its request and its hash; nil if it has expired or is malformed.

@@ -6,7 +6,7 @@ local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO
   NODE_SIZE, loadHistory, refundsText = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for looks.
-local states, looks = {}, {}
+local states, looks = { nil }, {}
 
 -- Returns the instant from which the numbers of a key are as if never used; 0 if no limit has one.
 local function unusedFrom(policy, s)
@@ -108,4 +108,4 @@ local function writeState(state)
   end
 end
 
-return states, stateOf, lookAt, writeState
+return states, looks, stateOf, lookAt, writeState

@@ -1,8 +1,8 @@
 -- Takes the costs of several parts, all or nothing. Twin of memory/memory-take.ts.
 
-local reply, filled, ceil, max, min, list, NEVER, blockedFor, block, policyOf, states, stateOf, TAKEN, HOLDS, peek,
-  takeFrom, charge, keepRefunds, append, commons, publish, partText, writeRecord, push, answerStanding, repeatAnswer,
-  answerHeld = ...
+local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
+  policyOf, states, looks, stateOf, TAKEN, HOLDS, peek, takeFrom, charge, keepRefunds, append, commons, publish,
+  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
@@ -65,7 +65,7 @@ end
 -- Takes the costs of all parts, or none. The arguments from `number` on are those of its record. Without a record,
 -- returns the longest wait.
 local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
-  if number and repeatAnswer(number, first, last, permit, asked, hash) then return end
+  if number and values[number] and repeatAnswer(number, first, last, permit, asked, hash) then return end
   permit = permit ~= '' and permit
   if permit and not isFresh and answerHeld(first, last, permit) then return end
   local longest, delays = peekAll(first, last)
@@ -93,6 +93,28 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
   writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, texts and table.concat(texts) or parts)
 end
 
+-- Like take() for one part, and a fifth faster for a check of a fair share: all keys of a share burden one server.
+local function takeShare(i)
+  local position, cost = list[i], list[i + 1]
+  local policy, value = policyOf[position], values[position]
+  local header, s = policy.header, nil
+  local isRead = states[position] or looks[position]
+  if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
+    local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
+    s = isUsual and readNumbers(10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+  end
+  if not s then return take(i, i) end
+  local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
+  kind.advance(limit, s)
+  local wait = kind.wait(limit, s, 1, cost)
+  if wait == 0 then kind.take(limit, s, 1, cost) end
+  publish(policy.common, s)
+  push(wait == 0 and 1 or 0)
+  append({ policy = policy, s = s }, wait == 0 and TAKEN or 0, wait, wait > 0 and { wait }, nil, nil, 0)
+  values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
+  if values[position] ~= value then write(KEYS[position], values[position], s[10] > now and s[10] or now, before) end
+end
+
 -- Like take(). If that denies, drops its answer, and charges the costs as a debt.
 local function takeOrCharge(first, last)
   local start = filled
@@ -105,4 +127,4 @@ local function takeOrCharge(first, last)
   answerStanding(0, first, last, true)
 end
 
-return take, takeOrCharge
+return take, takeShare, takeOrCharge
