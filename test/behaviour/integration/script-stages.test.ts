@@ -1,11 +1,12 @@
-// Both stages of the Redis script give the same answers, and store the same bytes with the same expiries. The
-// differential test compares only answers, and replaces the expiries.
+// Both stages of the Redis script give the same answers, and store the same bytes with the same expiries. So do
+// takeShare() and take(). The differential test compares only answers, and replaces the expiries.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
+import { calendarWindow, fairShare, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type { Store } from "../../../packages/tidegate/src/ports/store.ts";
+import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { fc } from "../../support/fast-check.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
@@ -20,6 +21,10 @@ const LIMITS = [
   calendarWindow({ limit: 60, per: "day" }),
 ];
 
+const SHARES = [undefined, "2/s"].map((guaranteed) => {
+  return createPolicy("api", { limits: [fairShare({ capacity: 20, refill: "5/s", guaranteed })] });
+});
+
 const steps = fc.array(
   fc.record({
     passUs: fc.constantFrom(0, 1, 300_000, 999_999, 1_000_000, 3_000_000, 6_000_000),
@@ -33,7 +38,7 @@ type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
 
 function run(store: Store, policy: Policy, key: string, { call, units, node }: Step) {
   const part = { policy, key, cost: units };
-  if (call === "check") return store.decide(policy, key, units, true);
+  if (call === "check" || policy.fairShare) return store.decide(policy, key, units, true);
   if (call === "list") return store.run({ kind: "take", parts: [part] });
   if (call === "reset") return store.run({ kind: "reset", part });
   const ask = { node, want: units, spare: 0.25, keepUs: 4_000_000, owed: 0, backs: [] };
@@ -56,7 +61,7 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
     `call('SET', key .. ':ends', lastExpiryText) ${expire}`,
   );
   const second = replace(
-    both,
+    replace(both, "commons and letter == 't'", "false"),
     "while given[from] and not nextKey do",
     "nextKey = 1 while false do",
   );
@@ -66,19 +71,20 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   const sides = [open("both", both), open("second", second)];
   let keys = 0;
   const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 });
-  const property = fc.asyncProperty(limits, steps, async (own, history) => {
-    const policy = createPolicy("api", { limits: own });
+  const plain = limits.map((own) => createPolicy("api", { limits: own }));
+  const policies = fc.oneof({ arbitrary: plain, weight: 4 }, fc.constantFrom(...SHARES));
+  const property = fc.asyncProperty(policies, steps, async (policy, history) => {
     const key = `k${keys++}`;
     for (const step of history) {
       nowUs += step.passUs;
       await setRedisClock(server, nowUs);
       const seen = sides.map(async ({ prefix, store }) => {
         const answer = await run(store, policy, key, step);
-        const name = `${prefix}:v2:{api:${key}}`;
+        const name = createKeyNames(prefix, undefined)(policy.name, key);
         return [answer, ...(await server.client.mgetBuffer(name, `${name}:ends`))];
       });
       assert.deepEqual(await seen[0], await seen[1]);
     }
   });
-  await fc.assert(property, { numRuns: sized(400, 40) });
+  await fc.assert(property, { numRuns: sized(500, 50) });
 });

@@ -87,7 +87,7 @@ export class InRedis implements Store {
   /** Callbacks for the end of all calls in flight. */
   readonly #whenIdle: (() => void)[] = [];
   readonly #probe = new Probe();
-  /** One key of each Cluster node, for probes. */
+  /** One key of each Cluster node, for probes. Behind a proxy: keys on all shards. */
   readonly #samples = new Map<string, string>();
   /** Only in a Cluster: a single server needs no name. */
   readonly nodeOf?: (policy: Policy, key: string) => string;
@@ -201,17 +201,18 @@ export class InRedis implements Store {
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
     this.#batches = new Map();
     const release = batches.size > 1 ? this.#commands.holdWrites?.() : undefined;
-    for (const batch of batches.values()) this.#send(batch);
+    const nowUs = this.connecting() === undefined ? this.#options.clock.now() : undefined;
+    for (const batch of batches.values()) this.#send(batch, nowUs);
     release?.();
   };
 
-  /** Calls the script, and repeats the call only if Redis has done nothing. */
-  async #send(batch: ScriptBatch): Promise<void> {
+  /** Calls the script, and repeats the call only if Redis has done nothing. `nowUs` implies a connection. */
+  async #send(batch: ScriptBatch, nowUs?: number): Promise<void> {
     this.#waitingCalls += 1;
     try {
-      const connecting = this.connecting();
+      const connecting = nowUs === undefined ? this.connecting() : undefined;
       if (connecting !== undefined) await connecting;
-      const askedAt = this.#options.clock.now();
+      const askedAt = nowUs ?? this.#options.clock.now();
       const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt };
       if (!this.#shards.isKnown)
         await this.#shards.find().then(() => this.#calls.requireTime(call));
@@ -271,32 +272,25 @@ export class InRedis implements Store {
       await (this.#commands.whenReady?.(ping, isAgain) ?? ping());
     await this.#shards.find();
     works();
-    if (this.nodeOf !== undefined) await this.#connectToNodes();
-    else if (!isAgain && this.#shards.groupOf !== undefined) {
-      // Shards without names get the script now, while no deadline runs.
-      const names = spreadTags().map((tag) => `${this.#options.prefix}:{${tag}}:ping`);
-      await Promise.allSettled(names.map((name) => this.#pingKey(name)));
-    }
+    const hasShards = !isAgain && this.#shards.groupOf !== undefined;
+    if (this.nodeOf !== undefined || hasShards) await this.#connectToNodes();
   }
 
-  /** Connects to all masters of a Cluster. Otherwise, ioredis connects to each with the first call to it. */
+  /** Pings all shards before a deadline runs: each needs the script, and ioredis connects with the first call. */
   async #connectToNodes(): Promise<void> {
-    for (let tag = 0; tag < SAMPLE_TRIES; tag += 1) {
-      this.#sample(`${this.#options.prefix}:{${tag}}`);
-    }
+    const { prefix } = this.#options;
+    if (this.nodeOf === undefined)
+      for (const tag of spreadTags()) this.#samples.set(tag, `${prefix}:{${tag}}`);
+    else for (let tag = 0; tag < SAMPLE_TRIES; tag += 1) this.#sample(`${prefix}:{${tag}}`);
     // The first ping may only find out that the old connection is dead.
     const ping = (node: string) => this.ping(node).catch(() => this.ping(node));
     await Promise.allSettled([...this.#samples.keys()].map(ping));
   }
 
-  ping(node?: string): Promise<void> {
+  async ping(node?: string): Promise<void> {
     const sample = node === undefined ? undefined : this.#samples.get(node);
     // The braces hold a hash tag, so all keys of the probe are in one slot: that of the sample.
     const name = sample === undefined ? `${this.#options.prefix}:{ping}` : `${sample}:ping`;
-    return this.#pingKey(name);
-  }
-
-  async #pingKey(name: string): Promise<void> {
     await this.#calls.sendAlone("ping", this.#probe.write(this.#script.sha, name));
   }
 

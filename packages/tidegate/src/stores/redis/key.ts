@@ -97,14 +97,22 @@ export function routeOf(name: string): string {
  * Returns the Cluster slot, 0 to 16383, of a Redis key: CRC16 (XMODEM) of its hash tag, or of the whole key.
  * Source: Redis Cluster specification, "Key distribution model".
  */
-export function slotOf(name: string): number {
+export const slotOf: (name: string) => number = withLastResult((name) => {
   const tag = tagOf(name);
   // Encoding takes longer than all the rest.
-  const bytes = NOT_ASCII.test(tag) ? new TextEncoder().encode(tag) : undefined;
+  const bytes = NOT_ASCII.test(tag) ? String.fromCharCode(...new TextEncoder().encode(tag)) : tag;
   let crc = 0;
-  for (let at = 0; at < (bytes ?? tag).length; at += 1) {
-    const byte = bytes?.[at] ?? tag.charCodeAt(at);
-    crc = ((crc << 8) ^ CRC16[((crc >> 8) ^ byte) & 0xff]!) & 0xffff;
-  }
+  for (let at = 0; at < bytes.length; at += 1)
+    crc = ((crc << 8) ^ CRC16[((crc >> 8) ^ bytes.charCodeAt(at)) & 0xff]!) & 0xffff;
   return crc & 0x3fff;
+});
+
+/** Remembers the last result: in a Cluster, a check needs the name of its key three times, and its slot twice. */
+export function withLastResult<Result>(work: (first: string, second: string) => Result) {
+  let last: { first: string; second: string; result: Result } | undefined;
+  return (first: string, second = ""): Result => {
+    if (last?.first !== first || last.second !== second)
+      last = { first, second, result: work(first, second) };
+    return last.result;
+  };
 }

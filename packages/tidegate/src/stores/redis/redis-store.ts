@@ -18,7 +18,7 @@ import { shareStore } from "../share-store.ts";
 import { adaptSend, type RedisSend } from "./any-client.ts";
 import { adaptClient, type RedisClient, type RedisCommands } from "./client.ts";
 import { InRedis } from "./in-redis.ts";
-import { createKeyNames, type HashTag } from "./key.ts";
+import { createKeyNames, type HashTag, withLastResult } from "./key.ts";
 import { OwnConnection } from "./own-connection.ts";
 import type { RedisTls } from "./redis-tls.ts";
 import { ReplicatedCommands } from "./replicas.ts";
@@ -128,9 +128,10 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   const commands = commandsOf(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTurn = scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
+  const nameOf = createKeyNames(prefix, hashTag);
   return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
-    nameOf: createKeyNames(prefix, hashTag),
+    nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
     splitsTurns: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
