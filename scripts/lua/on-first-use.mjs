@@ -20,6 +20,9 @@ const GROUPS = [
   "answerStanding lookAt",
 ].map(namesIn);
 
+/** Each place in `F` costs every call 50 instructions. So `F` grows only if a call needs a function of these files. */
+const RARE = /(changed-limits|rules|extras|refunds|leases|commands|reservations|answers)\.lua$/;
+
 /**
  * Returns the code of `modules`, with a variable for the function `entry`.
  * @param earlier the modules that are linked already, without their functions.
@@ -29,9 +32,12 @@ export function defineOnFirstUse(modules, earlier, entry) {
     .flatMap(functionsOf)
     .filter(({ module, name }) => module.outputs.includes(name));
   const all = [...exported, ...modules.flatMap(functionsOf)];
+  const single = all.filter(({ name }) => !GROUPS.flat().includes(name));
+  const rare = single.filter(({ module }) => RARE.test(module.path));
+  const usual = single.filter((one) => !rare.includes(one));
   const groups = [
     ...GROUPS.map((names) => names.map((name) => all.find((one) => one.name === name))),
-    ...all.filter(({ name }) => !GROUPS.flat().includes(name)).map((one) => [one]),
+    ...[...usual, ...rare].map((one) => [one]),
   ];
   const functions = groups.flat();
   const elements = new Map(functions.map(({ name }, index) => [name, `F[${index + 1}]`]));
@@ -62,7 +68,7 @@ export function defineOnFirstUse(modules, earlier, entry) {
     throw new Error(`the Lua files share more than ${MAX_VARIABLES} variables`);
   return [
     `local ${variables.join(", ")}`,
-    `local F = { ${functions.map(() => "nil")} }`,
+    `local F = { ${functions.slice(rare.length).map(() => "nil")} }`,
     "setmetatable(F, { __index = function(_, n)",
     search(definitions, 0, definitions.length),
     "return F[n]\nend })",

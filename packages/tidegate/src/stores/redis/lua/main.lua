@@ -55,8 +55,7 @@
 -- times. So the script has two stages. Most calls end with the first, whose functions are all pasted in. The second has
 -- the other files, and defines each function on first use. `npm run lua` links them, as scripts/lua.mjs describes.
 
-local now, reply, list = link('prelude')
-local expected = ARGV[2]
+local now, reply, list, expected = link('prelude')
 if expected and expected ~= '' then
   local ahead = expected - now / 1e6
   if ahead > 3600 or ahead < -3600 then return { now } end
