@@ -13,7 +13,8 @@ import {
 } from "tidegate-simulator";
 import { sized } from "../../../test/support/size.ts";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
-import { judge } from "../src/checks/judge.ts";
+import { type Bound, judge } from "../src/checks/judge.ts";
+import { excessOf } from "../src/checks/limit-account.ts";
 import type { Subject } from "../src/measure/subject.ts";
 import { sum } from "../src/world/sums.ts";
 
@@ -111,7 +112,11 @@ test("the bound counts permits while they are held, and all keys of a fair share
       trueUs: at,
       endUs,
     }));
-    const bound = { histories: [history], allowanceOf: () => ({ beyond: 0 }), scope: "" };
+    const bound: Bound = {
+      histories: [history],
+      excessOf: (limit, admissions) => excessOf(limit, admissions, { beyond: 0 }),
+      scope: "",
+    };
     return judge({ startUs: 0 } as Subject, bound).held;
   };
   const two = concurrency({ limit: 2, ttl: "1s" });

@@ -27,6 +27,7 @@ export {
   validateRequests,
   withoutId,
 } from "./policy/request.ts";
+export { partOfLimit } from "./policy/share.ts";
 export { nameOfPart } from "./ports/parts.ts";
 export {
   createSystemId,

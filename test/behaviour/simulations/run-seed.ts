@@ -2,6 +2,7 @@
 
 import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
 import { drawScenario } from "./draw-scenario.ts";
+import { unusualExcesses } from "./usual-excess.ts";
 
 /** Result of a seed. */
 export interface Finding {
@@ -34,6 +35,7 @@ export async function runSeed(seed: number): Promise<Finding> {
       const when = atMs === undefined ? "" : `, ${atMs} ms after the start`;
       if (!held) wrong.push(`${name}, ${check}: ${detail}${when}`);
     }
+    wrong.push(...unusualExcesses(scenario, name, verdicts));
     wrong.push(...deadlineProblems(scenario, name, counts));
     const answered = Object.values(counts.sources).reduce((sum, count) => sum + count, 0);
     const known = answered + counts.lostRequests + counts.unansweredRequests;

@@ -9,9 +9,10 @@ import type { CheckResult } from "../reports/report.ts";
 import { failoversOf } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
-import { gossipAllowance } from "./gossip-allowance.ts";
-import { type Admitted, judge, roundedUp } from "./judge.ts";
+import { GossipBound } from "./gossip-bound.ts";
+import { type Admitted, accountOf, judge, roundedUp } from "./judge.ts";
 import { keepsUnits, leaseUs, leastRemaining, overshoot } from "./lease-allowance.ts";
+import { excessOf } from "./limit-account.ts";
 
 /** Totals of a run. */
 export interface Totals {
@@ -28,16 +29,20 @@ export type Remaining = (policy: Policy, key: string) => number;
 export class BoundCheck {
   readonly #subject: Subject;
   readonly #failovers;
+  readonly #gossipBound: GossipBound;
   /** The times at which the store comes back empty. */
   readonly #emptiedUs: readonly number[];
   readonly #admitted: Admitted[] = [];
   /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
+  /** By part, the runs of nodes that got requests for it. Only with gossip. */
+  readonly #askedRuns = new Map<string, Set<string>>();
   #degradedUnits = 0;
 
   constructor(subject: Subject) {
     const { scenario, startUs } = subject;
     this.#subject = subject;
+    this.#gossipBound = new GossipBound(subject);
     this.#failovers = failoversOf(scenario.faults, startUs);
     this.#emptiedUs = scenario.faults
       .filter(({ forgets }) => forgets)
@@ -49,8 +54,22 @@ export class BoundCheck {
     const askedUs = this.#subject.startUs + request.atUs;
     for (const name of parts.map(nameOfPart))
       this.#sinceUs.set(name, Math.min(askedUs, this.#sinceUs.get(name) ?? askedUs));
+    if (coordination === "gossip") {
+      for (const name of parts.map(nameOfPart)) {
+        const runs = this.#askedRuns.get(name) ?? new Set();
+        this.#askedRuns.set(name, runs.add(`${node.index}:${node.life}`));
+      }
+    }
     if (!decision.allowed) return;
-    const admitted = { group: "", atUs: decidedUs, trueUs: decidedUs, endUs: served?.endUs };
+    const origin =
+      coordination === "gossip" ? this.#gossipBound.originOf(node, decidedUs) : undefined;
+    const admitted = {
+      group: "",
+      atUs: decidedUs,
+      trueUs: decidedUs,
+      endUs: served?.endUs,
+      origin,
+    };
     if (coordination === "local") {
       // A node starts anew after a restart, and a clock step can start a new window early.
       admitted.group = `${node.index}:${node.life}:${node.steps}`;
@@ -103,7 +122,7 @@ export class BoundCheck {
     }
     return judge(this.#subject, {
       histories: [this.#admitted],
-      allowanceOf: () => ({ beyond: 0 }),
+      excessOf: (limit, admissions) => excessOf(limit, admissions, { beyond: 0 }),
       scope: isAlone ? "on the single node, as in the ideal" : "on each node",
     });
   }
@@ -119,7 +138,8 @@ export class BoundCheck {
     const unitsOf = (history: readonly Admitted[]) => sum(history.map(({ cost }) => cost));
     return judge(this.#subject, {
       histories: [kept, ...earlier],
-      allowanceOf: (limit) => ({ beyond: roundedUp(this.#subject, limit) }),
+      excessOf: (limit, admissions) =>
+        excessOf(limit, admissions, { beyond: roundedUp(this.#subject, limit) }),
       scope: `on all nodes together${this.#sayExceptions(unitsOf(this.#admitted) - unitsOf(kept))}`,
     });
   }
@@ -129,30 +149,40 @@ export class BoundCheck {
     const { policy } = this.#subject.configuration;
     return judge(this.#subject, {
       histories: [this.#admitted],
-      allowanceOf: (limit, part) => {
+      excessOf: (limit, admissions) => {
+        const part = nameOfPart(admissions[0]!);
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
         const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
         const beyond = overshoot(policy, limit) + roundedUp(this.#subject, limit) + lost;
-        return { beyond, holdUs: leaseUs(policy), sinceUs: this.#sinceUs.get(part)! };
+        const sinceUs = this.#sinceUs.get(part)!;
+        return excessOf(limit, admissions, { beyond, holdUs: leaseUs(policy), sinceUs });
       },
       scope: `on all nodes together, plus units in unexpired leases${this.#sayExceptions(sum(lostUnits.values()))}`,
     });
   }
 
-  /** All nodes together stay within the limits, plus the admissions that have not reached all nodes yet. */
+  /** The bound of gossip depends on the traffic, so the verdict also has the excess over the limits themselves. */
   #gossip(): CheckResult {
-    const subject = this.#subject;
-    const beyond = (limit: CompiledLimit) =>
-      gossipAllowance(subject, limit) + roundedUp(subject, limit);
-    const most = subject.configuration.limits.reduce(
-      (units, limit) => Math.max(units, beyond(limit)),
-      0,
-    );
-    return judge(subject, {
+    const largest = new Map<CompiledLimit, number>();
+    for (const admissions of Map.groupBy(this.#admitted, accountOf).values()) {
+      for (const limit of admissions[0]!.policy.limits) {
+        const { units } = excessOf(limit, admissions, { beyond: roundedUp(this.#subject, limit) });
+        largest.set(limit, Math.max(units, largest.get(limit) ?? 0));
+      }
+    }
+    const most = sayUnits(Math.floor(Math.max(0, ...largest.values())));
+    const verdict = judge(this.#subject, {
       histories: [this.#admitted],
-      allowanceOf: (limit) => ({ beyond: beyond(limit) }),
-      scope: `on all nodes together, plus ${sayUnits(Math.floor(most))} for messages in flight`,
+      excessOf: (limit, admissions) => {
+        const isShared = this.#askedRuns.get(nameOfPart(admissions[0]!))!.size > 1;
+        return this.#gossipBound.excessOf(limit, admissions, isShared);
+      },
+      scope: `on nodes that reach each other, plus lag and levelling; the largest excess was ${most}`,
     });
+    const excesses = Array.from(largest, ([{ algorithm, limit, windowUs }, units]) => {
+      return { algorithm, limit, windowMs: windowUs / 1_000, units };
+    });
+    return { ...verdict, excesses };
   }
 
   #sayExceptions(lostUnits: number): string {

@@ -1,12 +1,13 @@
 // Compares the admissions of a run with the limits, for the "bound" check.
 
 import type { Policy } from "tidegate";
-import { type CompiledLimit, nameOfPart } from "tidegate/internal";
+import type { CompiledLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
-import { type AdmittedRequest, type Allowance, excessOf } from "./limit-account.ts";
+import type { GossipOrigin } from "./gossip-bound.ts";
+import type { AdmittedRequest, Excess } from "./limit-account.ts";
 
 /** A part of an admitted request. */
 export interface Admitted extends AdmittedRequest {
@@ -14,13 +15,16 @@ export interface Admitted extends AdmittedRequest {
   readonly key: string;
   /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
   readonly group: string;
+  /** Only with gossip. */
+  readonly origin?: GossipOrigin | undefined;
 }
 
 /** The promise of a coordination for one run. */
 export interface Bound {
   /** Admissions in order of time. With failovers there is one history for each server that was the store. */
   readonly histories: readonly (readonly Admitted[])[];
-  readonly allowanceOf: (limit: CompiledLimit, part: string) => Allowance;
+  /** Returns the largest excess of one account over the bound. */
+  readonly excessOf: (limit: CompiledLimit, admissions: readonly Admitted[]) => Excess;
   /** The end of the sentence in the verdict, such as "on each node". */
   readonly scope: string;
 }
@@ -37,7 +41,7 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
 }
 
 /** The admissions of a key under the same limits are counted together, and those of all keys of a fair share. */
-function accountOf({ group, policy, key }: Admitted): string {
+export function accountOf({ group, policy, key }: Admitted): string {
   return policy.fairShare ? `${group} ${policy.name}` : `${group} ${policy.identity} ${key}`;
 }
 
@@ -57,11 +61,7 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
     const { limits, limitNames } = policy;
     for (const [index, limit] of limits.entries()) {
       if (limit.soft) continue;
-      const { units, trueUs } = excessOf(
-        limit,
-        admissions,
-        bound.allowanceOf(limit, nameOfPart(admissions[0]!)),
-      );
+      const { units, trueUs } = bound.excessOf(limit, admissions);
       if (units <= worstUnits) continue;
       worstUnits = units;
       const who = policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`;

@@ -11,6 +11,8 @@ export interface AdmittedRequest {
   readonly trueUs: number;
   /** The end of its work, in virtual time. Only with a backend. */
   readonly endUs?: number | undefined;
+  /** Extra units that are allowed at this admission only. */
+  readonly beyond?: number;
 }
 
 /** The units by which admissions may exceed a limit. */
@@ -21,6 +23,8 @@ export interface Allowance {
   readonly holdUs?: number;
   /** Time of the key's first request, from which on its bucket refills. Default: its first admission. */
   readonly sinceUs?: number;
+  /** For buckets and sliding windows: units in use beyond this number are forgiven. */
+  readonly most?: number;
 }
 
 /** The largest excess over limit and allowance, and the virtual time of the first one. */
@@ -37,10 +41,10 @@ export function excessOf(
 ): Excess {
   let units = 0;
   let trueUs = 0;
-  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0 } = allowance;
-  const used = usedOf(limit, Math.min(admissions[0]?.atUs ?? 0, sinceUs), holdUs);
+  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0, most } = allowance;
+  const used = usedOf(limit, Math.min(admissions[0]?.atUs ?? 0, sinceUs), holdUs, most);
   for (const admission of admissions) {
-    const beyond = used(admission) - limit.limit - allowance.beyond;
+    const beyond = used(admission) - limit.limit - allowance.beyond - (admission.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
     if (beyond <= 1e-3 || beyond <= units) continue;
     if (units === 0) trueUs = admission.trueUs;
@@ -65,18 +69,18 @@ function usedOf(
   limit: CompiledLimit,
   startUs: number,
   holdUs: number,
+  most = Number.POSITIVE_INFINITY,
 ): (admission: AdmittedRequest) => number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
     case "fair-share":
-      return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
+      return bucketUse(limit.periodUs / limit.units, startUs, holdUs, most);
     case "fixed-window":
-      return windowUse((atUs) => Math.floor(atUs / limit.windowUs));
     case "calendar-window":
-      return windowUse((atUs) => limit.calendar.boundariesAround(atUs)[1]!);
+      return windowUse(limit);
     case "sliding-window":
-      return slidingUse(limit.windowUs);
+      return slidingUse(limit.windowUs, most);
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
@@ -91,7 +95,7 @@ function usedOf(
  * Returns the larger of two counts: the units in use, minus the refill of `holdUs`; and all units ever taken, minus the
  * whole refill since the start.
  */
-function bucketUse(unitUs: number, startUs: number, holdUs: number) {
+function bucketUse(unitUs: number, startUs: number, holdUs: number, most: number) {
   let total = 0;
   let backUs = 0;
   return ({ atUs, cost }: AdmittedRequest) => {
@@ -100,29 +104,39 @@ function bucketUse(unitUs: number, startUs: number, holdUs: number) {
     total += cost;
     backUs = Math.max(backUs, nowUs) + cost * unitUs;
     const inUse = (backUs - nowUs - holdUs) / unitUs;
-    return Math.max(inUse, total - nowUs / unitUs);
+    const used = Math.max(inUse, total - nowUs / unitUs);
+    const forgiven = Math.max(used - most, 0);
+    total -= forgiven;
+    backUs -= forgiven * unitUs;
+    return used;
   };
 }
 
-function windowUse(windowOf: (atUs: number) => number) {
+/** Returns a number that identifies the window of a time. */
+export function windowOf(limit: CompiledLimit, atUs: number): number {
+  if (limit.algorithm === "calendar-window") return limit.calendar.boundariesAround(atUs)[1]!;
+  return Math.floor(atUs / limit.windowUs);
+}
+
+function windowUse(limit: CompiledLimit) {
   let window = Number.NaN;
   let count = 0;
   return ({ atUs, cost }: AdmittedRequest) => {
-    const now = windowOf(atUs);
+    const now = windowOf(limit, atUs);
     count = now === window ? count + cost : cost;
     window = now;
     return count;
   };
 }
 
-function slidingUse(windowUs: number) {
+function slidingUse(windowUs: number, most: number) {
   let window = Number.NaN;
   let count = 0;
   let before = 0;
   return ({ atUs, cost }: AdmittedRequest) => {
     const now = Math.floor(atUs / windowUs);
     if (now !== window) {
-      before = now === window + 1 ? count : 0;
+      before = now === window + 1 ? Math.min(count, most) : 0;
       count = 0;
       window = now;
     }

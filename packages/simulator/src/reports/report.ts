@@ -95,6 +95,14 @@ export interface CheckResult {
   readonly detail: string;
   /** Time of the first violation, from the start of the traffic. Absent if there is none, or no single moment. */
   readonly atMs?: number;
+  /** For the bound of gossip: the most `units` by which a key exceeded each limit, on all nodes together. */
+  readonly excesses?: readonly {
+    readonly algorithm: string;
+    readonly limit: number;
+    /** The window, or the time that the bucket takes to fill. */
+    readonly windowMs: number;
+    readonly units: number;
+  }[];
 }
 
 /** Messages between nodes. A message that the network duplicates counts once as sent and twice as arrived. */

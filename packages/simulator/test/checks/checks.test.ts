@@ -201,7 +201,8 @@ function judge(
   const checkers = new Checkers(subject, time, () => NOTHING);
   const nodes = [0, 1].map((index) => {
     const plain = { index, life: 0, steps: 0, clockUs: START_US, pending: 0, closing: 0 };
-    const silent = { unitsHeld: () => 0, gossip: () => undefined };
+    const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
+    const silent = { unitsHeld: () => 0, gossip: () => ({ instance: `${index}`, peers, keys: 0 }) };
     return { ...plain, ...silent, ...nodeOptions } as unknown as SimulatedNode;
   });
   for (const [index, source, cost] of answers) {
@@ -310,16 +311,19 @@ test("hybrid: units missing in the store are detected", () => {
 
 test("gossip: admissions that peers have not received yet are allowed, and kept keys are reported", () => {
   const gossip = { limits, coordination: "gossip", gossip: { interval: "1s" } } as const;
-  const bound = (units: number) => verdictOf(judge(gossip, [[0, "local", units]]), "bound")!;
-  // The limit is 3; so many again, and one for each node.
-  assert.ok(bound(8).held);
-  assert.deepEqual(bound(9), {
+  const bound = (units: number) => {
+    const answers = [[0, "local", 3] as const, [1, "local", units] as const];
+    return verdictOf(judge(gossip, answers), "bound")!;
+  };
+  assert.ok(bound(3).held);
+  assert.deepEqual(bound(4), {
     check: "bound",
     held: false,
     detail:
-      '"a" was admitted 1 unit beyond limit simulated on all nodes together, plus 5 units for messages ' +
-      "in flight",
+      '"a" was admitted 1 unit beyond limit simulated on nodes that reach each other, plus lag and levelling; ' +
+      "the largest excess was 4 units",
     atMs: 5,
+    excesses: [{ algorithm: "fixed-window", limit: 3, windowMs: 60_000, units: 4 }],
   });
   const status = { keys: 1 } as GossipStatus;
   const kept = verdictOf(judge(gossip, [], { gossip: () => status }), "memory")!;

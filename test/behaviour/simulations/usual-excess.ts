@@ -1,11 +1,17 @@
-// The units by which gossip may exceed a limit: admissions that have not reached the other nodes yet, and the whole
-// limit again for each group of nodes that is cut off. docs/coordination/bounds.md explains this.
+// The excess of gossip in the random scenarios. It is no promise: a flood exceeds it. But the bound of
+// docs/coordination/bounds.md grows with the admitted units, so only this check fails if the shares stop working.
 
 import type { CompiledLimit } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
-import type { CheckedFault } from "../scenario/faults.ts";
-import type { CheckedNetwork } from "../scenario/network.ts";
-import { completeNetwork } from "../scenario/network.ts";
+import type { CheckResult, Scenario } from "tidegate-simulator";
+import type { Subject } from "../../../packages/simulator/src/measure/subject.ts";
+import type { CheckedFault } from "../../../packages/simulator/src/scenario/faults.ts";
+import {
+  type CheckedNetwork,
+  completeNetwork,
+} from "../../../packages/simulator/src/scenario/network.ts";
+import { validateScenario } from "../../../packages/simulator/src/scenario/scenario.ts";
+
+type Numbers = Pick<CompiledLimit, "limit" | "windowUs"> & { readonly algorithm: string };
 
 /** Gossip rounds until an update has reached all nodes, for up to 200 nodes. */
 const ROUNDS = 5;
@@ -16,8 +22,28 @@ const MAX_LOSS = 0.5;
 /** With partition "share", each side estimates its share of the limit. The shares can add up to this much over 1. */
 const SHARE_ERROR = 0.05;
 
+/** Returns a sentence for each limit that a configuration exceeded by more than usual. */
+export function unusualExcesses(
+  options: Scenario,
+  name: string,
+  verdicts: readonly CheckResult[],
+): string[] {
+  const excesses = verdicts.flatMap((verdict) => verdict.excesses ?? []);
+  const result = excesses.length > 0 && validateScenario(options);
+  if (!result || !("checked" in result)) return [];
+  const { checked: scenario } = result;
+  const configuration = scenario.configurations.find((one) => one.name === name)!;
+  return excesses.flatMap(({ algorithm, limit, windowMs, units }) => {
+    const numbers = { algorithm, limit, windowUs: 1_000 * windowMs };
+    const usual = gossipAllowance({ scenario, configuration, startUs: 0 }, numbers);
+    return units > usual + 1e-3
+      ? `${name}: ${units} units over a limit of ${limit}, usually ${usual} at most`
+      : [];
+  });
+}
+
 /** Returns the units by which all nodes together may exceed a limit at any time. */
-export function gossipAllowance(subject: Subject, limit: CompiledLimit): number {
+function gossipAllowance(subject: Subject, limit: Numbers): number {
   const { scenario } = subject;
   const spreadUs = spreadTimeUs(subject);
   const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
@@ -39,7 +65,7 @@ export function gossipAllowance(subject: Subject, limit: CompiledLimit): number 
  * Returns the number of additional windows that can overlap with one, because each node's windows follow its own clock.
  * If clocks differ a little, this is the next window; if they differ a lot, one window of each other node.
  */
-function shiftedWindows({ scenario }: Subject, { windowUs }: CompiledLimit): number {
+function shiftedWindows({ scenario }: Subject, { windowUs }: Numbers): number {
   const apartUs = 2_000 * scenario.clockSkewMs;
   if (apartUs === 0) return 0;
   return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
@@ -90,16 +116,16 @@ function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): n
  * Returns the units that nodes may admit beyond the limit before updates have spread: half a bucket and its refill, or
  * the limit of a whole window.
  */
-function burst(limit: CompiledLimit, spreadUs: number): number {
+function burst(limit: Numbers, spreadUs: number): number {
   return isBucket(limit) ? limit.limit / 2 + refilled(limit, spreadUs) : limit.limit;
 }
 
 /** Returns the units that a bucket refills in `spanUs`; 0 for windows. */
-function refilled(limit: CompiledLimit, spanUs: number): number {
+function refilled(limit: Numbers, spanUs: number): number {
   return isBucket(limit) ? (limit.limit * spanUs) / limit.windowUs : 0;
 }
 
-function isBucket({ algorithm }: CompiledLimit): boolean {
+function isBucket({ algorithm }: Numbers): boolean {
   return algorithm === "token-bucket";
 }
 

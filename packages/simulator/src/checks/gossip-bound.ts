@@ -1,0 +1,130 @@
+// The bound of gossip, as docs/coordination/bounds.md states it: the nodes that reach each other exceed a limit by at
+// most the units that the deciding node cannot have received yet.
+
+import { type CompiledLimit, partOfLimit } from "tidegate/internal";
+import type { Subject } from "../measure/subject.ts";
+import type { SimulatedNode } from "../world/simulated-node.ts";
+import { sum } from "../world/sums.ts";
+import { type AdmittedRequest, type Excess, excessOf, windowOf } from "./limit-account.ts";
+
+/** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
+const LONGEST_ROUND = 1.1;
+
+/** Levelling may give a node this part of a bucket back, and one unit, because it rounds at random. */
+const LEVELLED = 1 / 3;
+
+/** A node with the nodes that it reaches, at one setting of its clock. */
+interface Side {
+  /** The instance of each of these nodes. */
+  readonly instances: ReadonlySet<string>;
+  readonly region: string;
+  readonly skewUs: number;
+}
+
+/** The state of a node when it admitted a request. */
+export interface GossipOrigin {
+  readonly instance: string;
+  readonly side: Side;
+  /** The node has received the units that its side admitted before this time. */
+  readonly receivedUs: number;
+  /** Whether the counts of some keys were waiting for room in a message. */
+  readonly isWaiting: boolean;
+}
+
+/** An admission with its origin. */
+interface Traced extends AdmittedRequest {
+  readonly origin?: GossipOrigin | undefined;
+}
+
+export class GossipBound {
+  readonly #subject: Subject;
+  /** Equal sides are one object, so that their admissions are counted once. */
+  readonly #sides = new Map<string, Side>();
+
+  constructor(subject: Subject) {
+    this.#subject = subject;
+  }
+
+  originOf(node: SimulatedNode, nowUs: number): GossipOrigin {
+    const { options, gossip } = this.#subject.configuration;
+    const { instance, region, peers, keysWaiting } = node.gossip()!;
+    const reached = peers.filter((peer) => {
+      return peer.state === "reachable" && (!options.regions || peer.region === region);
+    });
+    const instances = [instance, ...reached.map((peer) => peer.instance)].sort();
+    const skewUs = node.clockUs - nowUs;
+    const name = `${instances} ${skewUs} ${node.steps}`;
+    const side = this.#sides.get(name) ?? { instances: new Set(instances), region, skewUs };
+    this.#sides.set(name, side);
+    const lagMs =
+      Math.max(0, ...reached.map((peer) => peer.lagMs!)) + LONGEST_ROUND * gossip!.intervalMs;
+    return { instance, side, receivedUs: nowUs - 1_000 * lagMs, isWaiting: keysWaiting > 0 };
+  }
+
+  /**
+   * Returns the largest excess of one key over the bound. Admissions must be in order of time.
+   * @param isShared whether more than one node got requests for the key.
+   */
+  excessOf(whole: CompiledLimit, admissions: readonly Traced[], isShared: boolean): Excess {
+    const weights = this.#subject.configuration.options.regions;
+    let worst = { units: 0, trueUs: 0 };
+    for (const side of new Set(admissions.map(({ origin }) => origin!.side))) {
+      const limit = weights
+        ? partOfLimit(whole, weights[side.region]!, sum(Object.values(weights)))
+        : whole;
+      const counted = admissions.filter((one) => isCounted(limit, side, one));
+      const beyond =
+        isShared && limit.algorithm === "token-bucket" ? LEVELLED * limit.limit + 1 : 0;
+      const excess = excessOf(limit, withLag(side, counted), { beyond, most: 2 * limit.limit });
+      if (excess.units > worst.units) worst = excess;
+    }
+    return worst;
+  }
+}
+
+/** Whether a side counts an admission. For a window, both clocks must put it into the same one. */
+function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: Traced): boolean {
+  const { instance, isWaiting, side: own } = origin!;
+  if (isWaiting || !side.instances.has(instance)) return false;
+  if (limit.algorithm === "token-bucket") return true;
+  const isNear = Math.abs(own.skewUs - side.skewUs) < limit.windowUs / 2;
+  return isNear && windowOf(limit, trueUs + own.skewUs) === windowOf(limit, trueUs + side.skewUs);
+}
+
+/** Allows each admission of a side the units that other nodes admitted within the lag. Those of others only count. */
+function withLag(side: Side, admissions: readonly Traced[]): AdmittedRequest[] {
+  const all = new RunningTotal();
+  const byNode = new Map([...side.instances].map((instance) => [instance, new RunningTotal()]));
+  return admissions.map(({ origin, trueUs, cost }) => {
+    const { instance, receivedUs } = origin!;
+    const own = byNode.get(instance)!;
+    const isChecked = origin!.side === side;
+    const beyond = isChecked
+      ? all.since(receivedUs) - own.since(receivedUs)
+      : Number.POSITIVE_INFINITY;
+    all.add(trueUs, cost);
+    own.add(trueUs, cost);
+    return { atUs: trueUs + side.skewUs, trueUs, cost, beyond };
+  });
+}
+
+/** Sums of units that are added in order of time. */
+class RunningTotal {
+  readonly #timesUs: number[] = [];
+  readonly #totals = [0];
+
+  add(atUs: number, units: number): void {
+    this.#timesUs.push(atUs);
+    this.#totals.push(this.#totals.at(-1)! + units);
+  }
+
+  since(fromUs: number): number {
+    let [low, high] = [0, this.#timesUs.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#timesUs[middle]! < fromUs) low = middle + 1;
+      else high = middle;
+    }
+    return this.#totals.at(-1)! - this.#totals[low]!;
+  }
+}

@@ -1,0 +1,77 @@
+// The check of gossip allows exactly what docs/coordination/bounds.md states, and gossip keeps that under floods.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
+import { GossipBound } from "../../src/checks/gossip-bound.ts";
+import type { SimulatedNode } from "../../src/world/simulated-node.ts";
+
+const WINDOW = fixedWindow({ limit: 30, window: "1s" });
+const BUCKET = tokenBucket({ capacity: 30, refill: "30/s" });
+
+function scenarioOf(limit: Limit, count: number, traffic: Scenario["traffic"]): Scenario {
+  const configurations = { gossip: { limits: [limit], coordination: "gossip" as const } };
+  return { name: "gossip", duration: "2s", nodes: { count }, traffic, configurations };
+}
+
+interface Step {
+  readonly node: "a" | "b";
+  readonly atMs: number;
+  readonly cost: number;
+  readonly state?: string;
+  readonly skewMs?: number;
+}
+
+/** Returns the excess over the bound. Each node's counts of the other are 90 ms old, so the lag is 200 ms. */
+function excess(limit: Limit, steps: readonly Step[]): number {
+  const result = validateScenario(scenarioOf(limit, 2, [{ rate: 1, keys: ["k"] }]));
+  assert.ok("checked" in result);
+  const configuration = result.checked.configurations[0]!;
+  const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
+  const admissions = steps.map(({ node, atMs, cost, state = "reachable", skewMs = 0 }) => {
+    const peers = [{ instance: node === "a" ? "b" : "a", state, lagMs: 90 }];
+    const fake = { clockUs: 1_000 * (atMs + skewMs), gossip: () => ({ instance: node, peers }) };
+    const origin = bound.originOf(fake as unknown as SimulatedNode, 1_000 * atMs);
+    return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
+  });
+  const isShared = steps.some(({ node }) => node === "b");
+  return Math.round(bound.excessOf(configuration.limits[0]!, admissions, isShared).units);
+}
+
+const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });
+const b = (atMs: number, cost: number, more = {}): Step => ({ node: "b", atMs, cost, ...more });
+
+for (const [name, limit, steps, units] of [
+  ["one node has the limit", BUCKET, [a(0, 30), a(0, 1)], 1],
+  ["units within the lag are allowed", WINDOW, [a(0, 30), b(199, 30)], 0],
+  ["older units are not", WINDOW, [a(0, 30), b(201, 1)], 1],
+  ["a bucket has a third and a unit more", BUCKET, [a(0, 30), b(500, 15 + 11 + 1)], 1],
+  ["a debt is repaid", BUCKET, [a(0, 30), b(0, 30), a(1_000, 11 + 1)], 1],
+  ["a debt beyond the limit is forgiven", BUCKET, [a(0, 41), b(0, 41), a(1_000, 11 + 1)], 1],
+  ["each side has the limit", WINDOW, [a(0, 30), b(500, 31, { state: "away" })], 1],
+  ["sides count together again", WINDOW, [b(0, 20, { state: "away" }), a(500, 11)], 1],
+  ["a clock puts units into another window", WINDOW, [b(0, 30, { skewMs: -1 }), a(500, 31)], 1],
+] as const) {
+  test(name, () => assert.equal(excess(limit, steps), units));
+}
+
+test("a burst on a new key exceeds the bucket by less than a fifth, and the verdict has the excess", async () => {
+  const limit = tokenBucket({ capacity: 100, refill: "1/h" });
+  for (const seed of [1, 2, 3]) {
+    const scenario = scenarioOf(limit, 3, [{ rate: 909, keys: ["k"], until: 330 }]);
+    const { verdicts, admittedUnits } = (await simulate({ ...scenario, seed })).configurations[0]!;
+    const { held, excesses } = verdicts[0]!;
+    assert.ok(held && admittedUnits < 120, `${admittedUnits} units`);
+    assert.equal(Math.round(excesses![0]!.units), Math.max(admittedUnits - 100, 0));
+  }
+});
+
+for (const limit of [BUCKET, WINDOW, slidingWindow({ limit: 30, window: "1s" })]) {
+  test(`a flood on a key that all nodes serve stays within the bound: ${limit.algorithm}`, async () => {
+    const flood = { rate: 5_000, keys: ["k"], from: 1_200, until: 1_500 };
+    const report = await simulate(scenarioOf(limit, 5, [{ rate: 20, keys: ["k"] }, flood]));
+    const { held, detail } = report.configurations[0]!.verdicts[0]!;
+    assert.ok(held, detail);
+  });
+}
