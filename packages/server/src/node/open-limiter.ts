@@ -15,6 +15,7 @@ import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
 import { SharedDate } from "./cluster/shared-date.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
+import type { SavedCounts } from "./counts/saved-counts.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
@@ -54,22 +55,22 @@ const PLACEHOLDER = fixedWindow({ limit: 1, window: "1s" });
 
 /**
  * Does not wait for the store.
- * @param saved the store in memory whose counts are saved in files.
+ * @param saved the files of the counts in memory.
  */
 export async function openLimiter(
   configuration: NodeSettings,
   around: NodeSurroundings,
-  saved?: Store,
+  saved?: SavedCounts,
 ): Promise<WatchedLimiter> {
   const { logger, timers, metrics, budget } = around;
   const { store, name: storeName } = around.store
     ? { store: around.store, name: "the store" }
-    : await openStore(configuration, saved);
+    : await openStore(configuration, saved?.store);
   const isShared = store?.open !== undefined;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
     configuration.peers &&
-    (await (await import("./peers/service-gossip.ts")).openGossip(configuration, around));
+    (await (await import("./peers/service-gossip.ts")).openGossip(configuration, around, saved));
   const circuitLog = createCircuitLog(logger, timers, storeName);
   const circuits = new StoreCircuits(timers, (change) => {
     circuitLog.changed(change);

@@ -62,7 +62,7 @@ export async function openNode(
 ): Promise<ServiceNode> {
   const configuration = withChangesFile(settings);
   const counts = await openData(settings, around);
-  const opened = await openLimiter(configuration, around, counts?.store).catch(async (error) => {
+  const opened = await openLimiter(configuration, around, counts).catch(async (error) => {
     await counts?.close();
     throw error;
   });
@@ -91,7 +91,7 @@ async function openData(
   if (directory === undefined) return undefined;
   // Each user of the folder reports its own failure.
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch(() => undefined);
-  if (around.store || store !== "memory" || !data.counts) return undefined;
+  if (around.store || (store !== "memory" && !settings.peers) || !data.counts) return undefined;
   const counts = new SavedCounts({ ...around, directory, name: `${hostname()} ${host}`, maxBytes });
   await counts.load();
   return counts;

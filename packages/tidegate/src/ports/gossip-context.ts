@@ -12,6 +12,18 @@ export interface GossipContext extends Omit<StoreContext, "scheduler" | "expecte
   /** A number that changes with the answers of `policyOf`, except for overrides that end. */
   readonly generation: () => number;
   readonly hasOverrides: (policy: string) => boolean;
+  /** Only the service sets it. Receives the source of lines to save, and returns the lines that were saved before. */
+  readonly save?: (lines: SavedLines) => string[];
+}
+
+/** Data that is saved as lines of text. A store may be used between two lines. */
+export interface SavedLines {
+  /** Whether there are changes that changes() will not return. */
+  readonly needsSnapshot: boolean;
+  /** Returns the lines for the changes since the last call. */
+  changes(): Generator<string, void>;
+  /** Returns lines that replace all earlier ones, together with the changes() from the first line on. */
+  snapshot(): Generator<string, void>;
 }
 
 /** The coordination "gossip", made by `gossip()` of "tidegate/gossip". */

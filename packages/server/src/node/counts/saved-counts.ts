@@ -3,7 +3,7 @@
 
 import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
-import { SavedStore } from "tidegate/internal/saved-store";
+import { type SavedLines, SavedStore } from "tidegate/internal/saved-store";
 import { messageOf } from "tidegate/validation";
 import { type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
@@ -41,12 +41,19 @@ const CLOSE_TIMEOUT_MS = 4_000;
 /** A damaged file is shown as a problem for this long. */
 const DAMAGE_SHOWN_MS = 3_600_000;
 
+/** Starts the lines of gossip. Those of the store are JSON. */
+const GOSSIP = "g";
+
 export class SavedCounts {
   readonly store: SavedStore;
   readonly #options: CountsOptions;
   readonly #folder: CountsFolder;
   /** The fault of each damaged file, by its path. */
   readonly #faults = new Map<string, string>();
+  #gossip: SavedLines | undefined;
+  /** The saved lines of gossip, until it opens. */
+  #gossipLines: string[] = [];
+  #hasGossipLines = false;
   #watcher: CountsWatcher | undefined;
   #startMs = 0;
   #stopTimer: (() => void) | undefined;
@@ -91,18 +98,27 @@ export class SavedCounts {
     for (const path of listed.paths) {
       const fault = await readFile(path, (page) => {
         if (page === SNAPSHOT_END) hasSnapshot = true;
+        else if (page.startsWith(GOSSIP)) this.#gossipLines.push(page.slice(GOSSIP.length));
         else reader.read(page);
       });
       if (fault !== undefined) this.#faults.set(path, fault);
     }
+    this.#hasGossipLines = this.#gossipLines.length > 0;
     // A crash may cut a snapshot short, but then the file before it is still there.
     if (!hasSnapshot && this.#faults.size === 0)
       this.#faults.set(listed.paths[0]!, "the end of its snapshot is missing");
     logger.info({ folder, keys: this.store.size }, "loaded the counts");
   }
 
+  /** Saves the counts of gossip too. Returns those that were loaded. */
+  addGossip(lines: SavedLines): string[] {
+    this.#gossip = lines;
+    return this.#gossipLines;
+  }
+
   /** Begins to save. */
   start(watcher: CountsWatcher): void {
+    this.#gossipLines = [];
     this.#watcher = watcher;
     this.#startMs = this.#options.timers.now();
     this.#report();
@@ -133,7 +149,10 @@ export class SavedCounts {
       await this.#hold();
       // Only a failed start ends without a drain.
       const hasServed = this.#watcher?.isStopping() ?? false;
-      await this.#folder.release({ hasServed, isEmpty: this.store.size === 0 });
+      await this.#folder.release({
+        hasServed,
+        isEmpty: this.store.size === 0 && !this.#hasGossipLines,
+      });
     };
     const failed = (error: unknown) =>
       logger.warn({ reason: messageOf(error) }, "the last counts may not be saved");
@@ -165,18 +184,19 @@ export class SavedCounts {
       await file.write();
       const hasDoubled = file.size > 2 * this.#snapshotBytes + LEAST_GROWTH_BYTES;
       const isBusy = this.#snapshot !== undefined || this.#replacing !== undefined;
-      if (!this.store.needsSnapshot && (isBusy || !hasDoubled)) return file;
+      const needsSnapshot = this.store.needsSnapshot || this.#gossip?.needsSnapshot;
+      if (!needsSnapshot && (isBusy || !hasDoubled)) return file;
     }
     await this.#replacing;
     const { next } = await listFiles(this.#folder.path);
     await file?.close().catch(() => undefined);
     this.#file = new CountsFile(next);
-    [this.#isFileGone, this.#snapshot, this.#snapshotBytes] = [false, this.store.snapshot(), 0];
+    [this.#isFileGone, this.#snapshot, this.#snapshotBytes] = [false, this.#pages("snapshot"), 0];
     return this.#file;
   }
 
   async #writeChanges(file: CountsFile): Promise<void> {
-    this.#changes ??= this.store.changes();
+    this.#changes ??= this.#pages("changes");
     while (this.#changes) {
       if (this.#addSlice(file, this.#changes).isDone) this.#changes = undefined;
       await file.write();
@@ -198,6 +218,11 @@ export class SavedCounts {
       .finally(() => {
         this.#replacing = undefined;
       });
+  }
+
+  *#pages(kind: "snapshot" | "changes"): Pages {
+    yield* this.store[kind]();
+    for (const line of this.#gossip?.[kind]() ?? []) yield GOSSIP + line;
   }
 
   #addSlice(file: CountsFile, pages: Pages): { isDone: boolean; bytes: number } {

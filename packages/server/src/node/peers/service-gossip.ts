@@ -1,7 +1,13 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
 import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
-import { gossip, type HttpTransport, httpTransport, type PeerTls } from "tidegate/gossip";
+import {
+  type Gossip,
+  gossip,
+  type HttpTransport,
+  httpTransport,
+  type PeerTls,
+} from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
 import { readPemFiles } from "../../config/pem-files.ts";
 import { RANK } from "../../net/account.ts";
@@ -9,6 +15,7 @@ import { watchHttp } from "../../net/http/http-connection.ts";
 import { ListenError } from "../../net/listen-error.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { Surroundings } from "../../telemetry/surroundings.ts";
+import type { SavedCounts } from "../counts/saved-counts.ts";
 import type { GossipReadiness, PeerReadiness } from "../resources.ts";
 import { GossipCounts } from "./gossip-counts.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
@@ -21,7 +28,11 @@ const CHECK_EVERY_MS = 1_000;
 export type ServiceGossip = Awaited<ReturnType<typeof openGossip>>;
 
 /** @throws ListenError if the port is not available. */
-export async function openGossip(settings: PeersSettings, surroundings: Surroundings) {
+export async function openGossip(
+  settings: PeersSettings,
+  surroundings: Surroundings,
+  saved?: SavedCounts,
+) {
   const { timers, logger, metrics } = surroundings;
   const peers = { host: settings.host, ...settings.peers! };
   let transport: HttpTransport | undefined;
@@ -41,7 +52,7 @@ export async function openGossip(settings: PeersSettings, surroundings: Surround
   let hasJoined = false;
   return {
     /** The option of the limiter. */
-    gossip: gossip({ ...rounds, maxMessageBytes, transport, secret: peers.secret }),
+    gossip: savedIn(saved, gossip({ ...rounds, maxMessageBytes, transport, secret: peers.secret })),
     transport,
     address: { host: peers.host, port: transport.port },
     counts,
@@ -84,6 +95,13 @@ export async function openGossip(settings: PeersSettings, surroundings: Surround
     },
     /** Ends the wait of `whenJoined`. */
     stop: () => endWait(),
+  };
+}
+
+function savedIn(files: SavedCounts | undefined, unsaved: Gossip): Gossip {
+  if (files === undefined) return unsaved;
+  return {
+    open: (context) => unsaved.open({ ...context, save: (lines) => files.addGossip(lines) }),
   };
 }
 

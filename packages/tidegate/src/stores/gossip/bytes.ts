@@ -6,11 +6,19 @@ export class MalformedMessage extends Error {
   override readonly name = "MalformedMessage";
 }
 
+/** Larger totals are sent as this one, so that their signed form remains a safe integer. */
+export const MAX_SENT_UNITS = 2 ** 52 - 2;
+
+export function clampUnits(units: number): number {
+  return Math.min(Math.max(units, -MAX_SENT_UNITS), MAX_SENT_UNITS);
+}
+
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Appends values to a buffer. */
 export class ByteWriter {
   #bytes = Buffer.alloc(1_024);
+  readonly #texts = new Map<string, number>();
   length = 0;
 
   /** The bytes so far; valid until the next write. */
@@ -21,6 +29,7 @@ export class ByteWriter {
   /** Removes all bytes, but keeps the memory. */
   clear(): void {
     this.length = 0;
+    this.#texts.clear();
   }
 
   byte(value: number): void {
@@ -54,6 +63,15 @@ export class ByteWriter {
     this.encoded(value, isWide ? "utf16le" : "utf8");
   }
 
+  /** Writes a text in full once, and then by its number. */
+  repeatedText(text: string): void {
+    const known = this.#texts.get(text);
+    this.number(known ?? 0);
+    if (known !== undefined) return;
+    this.#texts.set(text, this.#texts.size + 1);
+    this.text(text);
+  }
+
   /** Writes the bytes that a text stands for, without their number. */
   encoded(value: string, encoding: BufferEncoding): void {
     this.#makeRoom(3 * value.length);
@@ -71,6 +89,7 @@ export class ByteWriter {
 /** Reads values one after another. All methods throw MalformedMessage if a value is missing or invalid. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
+  readonly #texts: string[] = [];
   #at = 0;
 
   constructor(bytes: Uint8Array) {
@@ -126,6 +145,16 @@ export class ByteReader {
       ? Buffer.from(this.raw(bytes)).toString("utf16le")
       : decode(this.raw(bytes));
     if (text.length > most) throw new MalformedMessage("a text is too long");
+    return text;
+  }
+
+  /** Reads a text of repeatedText(). */
+  repeatedText(most: number): string {
+    const number = this.number();
+    if (number === 0) this.#texts.push(this.text(most));
+    const text = number === 0 ? this.#texts.at(-1) : this.#texts[number - 1];
+    if (text === undefined || text.length > most)
+      throw new MalformedMessage("unknown number of a text");
     return text;
   }
 

@@ -1,62 +1,132 @@
-// The keys that a node counts, by policy, up to a largest number.
+// The keys that have registers or get requests, by policy, and the memory that they take beside the store.
 
 import { ownCopy } from "../../policy/counted-key.ts";
-import { CountedKey } from "./register.ts";
+import { ActiveKey } from "./active-key.ts";
+import { CountedKey, type NodeState, type Register } from "./register.ts";
 
-/** Largest number of keys over all policies. */
-const MAX_KEYS = 1_000_000;
+/** Sizes in memory, in bytes, as measured. That of a key is without its text. */
+const KEY_BYTES = 220;
+const REGISTER_BYTES = 200;
+const ACTIVE_BYTES = 480;
+/** For each limit: a register or an active key may have a window of its own. */
+const WINDOW_BYTES = 60;
 
 export class CountedKeys {
-  readonly #byPolicy = new Map<string, Map<string, CountedKey>>();
-  readonly #max: number;
-  #sweep: Iterator<CountedKey> | undefined;
   size = 0;
+  bytes = 0;
+  /** The keys that get requests on this node, or did lately. */
+  readonly active: ActiveKey[] = [];
+  readonly #byPolicy = new Map<string, Map<string, CountedKey>>();
+  readonly #maxBytes: number;
+  readonly #usage: { bytes: number };
 
-  constructor(max = MAX_KEYS) {
-    this.#max = max;
+  /** @param usage the bytes of the store, to which those of the keys are added. */
+  constructor(maxBytes = Number.POSITIVE_INFINITY, usage = { bytes: 0 }) {
+    this.#maxBytes = maxBytes;
+    this.#usage = usage;
   }
 
-  /** Whether there is no room for another key. */
-  get isFull(): boolean {
-    return this.size >= this.#max;
+  /** The part of the store's memory that is in use, with the keys here. */
+  get totalFill(): number {
+    return this.#usage.bytes / this.#maxBytes;
+  }
+
+  /** The part of the store's memory that the keys here take. */
+  get fill(): number {
+    return this.bytes / this.#maxBytes;
   }
 
   find(policy: string, key: string): CountedKey | undefined {
     return this.#byPolicy.get(policy)?.get(key);
   }
 
-  /** Finds a key or adds it; undefined if there is no room. */
-  findOrAdd(policy: string, key: string): CountedKey | undefined {
+  /** Finds a key or adds it. Give a new one a register, or activate it. */
+  findOrAdd(policy: string, key: string): CountedKey {
     const found = this.find(policy, key);
-    if (found !== undefined || this.isFull) return found;
+    if (found !== undefined) return found;
     const keys = this.#byPolicy.get(policy) ?? new Map<string, CountedKey>();
     const added = new CountedKey(policy, ownCopy(key));
     this.#byPolicy.set(policy, keys.set(added.name, added));
     this.size += 1;
+    this.#count(KEY_BYTES + 2 * key.length);
     return added;
   }
 
-  remove(key: CountedKey): void {
-    const keys = this.#byPolicy.get(key.policyName);
-    if (keys?.delete(key.name) !== true) return;
-    this.size -= 1;
-    if (keys.size === 0) this.#byPolicy.delete(key.policyName);
+  activate(key: CountedKey): ActiveKey {
+    if (key.active !== undefined) return key.active;
+    key.active = new ActiveKey(key);
+    this.active.push(key.active);
+    this.#count(ACTIVE_BYTES + 2 * WINDOW_BYTES);
+    return key.active;
   }
 
-  /** Returns the next `count` keys, or fewer at the end. The call after that starts again. */
-  *sweep(count: number): Iterable<CountedKey> {
-    for (let step = 0; step < count; step += 1) {
-      this.#sweep ??= this.all();
-      const next = this.#sweep.next();
-      if (next.done === true) {
-        this.#sweep = undefined;
-        return;
+  /** Keeps only the active keys for which `isNeeded` returns true. */
+  filterActive(isNeeded: (key: ActiveKey, index: number) => boolean): void {
+    const { active } = this;
+    let length = 0;
+    for (let index = 0; index < active.length; index += 1) {
+      const key = active[index]!;
+      if (isNeeded(key, index)) {
+        active[length++] = key;
+        continue;
       }
-      yield next.value;
+      key.counted.active = undefined;
+      this.#count(-ACTIVE_BYTES - 2 * WINDOW_BYTES);
+      this.#removeIfUnused(key.counted);
     }
+    active.length = length;
   }
 
-  *all(): Generator<CountedKey> {
-    for (const keys of this.#byPolicy.values()) yield* keys.values();
+  /** Adds a register of another node. */
+  addRegister(node: NodeState, id: number, key: CountedKey, limits: number): Register {
+    const register = this.#createRegister(node, id, key, limits);
+    // An array that grows by push() takes three times the memory.
+    key.registers = key.registers.concat(register);
+    return register;
+  }
+
+  /** Adds the next register of this node. An earlier one stays until it is closed, without its demand. */
+  addOwn(node: NodeState, key: CountedKey, limits: number): Register {
+    if (key.own !== undefined)
+      key.registers = key.registers.concat(Object.assign(key.own, { demand: 0 }));
+    key.own = this.#createRegister(node, node.version + 1, key, limits);
+    return key.own;
+  }
+
+  /** Removes the registers of a node whose last write is not after a version. All writes up to it must be here. */
+  fold(node: NodeState, floor: number): void {
+    if (floor <= node.floor) return;
+    node.removeBetween(node.floor, floor, (register) => this.remove(register));
+    node.floor = floor;
+    node.loggedAfter = Math.max(floor, node.loggedAfter);
+  }
+
+  /** Removes a register from its key. Its node must remove it too. */
+  remove(register: Register): true {
+    const { key } = register;
+    if (key.own === register) key.own = undefined;
+    else key.registers = key.registers.toSpliced(key.registers.indexOf(register), 1);
+    this.#count(-REGISTER_BYTES - WINDOW_BYTES * (register.limits - 1));
+    this.#removeIfUnused(key);
+    return true;
+  }
+
+  #createRegister(node: NodeState, id: number, key: CountedKey, limits: number): Register {
+    this.#count(REGISTER_BYTES + WINDOW_BYTES * (limits - 1));
+    return node.addRegister(id, key, limits);
+  }
+
+  #removeIfUnused({ policyName, name, own, registers, active }: CountedKey): void {
+    if (own !== undefined || active !== undefined || registers.length > 0) return;
+    const keys = this.#byPolicy.get(policyName)!;
+    keys.delete(name);
+    if (keys.size === 0) this.#byPolicy.delete(policyName);
+    this.size -= 1;
+    this.#count(-KEY_BYTES - 2 * name.length);
+  }
+
+  #count(bytes: number): void {
+    this.bytes += bytes;
+    this.#usage.bytes += bytes;
   }
 }

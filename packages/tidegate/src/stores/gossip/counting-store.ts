@@ -1,10 +1,16 @@
-// A memory store that also counts the units that other nodes admitted. All limits must be plain.
+// A memory store that also counts the units that other nodes admitted, and takes over their states. All limits must be
+// plain.
 
-import { peek } from "../../algorithms/decide.ts";
-import { createState, type State } from "../../algorithms/state.ts";
+import { hasTrait } from "../../algorithms/algorithms.ts";
+import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
+import { longestReset, peek } from "../../algorithms/decide.ts";
+import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
+import { extrasOf } from "../../algorithms/extras.ts";
+import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
 import { createDecision, type Decision } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { InMemory, type MemoryStoreOptions } from "../memory/memory-store.ts";
+import { storedPolicy } from "../rows/limit-text.ts";
 import {
   type Availability,
   addRemoteUnits,
@@ -13,6 +19,7 @@ import {
   raiseUsage,
   type SeenUsage,
 } from "./remote-units.ts";
+import type { Count } from "./state-page.ts";
 
 /** A key with its last slot in the store, usually still right. With 20,000 keys, it saves 15 % of a round. */
 export interface KeySlot {
@@ -41,6 +48,8 @@ export function countingStore(options: MemoryStoreOptions = {}) {
   }
 
   function findOrAdd(policy: Policy, key: KeySlot, now = memory.now()): State {
+    // Registers take room too.
+    if (keys.freeBytes < 0) keys.trim(policy, [], now);
     const found = find(policy, key, now);
     if (found !== undefined) return found;
     key.slot = keys.add(policy, key.name, unused(now)).slot;
@@ -51,7 +60,7 @@ export function countingStore(options: MemoryStoreOptions = {}) {
     return find(policy, key, now) ?? unused(now);
   }
 
-  return Object.assign(memory, {
+  return Object.assign(memory, copyingOf(memory), {
     /** Returns a denial that lasts for `waitUs` microseconds, or for as long as the limits deny if that is longer. */
     deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
       const state = findOrUnused(policy, key);
@@ -75,4 +84,65 @@ export function countingStore(options: MemoryStoreOptions = {}) {
       raiseUsage(policy.limits, findOrAdd(policy, key), usage);
     },
   });
+}
+
+/** The methods for copies of a store. They need no policy: a state keeps the limits under which it was written. */
+function copyingOf(memory: InMemory) {
+  const { keys } = memory;
+  let last = storedPolicy("", []);
+  const policyOf = (name: string, limits = last.limits) => {
+    if (name !== last.name || limits !== last.limits) last = storedPolicy(name, limits);
+    return last;
+  };
+  return {
+    /** Returns the tables without those of adaptive limits, which each node has for itself. */
+    plainTables() {
+      return [...keys.tables()].filter(({ table }) => {
+        return (
+          table.size > 0 &&
+          hasTrait(table.limitsOf(table.keys.findIndex((key) => key !== undefined)), "leasable")
+        );
+      });
+    },
+    /** Returns the state of a key; undefined if it is unused. Its numbers are those in the store. */
+    countOf(policy: string, key: string, now: number): Count | undefined {
+      const place = keys.findAnywhere(policyOf(policy), key);
+      if (place === undefined || place.table.resetAfter(place.slot, now) <= 0) return undefined;
+      const limits = place.table.limitsOf(place.slot);
+      const state = place.table.wholeOf(place.slot, now);
+      const numbers = state.numbers.subarray(state.at, state.at + policyOf(policy, limits).width);
+      return { limits, numbers, extras: extrasOf(state) };
+    },
+    /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
+    setCount(policy: string, key: string, count: Count | undefined, now: number): void {
+      keys.remove(policyOf(policy), key);
+      if (count === undefined) return;
+      const state = stateOfCopy(count, now);
+      peek(count.limits, state, 0);
+      if (longestReset(count.limits, state) === 0 && extrasOf(state).absentUntil <= now) return;
+      const { table, slot } = keys.add(policyOf(policy, count.limits), key, state);
+      if (table.isShared(slot)) raiseTo(count.limits, table.stateOf(slot, now), count);
+    },
+  };
+}
+
+function stateOfCopy({ numbers, extras }: Count, now: number): State {
+  return { numbers, at: 0, now, entries: undefined, index: 0, extras };
+}
+
+/** Gives each limit of a key the higher of two counts. Returns by how many units the other one was higher or lower. */
+export function raiseTo(limits: readonly CompiledLimit[], key: State, count: Count): number {
+  const copy = stateOfCopy(count, key.now);
+  const other = sameRules(count.limits, limits)
+    ? copy
+    : carryOver(count.limits, copy, limits, true);
+  peek(limits, key, 0);
+  peek(limits, other, 0);
+  const differences = mapLimits(limits, key, (limit, state) => {
+    const { numbers, at } = stateOfLimit(limits, other, state.index);
+    const difference = consumed(limit, { ...state, numbers, at }) - consumed(limit, state);
+    if (difference > 0) state.numbers.set(numbers.subarray(at, at + limit.width), state.at);
+    return difference;
+  });
+  return differences.find((difference) => difference !== 0) ?? 0;
 }

@@ -2,8 +2,9 @@
 
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { ByteWriter } from "./bytes.ts";
+import type { Copier } from "./copier.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
-import { type Header, MAX_VERSION, type MessageKind, MessageWriter } from "./message.ts";
+import { type Header, type MessageKind, MessageWriter } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers.ts";
 import type { Publisher } from "./publisher.ts";
@@ -17,8 +18,11 @@ export interface GossiperOptions {
   readonly replica: Replica;
   readonly peers: Peers;
   readonly publisher: Publisher;
+  readonly copier: Copier;
   readonly transport: SignedTransport;
   readonly timer: Timer;
+  /** Whether this node has every policy that its peers have sent units of. */
+  readonly hasAllPolicies: () => boolean;
   /** Called before a message is read. */
   readonly eachMessage: () => void;
   /** Called in each round, after changed counts were published. */
@@ -129,7 +133,7 @@ export class Gossiper {
 
   #round(): void {
     const { steady, cluster, random } = this.#context;
-    const { gossip, publisher, peers, eachRound, timer, replica } = this.#options;
+    const { gossip, publisher, peers, eachRound, timer, replica, copier } = this.#options;
     if (this.#isLeaving) return;
     const now = steady();
     // Vary the interval, so that nodes that started together do not stay in step.
@@ -144,7 +148,9 @@ export class Gossiper {
     if (this.#isOpen) {
       // Also ask nodes that are away, and own addresses that may belong to another node by now.
       const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
-      for (const address of [...away, ...peers.startOwnAddressChecks(now)]) this.#request(address);
+      const copied = this.#chooseRandom(copier.startRound(now), 1);
+      for (const address of new Set([...away, ...copied, ...peers.startOwnAddressChecks(now)]))
+        this.#request(address);
       this.#requests.start(this.#chooseTargets(now), nextMs);
       if (!cluster.hasJoined && this.#awaitsAdmission(now)) this.#openedAt = now;
       const stalledUs = now - Math.max(this.#openedAt, replica.grownAt);
@@ -210,7 +216,7 @@ export class Gossiper {
     const now = this.#context.steady();
     eachMessage();
     const received = replica.receive(message, now, (timestamp) => this.#timeOf(timestamp));
-    const { header, versions } = received;
+    const { header } = received;
     if (header.instance === own.instance) {
       peers.addOwnAddress(header.to, now);
       return;
@@ -218,10 +224,6 @@ export class Gossiper {
     // Recorded by an attacker, or meant for the previous run of this node.
     if (header.kind !== "syn" && !received.isAnswer) return;
     peers.addAlias(header.askedAddress, header.address);
-    const ownVersion = versions.get(own.instance) ?? 0;
-    // A peer has a higher version of this node than the node itself: the process was restored to an earlier state, or
-    // the message is forged.
-    if (ownVersion > own.version && ownVersion <= MAX_VERSION) own.raiseVersion(ownVersion);
     const node = replica.find(header.instance);
     const wasAway = node?.isAway !== false;
     if (header.kind === "syn") {
@@ -239,11 +241,14 @@ export class Gossiper {
   /** Pushes the counts that a node lacks according to its answer, and asks again if the answer was incomplete. */
   #receiveAck(received: ReceivedMessage): void {
     const { header, versions, isComplete } = received;
-    const { own } = this.#options.replica;
+    const { replica, copier } = this.#options;
+    const { own } = replica;
     // Push before the next request: the node's next digest then includes these counts, and they are not sent twice.
     const isPushed = (!header.declinesPush || this.#isLeaving) && this.#answer("push", received);
-    if (isComplete) this.#recordComplete(header);
-    else this.#followUp(header.address);
+    const wantsPage = !this.#isLeaving && copier.receive(received, this.#context.steady());
+    if (wantsPage) this.#ask(header.address);
+    else if (!isComplete) this.#followUp(header.address);
+    else if (!replica.lacksCounts || copier.hasCopied) this.#recordComplete(header);
     if (!this.#isLeaving) return;
     this.#contactedAt.set(header.askedAddress, this.#context.steady());
     if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
@@ -271,7 +276,7 @@ export class Gossiper {
 
   /** Sends the counts that a node lacks, and returns whether all of them fitted. */
   #answer(kind: MessageKind, { header, versions }: ReceivedMessage): boolean {
-    const { replica, transport } = this.#options;
+    const { replica, transport, copier } = this.#options;
     const isFar = header.region !== replica.own.region;
     // If another node is already sending its counts, a push would repeat them.
     const declinesPush = kind === "ack" && this.#requests.isBusy;
@@ -281,9 +286,13 @@ export class Gossiper {
     const writer = this.#startMessage(kind, header.address, header, declinesPush);
     const emptyLength = writer.bytes.length + 1;
     const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
-      // A region has the latest counts of its own nodes, and needs none for limits that are split by region.
-      return !isFar || (node.region !== header.region && !isRegional(register));
+      // A region has the latest counts of its running nodes, and needs none for limits that are split by region.
+      return (
+        !isFar ||
+        ((node.region !== header.region || node.isAway || node.isObsolete) && !isRegional(register))
+      );
     });
+    if (kind === "ack" && isComplete) copier.writePage(writer, header, this.#context.steady());
     if (kind === "ack" || writer.bytes.length > emptyLength) {
       transport.send(header.address, writer.bytes);
     }
@@ -303,7 +312,7 @@ export class Gossiper {
     answered?: Header,
     declinesPush = false,
   ): MessageWriter {
-    const { replica, gossip } = this.#options;
+    const { replica, gossip, copier, hasAllPolicies } = this.#options;
     const { instance, address, region } = replica.own;
     const now = this.#context.steady();
     replica.own.asOf = now;
@@ -316,11 +325,13 @@ export class Gossiper {
       hasJoined: this.#context.cluster.hasJoined,
       askedAddress: answered?.to ?? "",
       declinesPush,
+      hasAllCounts: !replica.lacksCounts && hasAllPolicies(),
+      wanted: kind === "syn" ? copier.wantedFrom(to, now) : undefined,
       timestamp: Math.floor(now - this.#timestampZero),
       echo: answered?.timestamp ?? 0,
     };
     const writer = new MessageWriter(this.#writer, header, now, gossip.maxMessageBytes);
-    writer.digest(kind === "push" ? [] : [...replica.nodes()].filter(({ version }) => version > 0));
+    writer.digest(kind === "push" ? [] : replica.listed());
     return writer;
   }
 
@@ -337,6 +348,7 @@ export class Gossiper {
 
   #setJoined(): void {
     this.#context.cluster.hasJoined = true;
+    this.#options.replica.isEmpty = false;
     this.#received.clear();
     this.#joining.resolve();
   }

@@ -5,20 +5,26 @@ import type { Decision } from "../../decision.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
 import type { GossipStatus, Telemetry } from "../../ports/telemetry.ts";
+import type { ActiveKey } from "./active-key.ts";
+import { Copier } from "./copier.ts";
 import { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
+import { Folding } from "./folding.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { KeyPolicies } from "./key-policies.ts";
 import { sumDebts, sweepKeys } from "./key-scans.ts";
+import { KeyStates } from "./key-states.ts";
 import { createClusterView, type NodeContext } from "./node-context.ts";
 import { Peers } from "./peers.ts";
 import { Publisher } from "./publisher.ts";
-import { type CountedKey, NodeState } from "./register.ts";
+import { NodeState } from "./register.ts";
 import { RemoteUsage } from "./remote-usage.ts";
 import { Replica } from "./replica.ts";
+import { SavedGossip } from "./saved-gossip.ts";
 import { addRefill, estimateWaitUs, Shares } from "./shares.ts";
 import { withSignatures } from "./signed-transport.ts";
 
@@ -27,13 +33,15 @@ export interface GossipingOptions extends GossipContext {
   readonly store: CountingStore;
   /** Identifies this start of the node, in 16 hexadecimal digits. */
   readonly instance: string;
-  /** Largest number of keys to count; default 1,000,000. */
-  readonly maxKeys?: number;
+  /** The bound of the store, which includes the registers. */
+  readonly maxBytes: number;
 }
 
 /** Smallest size of a key's counts in a message, in bytes. */
 const BYTES_OF_KEY = 8;
-/** The counts of an unused key are removed after at least this time; those of other nodes after twice that. */
+/** A new key is not published if registers and active keys take this part of the memory. */
+const MAX_FILL = 0.9;
+/** An idle register is kept for at least this time if there are few. */
 const RETENTION_US = 30_000_000;
 
 /** A node that shares its limits with others by gossip. */
@@ -52,59 +60,61 @@ export class GossipingStore implements Store {
   readonly #opening: Promise<void>;
 
   constructor(options: GossipingOptions) {
-    const { gossip, store, clock, random, telemetry, instance, timer, region } = options;
-    const { transport, intervalMs, regionIntervalMs, maxMessageBytes } = gossip;
+    const { gossip, store, telemetry, instance, timer, region } = options;
+    const { transport, maxMessageBytes } = gossip;
     this.#store = store;
     store.commands.keys.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
-    this.#keys = new CountedKeys(options.maxKeys);
-    const cluster = createClusterView();
-    const intervalUs = 1_000 * intervalMs;
-    const slowestUs = 1_000 * Math.max(regionIntervalMs, intervalMs);
-    this.#context = {
-      store,
-      random,
-      region,
-      cluster,
-      intervalUs,
-      policyOf: (key) => this.#policies.of(key),
-      basePolicyOf: (key) => options.policyOf(key.policyName),
-      wall: () => clock.now(),
-      steady: () => clock.steady(),
-      horizonUs: Math.max(4 * intervalUs, 500_000),
-      retentionUs: Math.max(10 * slowestUs, RETENTION_US),
-    };
+    const context = createContext(options, (key) => this.#policies.of(key));
+    this.#context = context;
+    this.#keys = context.keys;
     const own = new NodeState(instance);
     Object.assign(own, { address: transport.address, region, version: 1 });
-    this.#usage = new RemoteUsage(this.#context);
-    this.#policies = new KeyPolicies(options, this.#usage);
-    this.#replica = new Replica(own, this.#keys, (register, previous) => {
-      this.#usage.add(register, previous);
+    const usage = new RemoteUsage(context);
+    this.#usage = usage;
+    this.#policies = new KeyPolicies(options, usage);
+    const replica = new Replica(own, this.#keys, (register, previous) => {
+      if (!saved.isLoading) usage.add(register, previous);
     });
-    const maxKeys = Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY);
-    this.#publisher = new Publisher(this.#context, own, maxKeys);
-    this.#shares = new Shares(this.#context);
-    this.#peers = new Peers(
+    this.#replica = replica;
+    this.#publisher = new Publisher(context, own, Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY));
+    this.#shares = new Shares(context);
+    const peers = new Peers(
       {
-        replica: this.#replica,
-        cluster,
+        replica,
+        cluster: context.cluster,
         members: () => transport.members(),
         changed: (change) => telemetry?.peerChanged?.(change),
-        awayAfterUs: awayAfter(intervalUs),
-        farAwayAfterUs: awayAfter(slowestUs),
+        awayAfterUs: awayAfter(context.intervalUs),
+        farAwayAfterUs: awayAfter(1_000 * gossip.regionIntervalMs),
       },
-      clock.steady(),
+      context.steady(),
     );
-    this.#gossiper = new Gossiper(this.#context, {
+    this.#peers = peers;
+    const states = new KeyStates(context, replica);
+    const copier = new Copier(context, {
+      replica,
+      peers,
+      states,
+      warn: (one) => telemetry?.warned?.(one),
+    });
+    const folding = new Folding(context, replica);
+    const saved: SavedGossip = new SavedGossip(context, { replica, states, copier });
+    saved.load(options.save?.(saved) ?? []);
+    this.#gossiper = new Gossiper(context, {
       gossip,
       timer,
-      replica: this.#replica,
-      peers: this.#peers,
+      replica,
+      peers,
+      copier,
       publisher: this.#publisher,
       transport: withSignatures(gossip, telemetry),
-      eachMessage: () => this.#usage.startMessage(),
+      hasAllPolicies: () =>
+        usage.unknownPolicy === undefined || !!options.policyOf(usage.unknownPolicy),
+      eachMessage: () => usage.startMessage(),
       eachRound: () => {
         this.#keepShares();
-        sweepKeys(this.#context, this.#keys);
+        sweepKeys(context, this.#shares);
+        folding.run(peers.addresses(), context.steady());
       },
     });
     telemetry?.gossipWatched?.(() => this.#status());
@@ -187,9 +197,11 @@ export class GossipingStore implements Store {
 
   /** Decides a request that takes nothing. */
   #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
-    const counted = this.#keys.find(policy.name, key);
+    const found = this.#keys.find(policy.name, key);
     // A look must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
-    if (counted?.policy !== policy) return this.#store.decide(policy, key, cost, consume);
+    if (found?.policy !== policy || (found.active === undefined && this.#keys.fill >= MAX_FILL))
+      return this.#store.decide(policy, key, cost, consume);
+    const counted = this.#keys.activate(found);
     // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
     const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
@@ -203,21 +215,34 @@ export class GossipingStore implements Store {
   }
 
   /** Denies a cost that the limits may admit, but that exceeds this node's allowance. */
-  #deny(counted: CountedKey, policy: Policy, cost: number): Decision {
-    const decision = this.#store.deny(policy, counted, cost, this.#estimateWaitUs(counted, cost));
+  #deny(counted: ActiveKey, policy: Policy, cost: number): Decision {
+    const decision = this.#store.deny(
+      policy,
+      counted.counted,
+      cost,
+      this.#estimateWaitUs(counted, cost),
+    );
     const own = ownUnits(counted);
     return own < decision.remaining ? { ...decision, remaining: own } : decision;
   }
 
   /** Returns a key, and starts to count it if it is new; undefined if there is no room. */
-  #findOrAddKey(policy: Policy, name: string): CountedKey | undefined {
-    const key = this.#keys.findOrAdd(policy.name, name);
-    if (key !== undefined && key.policy !== policy) this.#policies.set(key, policy);
+  #findOrAddKey(policy: Policy, name: string): ActiveKey | undefined {
+    const key = this.#keys.find(policy.name, name)?.active ?? this.#activate(policy, name);
+    if (key !== undefined && key.counted.policy !== policy) this.#policies.set(key.counted, policy);
+    return key;
+  }
+
+  #activate(policy: Policy, name: string): ActiveKey | undefined {
+    const keys = this.#keys;
+    if (keys.fill >= MAX_FILL) return undefined;
+    const key = keys.activate(keys.findOrAdd(policy.name, name));
+    if (keys.totalFill > 1) this.#store.keys.trim(policy, [], this.#store.now());
     return key;
   }
 
   /** Whether this node's allowance of a key, once updated, covers a cost. Always true for shadow policies. */
-  #canSpend(key: CountedKey, policy: Policy, cost: number): boolean {
+  #canSpend(key: ActiveKey, policy: Policy, cost: number): boolean {
     const { cluster, wall, steady } = this.#context;
     const isValid =
       key.round === cluster.round &&
@@ -227,29 +252,32 @@ export class GossipingStore implements Store {
     if (isValid) addRefill(key, now);
     else {
       this.#publisher.startWindows(key, policy);
-      this.#publisher.activate(key, now);
+      key.activeSince = Math.min(key.activeSince, now);
       this.#shares.setAllowance(key, policy, cost, now);
     }
     return key.allowance >= cost || policy.shadow;
   }
 
   /** Estimates how long until this node may spend a cost, in microseconds. */
-  #estimateWaitUs(key: CountedKey, cost: number): number {
+  #estimateWaitUs(key: ActiveKey, cost: number): number {
     return estimateWaitUs(key, cost, this.#context.steady(), this.#context.cluster);
   }
 
   /** Returns the policy for keys that cannot be counted for lack of room: its limits divided by the number of nodes. */
   #equalShareOf(policy: Policy): Policy {
+    this.#store.overflowed(withoutUnit(policy.name));
     return shareOfPolicy(policy, this.#context.cluster.nodes);
   }
 
   /** Adds units that the store charged outside of `decide`; below 0 for a refund. */
   #addCharge(policy: Policy, name: string, units: number): void {
-    const key = this.#keys.findOrAdd(policy.name, name);
-    if (key === undefined) return;
-    this.#publisher.activate(key, this.#context.steady());
+    // Evicts nothing: the store is in the middle of a command.
+    const found = this.#keys.find(policy.name, name)?.active;
+    if (found === undefined && this.#keys.fill >= MAX_FILL) return;
+    const key = found ?? this.#keys.activate(this.#keys.findOrAdd(policy.name, name));
+    key.activeSince = Math.min(key.activeSince, this.#context.steady());
     // `policy` may come from equalShareOf(), with smaller limits. Publish the whole ones.
-    this.#publisher.startWindows(key, this.#policies.of(key) ?? policy);
+    this.#publisher.startWindows(key, this.#policies.of(key.counted) ?? policy);
     key.units += units;
     this.#publisher.forgetRefunds(key);
     // This node may spend a refund at once.
@@ -268,10 +296,10 @@ export class GossipingStore implements Store {
       peers: this.#peers.all(now),
       rounds: cluster.round,
       lagMs: Math.round(this.#peers.lagUs(now) / 1_000),
-      keys: this.#keys.size,
+      keys: Math.max(this.#store.size, this.#keys.size),
       keysWaiting: this.#publisher.waiting,
       forgivenUnits: this.#usage.forgivenUnits,
-      debts: () => sumDebts(this.#context, this.#keys),
+      debts: () => sumDebts(this.#context),
     };
   }
 
@@ -281,11 +309,31 @@ export class GossipingStore implements Store {
     const changedAt = Math.max(freshChangedAt, near.freshChangedAt);
     if (changedAt === this.#freshChangedAt) return;
     this.#freshChangedAt = changedAt;
-    for (const key of this.#publisher.active) {
-      const policy = this.#policies.of(key);
+    for (const key of this.#keys.active) {
+      if (key.activeSince === Number.POSITIVE_INFINITY) continue;
+      const policy = this.#policies.of(key.counted);
       if (policy?.partition === "share") this.#shares.updateShares(key, policy);
     }
   }
+}
+
+function createContext(options: GossipingOptions, policyOf: NodeContext["policyOf"]): NodeContext {
+  const { gossip, store, clock, random, region } = options;
+  const intervalUs = 1_000 * gossip.intervalMs;
+  return {
+    store,
+    keys: new CountedKeys(options.maxBytes, store.keys.usage),
+    random,
+    region,
+    cluster: createClusterView(),
+    intervalUs,
+    policyOf,
+    basePolicyOf: (policy) => options.policyOf(policy),
+    wall: () => clock.now(),
+    steady: () => clock.steady(),
+    horizonUs: Math.max(4 * intervalUs, 500_000),
+    retentionUs: Math.max(10_000 * gossip.regionIntervalMs, RETENTION_US),
+  };
 }
 
 function awayAfter(intervalUs: number): number {
@@ -293,6 +341,6 @@ function awayAfter(intervalUs: number): number {
 }
 
 /** Returns the whole units that this node may still spend. */
-function ownUnits({ allowance }: CountedKey): number {
+function ownUnits({ allowance }: ActiveKey): number {
   return Math.max(Math.floor(allowance), 0);
 }

@@ -24,9 +24,6 @@ export type {
   RequestHandler,
 } from "./http/peer-server.ts";
 
-/** Size of an average key in the store, in bytes. */
-const BYTES_OF_KEY = 128;
-
 /**
  * Creates the option `gossip` of createLimiter().
  * @throws TidegateError INVALID_OPTION naming the option.
@@ -38,8 +35,7 @@ export function gossip(options: GossipOptions): Gossip {
       const { clock, random, maxBytes = defaultMaxBytes() } = context;
       const store = countingStore({ clock, random, maxBytes });
       const instance = createInstance(random);
-      const maxKeys = Math.ceil(maxBytes / BYTES_OF_KEY);
-      return new GossipingStore({ ...context, store, instance, gossip: checked, maxKeys });
+      return new GossipingStore({ ...context, store, instance, gossip: checked, maxBytes });
     },
   };
 }

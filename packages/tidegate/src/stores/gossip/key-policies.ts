@@ -17,14 +17,16 @@ export class KeyPolicies {
 
   /** Applies new limits to a key. */
   set(key: CountedKey, policy: Policy): void {
-    // Windows of other limits begin at other times.
-    if (key.policy?.rules !== policy.rules) key.windows = [];
+    const { active, policy: before } = key;
     key.policy = policy;
     key.generation = this.#generationOf(key);
-    key.round = -1;
-    key.allowance = 0;
-    key.granted = 0;
-    this.#usage.restoreForgiven(key, policy);
+    if (active === undefined) return;
+    // Windows of other limits begin at other times.
+    if (before?.rules !== policy.rules) active.windows = [];
+    active.round = -1;
+    active.allowance = 0;
+    active.granted = 0;
+    this.#usage.restoreForgiven(active, policy);
   }
 
   /** Returns the present policy of a key; undefined if gossip does not decide the key on this node. */

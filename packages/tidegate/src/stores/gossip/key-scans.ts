@@ -1,58 +1,55 @@
-// Work over all counted keys, a few at a time: removes unused keys, and sums the debts.
+// Work over all keys, a few at a time: releases the memory of idle keys, and sums the debts.
 
+import { isHash } from "../../policy/counted-key.ts";
 import type { GossipDebts } from "../../ports/telemetry.ts";
-import type { CountedKeys } from "./counted-keys.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { CountedKey } from "./register.ts";
-import { createAvailability } from "./remote-units.ts";
+import { createAvailability, measureAvailability } from "./remote-units.ts";
+import type { Shares } from "./shares.ts";
 
-/** Each round checks at least `SWEPT_KEYS` keys for removal, and enough to check all keys within `SWEEP_MS`. */
-const SWEPT_KEYS = 100;
-const SWEEP_MS = 60_000;
+/** Each key is checked for expiry within this time, in microseconds. */
+const SWEEP_US = 60_000_000;
+
+/** Recent spending has decayed after this many times the age of the other nodes' counts. */
+const DECAY_LAGS = 8;
 
 /** Keys in each step of `sumDebts()`. */
 const KEYS_PER_STEP = 1_000;
 
-/** Removes unused keys that have not changed for a while. */
-export function sweepKeys(context: NodeContext, keys: CountedKeys): void {
-  const { steady, retentionUs } = context;
-  const now = steady();
-  const part = context.intervalUs / 1_000 / SWEEP_MS;
-  const count = Math.max(SWEPT_KEYS, Math.ceil(keys.size * part));
-  for (const key of keys.sweep(count)) {
-    if (key.activeSince !== Number.POSITIVE_INFINITY || !isUnused(context, key)) continue;
-    const { own } = key;
-    if (own !== undefined) {
-      if (now - own.updatedAt <= retentionUs) continue;
-      own.node.removeRegister(own);
-      Object.assign(key, { own: undefined, units: 0, resets: 0, windows: [] });
-    }
-    if (key.registers.some(({ updatedAt }) => now - updatedAt <= 2 * retentionUs)) continue;
-    for (const register of key.registers) register.node.removeRegister(register);
-    keys.remove(key);
-  }
-}
-
-function isUnused(context: NodeContext, key: CountedKey): boolean {
-  const policy = context.policyOf(key);
-  if (policy === undefined) return true;
-  return context.store.decide(policy, key.name, 0, false).resetAfterMs === 0;
+/** Removes expired keys from the store, and the numbers of active keys that have become idle. */
+export function sweepKeys(context: NodeContext, shares: Shares): void {
+  const { store, keys, cluster, intervalUs, policyOf, basePolicyOf } = context;
+  const rounds = Math.ceil(SWEEP_US / intervalUs);
+  for (const { table } of store.keys.tables())
+    table.sweep(Math.ceil(table.keys.length / rounds), store.now());
+  keys.filterActive((key, index) => {
+    if (key.activeSince !== Number.POSITIVE_INFINITY) return true;
+    if (cluster.reachableAsOf - key.demandAt <= DECAY_LAGS * cluster.lagUs) return true;
+    const { name, policyName } = key.counted;
+    const policy = policyOf(key.counted);
+    if (policy === undefined) return false;
+    // The override of a hashed key cannot be found again before its next request.
+    const isOverridden = isHash(name) && policy !== basePolicyOf(policyName);
+    if (!shares.isDivided(key, policy) && key.forgiven === 0 && !isOverridden) return false;
+    return (
+      (cluster.round + index) % rounds !== 0 ||
+      store.decide(policy, name, 0, false).resetAfterMs > 0
+    );
+  });
 }
 
 /** Sums the debts of all keys. Yields the running sums in steps, and the totals at the end. */
-export function* sumDebts(context: NodeContext, keys: CountedKeys): Generator<GossipDebts> {
+export function* sumDebts({ store }: NodeContext): Generator<GossipDebts> {
   const availability = createAvailability();
   const debts = { keys: 0, units: 0 };
-  let count = 0;
-  for (const key of keys.all()) {
-    count += 1;
-    if (count % KEYS_PER_STEP === 0) yield debts;
-    const policy = context.policyOf(key);
-    if (policy === undefined) continue;
-    context.store.measureAvailability(policy, key, 0, availability);
-    if (availability.remaining >= 0) continue;
-    debts.keys += 1;
-    debts.units -= availability.remaining;
+  for (const { table } of store.plainTables()) {
+    for (let slot = 1; slot < table.keys.length; slot += 1) {
+      if (slot % KEYS_PER_STEP === 0) yield debts;
+      if (table.keys[slot] === undefined) continue;
+      measureAvailability(table.limitsOf(slot), table.stateOf(slot, store.now()), 0, availability);
+      if (availability.remaining >= 0) continue;
+      debts.keys += 1;
+      debts.units -= availability.remaining;
+    }
   }
   yield debts;
 }

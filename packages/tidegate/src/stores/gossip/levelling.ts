@@ -10,8 +10,9 @@ import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { ActiveKey } from "./active-key.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { CountedKey, Register } from "./register.ts";
+import type { Register } from "./register.ts";
 import { createRemoteUnits, isWindow } from "./remote-units.ts";
 
 /** Part of the distance to the mean that each round covers. */
@@ -32,7 +33,7 @@ export class Levelling {
    * Moves a key one step towards the mean, and returns whether anything changed.
    * @param now steady clock, in microseconds.
    */
-  level(key: CountedKey, policy: Policy, now: number): boolean {
+  level(key: ActiveKey, policy: Policy, now: number): boolean {
     const { own } = key;
     if (own === undefined || !this.#isRecent(own, now)) return false;
     return this.#charge(key, policy, (limit, index) => {
@@ -47,13 +48,13 @@ export class Levelling {
    * consists of units that the other nodes have forgiven. Returns whether anything changed.
    * @param lagUs age of the other nodes' counts, in microseconds. No debt is cancelled before ten times this age.
    */
-  forgive(key: CountedKey, policy: Policy, remaining: number, lagUs: number, now: number): boolean {
+  forgive(key: ActiveKey, policy: Policy, remaining: number, lagUs: number, now: number): boolean {
     if (remaining >= 0) {
       key.inDebtSince = Number.POSITIVE_INFINITY;
       return false;
     }
     key.inDebtSince = Math.min(key.inDebtSince, now);
-    const state = this.#context.store.stateOf(policy, key);
+    const state = this.#context.store.stateOf(policy, key.counted);
     if (state === undefined) return false;
     return this.#charge(key, policy, (limit, index) => {
       if (now - key.inDebtSince <= Math.max(limit.windowUs, 10 * lagUs)) return 0;
@@ -63,7 +64,7 @@ export class Levelling {
 
   /** Charges units to each bucket of a key, or gives them back if they are below 0. Returns whether there were any. */
   #charge(
-    key: CountedKey,
+    key: ActiveKey,
     policy: Policy,
     unitsOf: (limit: CompiledLimit, index: number) => number,
   ) {
@@ -75,7 +76,7 @@ export class Levelling {
       key.expectedRemaining -= units;
       isChanged ||= units !== 0;
     }
-    if (isChanged) this.#context.store.addRemoteUnits(policy, key, this.#units);
+    if (isChanged) this.#context.store.addRemoteUnits(policy, key.counted, this.#units);
     return isChanged;
   }
 

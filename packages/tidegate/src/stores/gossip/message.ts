@@ -4,20 +4,24 @@
 //
 // Layout; numbers have a variable length, unless they are marked as bytes:
 //
-//   header: "TG", layout version (byte), kind (byte), 1 if the sender has joined + 2 if it declines a push (byte),
-//     instance (8 bytes), address, region, address of the receiver, address at which the sender was asked (texts),
-//     timestamp, timestamp of the message that this one answers
-//   digest: number of nodes; for each its instance, version, age in ms
+//   header: "TG", layout version (byte), kind (byte), 1 if the sender has joined + 2 if it declines a push + 4 if it has
+//     all counts (byte), instance (8 bytes), address, region, address of the receiver, address at which the sender was
+//     asked (texts), timestamp, timestamp of the message that this one answers, requested page + 1, its listing
+//   digest: number of nodes; for each its instance, version, version less floor, age in ms, age of its knowledge in ms
 //   deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version after which the
-//     delta starts; registers; 0; version at which the delta ends, 1 if there are no later ones (byte), age in ms
-//   end: 0, or 2 if there was no room for other nodes (byte)
-//   register: version less the one before; id × 32 + (limits - 1) × 4 + 1 if it has names + 2 if it is long;
-//     names: policy (0 and a text, or the number of an earlier text), key, base (signed), age in ms;
-//     units (signed), demand (byte), levels (bytes);
-//     if long: resets, number of windows; for each its age in ms, its units, and those of the window before
+//     delta starts, version up to which writes may be missing; registers; 0; version at which the delta ends, 1 if there
+//     are no later ones (byte), age in ms
+//   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
+//   register: version less the one before; id less the one before (signed);
+//     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
+//     if the version is the id: policy (0 and a text, or the number of an earlier text), key, later writes in versions,
+//     life (byte); age in ms; units (signed), demand (byte), levels (bytes);
+//     if long: resets, number of windows; for each its age in ms, and 0 if all units belong to it, or else its units + 1
+//     and those of the window before
 
-import type { ByteWriter } from "./bytes.ts";
+import { type ByteWriter, clampUnits } from "./bytes.ts";
 import type { NodeState, Register } from "./register.ts";
+import { type KeyState, type PageHead, type StatePage, writePage } from "./state-page.ts";
 
 /** Purpose of a message. */
 export type MessageKind = "syn" | "ack" | "push";
@@ -25,7 +29,7 @@ export type MessageKind = "syn" | "ack" | "push";
 export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
 /** Version of the layout. */
-export const MESSAGE_VERSION = 1;
+export const MESSAGE_VERSION = 2;
 
 /** The start of a message. */
 export interface Header {
@@ -45,14 +49,26 @@ export interface Header {
   readonly timestamp: number;
   /** In an answer: the timestamp of the message that it answers. */
   readonly echo: number;
+  /** Whether the store of the sender includes all writes up to the versions of its digest. */
+  readonly hasAllCounts: boolean;
+  /** In a syn: the part of the receiver's store that the sender wants to copy. */
+  readonly wanted: PagePlace | undefined;
+}
+
+/** A place in a list of keys that a node has made for a copy. At `from` 0 it makes a new one. */
+export interface PagePlace {
+  readonly listing: number;
+  readonly from: number;
 }
 
 /** The sender's copy of the registers of one node. */
 export interface DigestEntry {
   readonly instance: string;
   readonly version: number;
-  /** Microseconds since this copy was complete. */
+  readonly floor: number;
+  /** Microseconds since this copy was complete, and since `knownAsOf`. */
   readonly ageUs: number;
+  readonly knownAgeUs: number;
 }
 
 /** A message as it was read. */
@@ -62,6 +78,7 @@ export interface Message {
   readonly deltas: readonly Delta[];
   /** Whether it had no room for some nodes. */
   readonly isTruncated: boolean;
+  readonly page: StatePage | undefined;
 }
 
 /** The registers that one node has written after the version `from`, up to the version `to`. */
@@ -71,6 +88,7 @@ export interface Delta {
   readonly address: string;
   readonly region: string;
   readonly from: number;
+  readonly loggedAfter: number;
   readonly registers: readonly ReceivedRegister[];
   readonly to: number;
   /** Whether the sender has no later writes. */
@@ -83,6 +101,8 @@ export interface ReceivedRegister {
   readonly id: number;
   /** Undefined if the receiver should have the names already. */
   readonly names: ReceivedNames | undefined;
+  /** Microseconds since it was written; 0 if that was lately. */
+  readonly ageUs: number;
   readonly units: number;
   readonly demand: number;
   /** One for each limit. */
@@ -95,10 +115,9 @@ export interface ReceivedRegister {
 export interface ReceivedNames {
   readonly policy: string;
   readonly key: string;
-  /** Total that an up-to-date peer has already counted. */
-  readonly base: number;
-  /** Microseconds since the register was written. */
-  readonly ageUs: number;
+  /** The version of the write that the values are from. */
+  readonly version: number;
+  readonly life: number;
 }
 
 /** A window of a limit as received. */
@@ -118,17 +137,18 @@ export const MAX_AGE_MS = 4_000_000_000_000;
 export const MAX_VERSION = 2 ** 48;
 /** Messages with higher versions are refused. */
 export const MAX_READ_VERSION = 2 ** 49;
-/** Larger totals are sent as this one, so that their signed form remains a safe integer. */
-export const MAX_SENT_UNITS = 2 ** 52 - 2;
+
+/** Most registers travel within a round or two. They have no age unless it is more than this, in microseconds. */
+const OLD_US = 10_000_000;
 
 /** Writes one message. */
 export class MessageWriter {
   readonly #writer: ByteWriter;
-  readonly #policies = new Map<string, number>();
   readonly #now: number;
   readonly #maxBytes: number;
   #fullAt: number;
   #versionBefore = 0;
+  #idBefore = 0;
 
   /**
    * @param writer is cleared first. Messages that are written one after another can share it.
@@ -139,12 +159,15 @@ export class MessageWriter {
     this.#writer = writer;
     writer.clear();
     for (const byte of [...MAGIC, MESSAGE_VERSION, KINDS.indexOf(header.kind)]) writer.byte(byte);
-    writer.byte((header.hasJoined ? 1 : 0) + (header.declinesPush ? 2 : 0));
+    const { hasJoined, declinesPush, hasAllCounts, wanted } = header;
+    writer.byte((hasJoined ? 1 : 0) + (declinesPush ? 2 : 0) + (hasAllCounts ? 4 : 0));
     writer.encoded(header.instance, "hex");
     for (const text of [header.address, header.region, header.to, header.askedAddress])
       writer.text(text);
     writer.number(header.timestamp);
     writer.number(header.echo);
+    writer.number(wanted === undefined ? 0 : wanted.from + 1);
+    if (wanted !== undefined) writer.number(wanted.listing);
     this.#now = now;
     this.#maxBytes = maxBytes;
     this.#fullAt = maxBytes;
@@ -158,10 +181,12 @@ export class MessageWriter {
   digest(nodes: readonly NodeState[]): void {
     const writer = this.#writer;
     writer.number(nodes.length);
-    for (const { instance, version, asOf } of nodes) {
+    for (const { instance, version, floor, asOf, knownAsOf } of nodes) {
       writer.encoded(instance, "hex");
       writer.number(version);
+      writer.number(version - floor);
       writer.number(this.#ageMs(asOf));
+      writer.number(this.#ageMs(knownAsOf));
     }
     this.#fullAt = writer.length + this.#maxBytes;
   }
@@ -172,10 +197,10 @@ export class MessageWriter {
   }
 
   /**
-   * Writes the registers of a node after a version, as far as they fit, and returns whether all did.
+   * Writes the registers of a node after a version, as far as they fit. Returns the version at which they end.
    * @param isNeeded whether the receiver needs a register.
    */
-  delta(node: NodeState, from: number, isNeeded: (register: Register) => boolean): boolean {
+  delta(node: NodeState, from: number, isNeeded: (register: Register) => boolean): number {
     const writer = this.#writer;
     writer.byte(1);
     writer.encoded(node.instance, "hex");
@@ -183,7 +208,9 @@ export class MessageWriter {
     writer.text(node.address);
     writer.text(node.region);
     writer.number(from);
+    writer.number(node.loggedAfter);
     this.#versionBefore = from;
+    this.#idBefore = from;
     const to = node.visitAfter(from, (register, at) => {
       if (this.isFull) return false;
       if (isNeeded(register)) this.#register(register, at);
@@ -193,7 +220,7 @@ export class MessageWriter {
     writer.number(to);
     writer.byte(to === node.version ? 1 : 0);
     writer.number(this.#ageMs(node.asOf));
-    return to === node.version;
+    return to;
   }
 
   /** Ends the message. `isTruncated` is true if there was no room for some nodes. */
@@ -201,20 +228,29 @@ export class MessageWriter {
     this.#writer.byte(isTruncated ? 2 : 0);
   }
 
+  /** Adds a page after the end. It takes states until the message has `fullAt` bytes, but at least one. */
+  page(head: PageHead, states: Iterator<KeyState>, fullAt = this.#fullAt): void {
+    writePage(this.#writer, head, states, fullAt);
+  }
+
   #register(register: Register, at: number): void {
     const writer = this.#writer;
     const { id, key, limits, resets, windows } = register;
-    const isNamed = register.namedAt === at;
+    const isNamed = id === at;
+    const hasAge = isNamed || this.#now - register.updatedAt > OLD_US;
     const isLong = resets > 0 || windows.length > 0;
     writer.number(at - this.#versionBefore);
+    writer.signed(id - this.#idBefore);
     this.#versionBefore = at;
-    writer.number(id * 32 + (limits - 1) * 4 + (isNamed ? 1 : 0) + (isLong ? 2 : 0));
+    this.#idBefore = id;
+    writer.byte((limits - 1) * 4 + (hasAge ? 1 : 0) + (isLong ? 2 : 0));
     if (isNamed) {
-      this.#policy(key.policyName);
+      writer.repeatedText(key.policyName);
       writer.text(key.name);
-      writer.signed(clampUnits(register.base));
-      writer.number(this.#ageMs(register.updatedAt));
+      writer.number(register.version - at);
+      writer.byte(register.life);
     }
+    if (hasAge) writer.number(this.#ageMs(register.updatedAt));
     writer.signed(clampUnits(register.units));
     writer.byte(register.demand);
     for (let index = 0; index < limits; index += 1) writer.byte(register.levelOf(index));
@@ -223,25 +259,14 @@ export class MessageWriter {
     writer.number(windows.length);
     for (const { startedAt, present, before } of windows) {
       writer.number(this.#ageMs(startedAt));
-      writer.number(Math.max(clampUnits(present), 0));
-      writer.number(Math.max(clampUnits(before), 0));
+      const isAll = present === Number.POSITIVE_INFINITY;
+      writer.number(isAll ? 0 : Math.max(clampUnits(present), 0) + 1);
+      if (!isAll) writer.number(Math.max(clampUnits(before), 0));
     }
-  }
-
-  #policy(name: string): void {
-    const known = this.#policies.get(name);
-    this.#writer.number(known ?? 0);
-    if (known !== undefined) return;
-    this.#policies.set(name, this.#policies.size + 1);
-    this.#writer.text(name);
   }
 
   #ageMs(instant: number): number {
     // Rounded up, so that no count looks more recent than it is.
     return Math.min(Math.max(Math.ceil((this.#now - instant) / 1_000), 0), MAX_AGE_MS);
   }
-}
-
-function clampUnits(units: number): number {
-  return Math.min(Math.max(units, -MAX_SENT_UNITS), MAX_SENT_UNITS);
 }

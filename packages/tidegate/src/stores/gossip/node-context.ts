@@ -2,18 +2,20 @@
 
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
+import type { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
 import type { CountedKey } from "./register.ts";
 
 export interface NodeContext {
   readonly store: CountingStore;
+  readonly keys: CountedKeys;
   readonly random: Random;
   readonly region: string;
   readonly cluster: ClusterView;
   /** Returns the policy of a key; undefined if gossip does not decide the key on this node. */
   readonly policyOf: (key: CountedKey) => Policy | undefined;
   /** Like `policyOf`, but ignores overrides. */
-  readonly basePolicyOf: (key: CountedKey) => Policy | undefined;
+  readonly basePolicyOf: (policy: string) => Policy | undefined;
   /** The store's clock, in microseconds. */
   readonly wall: () => number;
   /** The steady clock, in microseconds. */
@@ -22,7 +24,7 @@ export interface NodeContext {
   readonly intervalUs: number;
   /** Time over which demand is averaged. */
   readonly horizonUs: number;
-  /** Peers may drop a register that has not changed for this time. */
+  /** An idle register is kept for this time if there are few. */
   readonly retentionUs: number;
 }
 
@@ -54,6 +56,8 @@ export interface ClusterView extends GroupView {
   nextRoundAt: number;
   /** Whether this node has received the existing counts, or given up waiting for them. */
   hasJoined: boolean;
+  /** All peers have the counts that were published by this time. */
+  stableAsOf: number;
   /** The nodes of this region. */
   readonly near: GroupView;
 }
@@ -70,5 +74,12 @@ export function createClusterView(): ClusterView {
   };
   const never = Number.POSITIVE_INFINITY;
   const group = { ...alone, reachableAsOf: never, freshAsOf: never, allAsOf: never };
-  return { ...group, round: 0, nextRoundAt: 0, hasJoined: false, near: { ...group } };
+  return {
+    ...group,
+    round: 0,
+    nextRoundAt: 0,
+    hasJoined: false,
+    stableAsOf: -never,
+    near: { ...group },
+  };
 }

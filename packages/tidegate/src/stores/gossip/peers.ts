@@ -19,12 +19,6 @@ export interface PeersOptions {
   readonly farAwayAfterUs: number;
 }
 
-/** How long the counts of a node are kept after it has gone, in microseconds. */
-const REMOVE_AFTER_US = 600_000_000;
-
-/** Time between two attempts to remove counts of an obsolete node, in microseconds. */
-const PRUNE_EVERY_US = 60_000_000;
-
 /** An address of this node is checked again after this time, in microseconds: it may belong to another node by then. */
 const CHECK_OWN_EVERY_US = 60_000_000;
 
@@ -37,6 +31,7 @@ interface PeerRecord {
   /** When `state` last changed. */
   since: number;
   asOf: number;
+  knownAsOf: number;
   isFresh: boolean;
 }
 
@@ -118,7 +113,7 @@ export class Peers {
       changed({ peer: describe(peer, now), reachable, nodes: 1 + peers.length });
     }
     this.#isFirst = false;
-    this.#removeOld(now);
+    this.#updateStability(peers, now);
   }
 
   /** Addresses of all nodes that are expected or reachable. */
@@ -242,6 +237,7 @@ export class Peers {
       instance: node?.instance ?? "",
       region: node?.region ?? region,
       asOf: node?.asOf ?? Number.NEGATIVE_INFINITY,
+      knownAsOf: node?.knownAsOf ?? Number.NEGATIVE_INFINITY,
       isFresh: node?.isStale === false,
     });
     this.#peers.set(address, peer);
@@ -249,17 +245,20 @@ export class Peers {
     return peer;
   }
 
-  /** Removes the counts of nodes that have gone long ago. */
-  #removeOld(now: number): void {
-    const { replica } = this.#options;
-    for (const node of replica.nodes()) {
-      if (node === replica.own || !(node.isObsolete || node.isAway)) continue;
-      if (now - Math.max(node.asOf, node.receivedAt) <= REMOVE_AFTER_US) continue;
-      if (node.isObsolete && now - node.prunedAt > PRUNE_EVERY_US) {
-        node.prunedAt = now;
-        replica.prune(node);
-      }
-      if (node.registers.size === 0) replica.remove(node);
+  /** Updates the time up to which this node has all counts, and that up to which all peers have them. */
+  #updateStability(peers: readonly PeerRecord[], now: number): void {
+    const { replica, cluster, awayAfterUs, farAwayAfterUs } = this.#options;
+    const { own } = replica;
+    if (now - replica.behindAt > awayAfterUs)
+      own.knownAsOf = Math.max(own.knownAsOf, Math.min(cluster.allAsOf, now));
+    cluster.stableAsOf = own.knownAsOf;
+    for (const { knownAsOf, since, region } of peers) {
+      // Soon after a peer has appeared, its report may be from before it had met this node.
+      const isValid = knownAsOf > since + (region === own.region ? awayAfterUs : farAwayAfterUs);
+      cluster.stableAsOf = Math.min(
+        cluster.stableAsOf,
+        isValid ? knownAsOf : Number.NEGATIVE_INFINITY,
+      );
     }
   }
 }

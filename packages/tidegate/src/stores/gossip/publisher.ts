@@ -1,13 +1,14 @@
 // Publishes the counts of this node once per round: for each key the units admitted and the demand. It looks only at
 // active keys. If more keys changed than one round may publish, those that changed most go first.
 
-import { consumed } from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { ActiveKey, OwnWindow } from "./active-key.ts";
+import { MAX_SENT_UNITS } from "./bytes.ts";
 import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "./demand.ts";
-import { MAX_SENT_UNITS } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { CountedKey, NodeState, Register, WindowCount } from "./register.ts";
+import type { NodeState, Register, WindowCount } from "./register.ts";
 import { isWindow, windowStart } from "./remote-units.ts";
 
 /** A change of demand alone is published only if it is larger than this factor. */
@@ -19,12 +20,9 @@ const MAX_REGISTER_UNITS = MAX_SENT_UNITS / 2;
 export class Publisher {
   /** Changed keys that the last round had no room for. */
   waiting = 0;
-  /** Keys that are in use. */
-  readonly active: CountedKey[] = [];
   readonly #context: NodeContext;
   readonly #own: NodeState;
   readonly #maxKeys: number;
-  #ids = 0;
   #publishedAt: number | undefined;
 
   /** @param maxKeys largest number of keys that one round publishes. */
@@ -34,38 +32,26 @@ export class Publisher {
     this.#maxKeys = maxKeys;
   }
 
-  /** Looks at a key in each round from now on, until it is idle. */
-  activate(key: CountedKey, now: number): void {
-    if (key.activeSince !== Number.POSITIVE_INFINITY) return;
-    key.activeSince = now;
-    this.active.push(key);
-  }
-
   /** Publishes changed keys. */
   publish(now: number, maxKeys = this.#maxKeys): void {
     const elapsedUs = Math.max(now - (this.#publishedAt ?? now - 1), 1);
     this.#publishedAt = now;
     const kept = Math.exp(-elapsedUs / this.#context.horizonUs);
-    const changed: CountedKey[] = [];
-    const { active } = this;
-    let remain = 0;
-    for (let index = 0; index < active.length; index += 1) {
-      const key = active[index]!;
+    const changed: ActiveKey[] = [];
+    for (const key of this.#context.keys.active) {
+      if (key.activeSince === Number.POSITIVE_INFINITY) continue;
       this.#updateDemand(key, kept, elapsedUs, now);
-      const isChanged = this.#isChanged(key, now);
-      if (isChanged) changed.push(key);
-      if (key.demand > 0 || isChanged) active[remain++] = key;
-      else key.activeSince = Number.POSITIVE_INFINITY;
+      if (this.#isChanged(key, now)) changed.push(key);
+      else if (key.demand === 0) key.activeSince = Number.POSITIVE_INFINITY;
     }
-    active.length = remain;
     const chosen = changed.length > maxKeys ? mostChanged(changed, maxKeys) : changed;
     this.waiting = changed.length - chosen.length;
     if (this.waiting > 0) for (const key of changed) key.roundsWaited += 1;
-    for (const key of chosen) this.#write(key, key.policy!, now);
+    for (const key of chosen) this.#write(key, key.counted.policy!, now);
   }
 
   /** Records a reset of a key at once, without waiting for the next round. */
-  reset(key: CountedKey, policy: Policy, now: number): void {
+  reset(key: ActiveKey, policy: Policy, now: number): void {
     key.units = 0;
     key.resets += 1;
     key.allowance = 0;
@@ -81,18 +67,15 @@ export class Publisher {
   }
 
   /** Starts the windows that are due. Call it before a request is counted. */
-  startWindows(key: CountedKey, policy: Policy): void {
+  startWindows(key: ActiveKey, policy: Policy): void {
     const now = this.#context.wall();
     let index = 0;
     for (const limit of policy.limits) {
       if (!isWindow(limit)) continue;
       const start = windowStart(limit, now);
-      const window = key.windows[index++];
-      if (window === undefined) {
-        // Units that are not published yet are assumed to belong to this window.
-        const published = key.own?.units ?? 0;
-        key.windows.push({ start, base: published, baseBefore: published });
-      } else if (window.start - start > limit.windowUs) {
+      key.windows[index] ??= this.#resumeWindow(key, limit, index, start);
+      const window = key.windows[index++]!;
+      if (window.start - start > limit.windowUs) {
         // The clock was set back. Keep the counts and move the window, as the store does.
         window.start = start;
       } else if (start > window.start) {
@@ -113,8 +96,21 @@ export class Publisher {
     }
   }
 
+  /** Returns the window that a key's register has published, or else a new one that begins at `start`. */
+  #resumeWindow({ own }: ActiveKey, limit: CompiledLimit, index: number, start: number): OwnWindow {
+    const { wall, steady } = this.#context;
+    // Units that are not published yet are assumed to belong to this window.
+    const published = own?.units ?? 0;
+    const last = own?.windows[index];
+    if (last === undefined) return { start, base: published, baseBefore: published };
+    const base =
+      last.present === Number.POSITIVE_INFINITY ? Math.min(published, 0) : published - last.present;
+    const middle = wall() - (steady() - last.startedAt) + limit.windowUs / 2;
+    return { start: windowStart(limit, Math.floor(middle)), base, baseBefore: base - last.before };
+  }
+
   /** Keeps the count of each window at 0 or more. A refund of other nodes' units would hide later units of this one. */
-  forgetRefunds({ units, windows }: CountedKey): void {
+  forgetRefunds({ units, windows }: ActiveKey): void {
     for (const window of windows) {
       window.baseBefore -= Math.max(window.base - units, 0);
       window.base = Math.min(window.base, units);
@@ -122,7 +118,7 @@ export class Publisher {
   }
 
   /** Updates the demand of a key: an average over the horizon, and 0 after two horizons without a request. */
-  #updateDemand(key: CountedKey, kept: number, elapsedUs: number, now: number): void {
+  #updateDemand(key: ActiveKey, kept: number, elapsedUs: number, now: number): void {
     if (key.requested > 0) key.demandAt = now;
     const demand = key.demand * kept + (key.requested * 1_000_000 * (1 - kept)) / elapsedUs;
     key.demand = Math.min(demand, MAX_DEMAND);
@@ -130,10 +126,10 @@ export class Publisher {
     if (now - key.demandAt > IDLE_HORIZONS * this.#context.horizonUs) key.demand = 0;
   }
 
-  #isChanged(key: CountedKey, now: number): boolean {
+  #isChanged(key: ActiveKey, now: number): boolean {
     const { own } = key;
     const { horizonUs, policyOf } = this.#context;
-    if (policyOf(key) === undefined) return false;
+    if (policyOf(key.counted) === undefined) return false;
     if (own === undefined) return key.units !== 0 || key.demand > 0;
     if (own.units !== key.units) return true;
     // A node that denies all requests still publishes its level now and then.
@@ -143,38 +139,36 @@ export class Publisher {
     return key.demand > 0 && key.demand * DEMAND_FACTOR < published;
   }
 
-  #write(key: CountedKey, policy: Policy, now: number): void {
-    const own = this.#own;
-    const version = own.version + 1;
-    const register = this.#prepareRegister(key, policy, version, now);
+  #write(key: ActiveKey, policy: Policy, now: number): void {
+    const register = this.#prepareRegister(key, policy, now);
     key.roundsWaited = 0;
     register.units = key.units;
     register.demand = encodeDemand(key.demand);
     register.resets = key.resets;
-    this.#setLevels(register, policy, now);
-    own.version = version;
-    own.recordWrite(register, version, now);
+    register.updatedAt = now;
+    this.#setLevels(key, register, policy, now);
+    this.#own.recordWrite(register, this.#own.version + 1);
   }
 
   /** Returns the register of a key, or a new one if there is none or it cannot be continued. */
-  #prepareRegister(key: CountedKey, policy: Policy, version: number, now: number): Register {
+  #prepareRegister(key: ActiveKey, policy: Policy, now: number): Register {
     const { own } = key;
     const { length } = policy.limits;
-    if (own?.limits === length && Math.abs(key.units) < MAX_REGISTER_UNITS) {
-      if (now - own.updatedAt > this.#context.retentionUs) {
-        own.namedAt = version;
-        own.base = own.units;
-      }
-      return own;
-    }
-    if (own !== undefined) this.#removeRegister(key, own);
-    key.own = this.#own.addRegister(++this.#ids, key, version, length);
+    const life = lifeOf(policy);
+    const isOpen =
+      own?.limits === length &&
+      own.life === life &&
+      own.version > this.#own.floor &&
+      now <= own.expiresAt(this.#context.retentionUs);
+    if (isOpen && Math.abs(key.units) < MAX_REGISTER_UNITS) return own;
+    if (own !== undefined) this.#leaveRegister(key, own);
+    key.own = this.#context.keys.addOwn(this.#own, key.counted, length);
+    key.own.life = life;
     return key.own;
   }
 
-  /** Removes a register. The next one starts with the units that this one did not publish. */
-  #removeRegister(key: CountedKey, own: Register): void {
-    this.#own.removeRegister(own);
+  /** The next register starts with the units that this one did not publish. */
+  #leaveRegister(key: ActiveKey, own: Register): void {
     if (key.resets > own.resets) {
       // After a reset that is not published yet, `units` already starts at 0.
       key.resets = 1;
@@ -189,10 +183,9 @@ export class Publisher {
   }
 
   /** Sets the levels and windows of a register. */
-  #setLevels(register: Register, policy: Policy, now: number): void {
+  #setLevels(key: ActiveKey, register: Register, policy: Policy, now: number): void {
     const { store, wall } = this.#context;
-    const { key } = register;
-    const state = store.stateOf(policy, key);
+    const state = store.stateOf(policy, key.counted);
     const wallNow = wall();
     const windows: WindowCount[] = [];
     for (let index = 0; index < policy.limits.length; index += 1) {
@@ -205,20 +198,30 @@ export class Publisher {
       if (own === undefined) continue;
       windows.push({
         startedAt: now - (wallNow - own.start),
-        present: key.units - own.base,
+        present:
+          own.base <= 0 && own.base === own.baseBefore
+            ? Number.POSITIVE_INFINITY
+            : key.units - own.base,
         before: own.base - own.baseBefore,
       });
     }
-    register.windows = windows;
+    register.windows = this.#own.shareWindows(windows);
   }
+}
+
+/** A debt, and the count of a sliding window, last for two windows. A calendar window may be longer than usual. */
+function lifeOf({ limits }: Policy): number {
+  let windowUs = 0;
+  for (const limit of limits) windowUs = Math.max(windowUs, limit.windowUs);
+  return 32 - Math.clz32(Math.min((2.25 * windowUs) / 1_000_000, 2 ** 32 - 1));
 }
 
 /**
  * Returns the keys that changed most, roughly: by powers of two. Each round of waiting counts as one more unit, so that
  * every key has its turn.
  */
-function mostChanged(keys: readonly CountedKey[], count: number): CountedKey[] {
-  const bySize: CountedKey[][] = Array.from({ length: 32 }, () => []);
+function mostChanged(keys: readonly ActiveKey[], count: number): ActiveKey[] {
+  const bySize: ActiveKey[][] = Array.from({ length: 32 }, () => []);
   for (const key of keys) {
     const pending = Math.abs(key.units - (key.own?.units ?? 0)) + key.roundsWaited;
     bySize[31 - Math.clz32(Math.min(pending, 0x7fff_ffff) + 1)]!.push(key);

@@ -3,8 +3,7 @@
 
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { MAX_COUNTED } from "../../policy/counted-key.ts";
-import { CANDIDATE } from "../../policy/policy.ts";
-import { ByteReader, MalformedMessage } from "./bytes.ts";
+import { ByteReader, MAX_SENT_UNITS, MalformedMessage } from "./bytes.ts";
 import {
   type Delta,
   type Header,
@@ -14,18 +13,17 @@ import {
   MAX_AGE_MS,
   MAX_READ_VERSION,
   MAX_REGION,
-  MAX_SENT_UNITS,
   MESSAGE_VERSION,
   type Message,
+  type PagePlace,
   type ReceivedNames,
   type ReceivedRegister,
   type ReceivedWindow,
 } from "./message.ts";
+import { MAX_POLICY, readPage } from "./state-page.ts";
 
 /** No cluster has more nodes than this. */
 const MAX_NODES = 10_000;
-/** A name, the mark of a candidate, a slash and a unit. */
-const MAX_POLICY = 64 + CANDIDATE.length + 1 + 64;
 
 /** @throws MalformedMessage if the message is invalid. */
 export function readMessage(bytes: Uint8Array): Message {
@@ -33,20 +31,27 @@ export function readMessage(bytes: Uint8Array): Message {
   const header = readHeader(reader);
   const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
     const instance = readInstance(reader);
-    return { instance, version: readVersion(reader), ageUs: readAge(reader) };
+    const version = readVersion(reader);
+    const floor = Math.max(version - reader.number(), 0);
+    return { instance, version, floor, ageUs: readAge(reader), knownAgeUs: readAge(reader) };
   });
   const deltas: Delta[] = [];
-  const policies: string[] = [];
   let next = reader.byte();
-  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader, policies));
+  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader));
   if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
+  const page = reader.left > 0 ? readPage(reader) : undefined;
   if (reader.left > 0) throw new MalformedMessage("data after the end marker");
-  return { header, digest, deltas, isTruncated: next === 2 };
+  return { header, digest, deltas, isTruncated: next === 2, page };
 }
 
 /** Returns the layout version of a message; undefined if the bytes do not begin like one. */
 export function versionOf(bytes: Uint8Array): number | undefined {
   return bytes.length > 4 && bytes[0] === MAGIC[0] && bytes[1] === MAGIC[1] ? bytes[2] : undefined;
+}
+
+/** Returns the timestamp of a message. */
+export function timestampOf(bytes: Uint8Array): number {
+  return readHeader(new ByteReader(bytes)).timestamp;
 }
 
 function readHeader(reader: ByteReader): Header {
@@ -60,6 +65,7 @@ function readHeader(reader: ByteReader): Header {
     kind,
     hasJoined: (flags & 1) !== 0,
     declinesPush: (flags & 2) !== 0,
+    hasAllCounts: (flags & 4) !== 0,
     instance: readInstance(reader),
     address: reader.text(MAX_ADDRESS),
     region: reader.text(MAX_REGION),
@@ -67,34 +73,54 @@ function readHeader(reader: ByteReader): Header {
     askedAddress: reader.text(MAX_ADDRESS),
     timestamp: reader.number(),
     echo: reader.number(),
+    wanted: readWanted(reader),
   };
 }
 
-function readDelta(reader: ByteReader, policies: string[]): Delta {
+function readWanted(reader: ByteReader): PagePlace | undefined {
+  const from = reader.number() - 1;
+  return from < 0 ? undefined : { from, listing: reader.number() };
+}
+
+function readDelta(reader: ByteReader): Delta {
   const instance = readInstance(reader);
   const hasLeft = reader.byte() === 1;
   const address = reader.text(MAX_ADDRESS);
   const region = reader.text(MAX_REGION);
   const from = readVersion(reader);
+  const loggedAfter = readVersion(reader);
   const registers: ReceivedRegister[] = [];
   let version = from;
   for (let step = reader.number(); step > 0; step = reader.number()) {
     version += step;
     if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
-    registers.push(readRegister(reader, version, policies));
+    const id = (registers.at(-1)?.id ?? from) + reader.signed();
+    registers.push(readRegister(reader, version, id));
   }
   const to = readVersion(reader);
   if (to < version) throw new MalformedMessage("the last version is too small");
   const isComplete = reader.byte() === 1;
   const ageUs = readAge(reader);
-  return { instance, hasLeft, address, region, from, registers, to, isComplete, ageUs };
+  return {
+    instance,
+    hasLeft,
+    address,
+    region,
+    from,
+    loggedAfter,
+    registers,
+    to,
+    isComplete,
+    ageUs,
+  };
 }
 
 const NO_WINDOWS: readonly ReceivedWindow[] = [];
 
-function readRegister(reader: ByteReader, version: number, policies: string[]): ReceivedRegister {
-  const head = reader.number();
-  const names = head % 2 === 1 ? readNames(reader, policies) : undefined;
+function readRegister(reader: ByteReader, version: number, id: number): ReceivedRegister {
+  const head = reader.byte();
+  const names = id === version ? readNames(reader, version) : undefined;
+  const ageUs = head % 2 === 1 ? readAge(reader) : 0;
   const units = readUnits(reader);
   const demand = reader.byte();
   const levels = new Array<number>((Math.floor(head / 4) % 8) + 1);
@@ -102,27 +128,22 @@ function readRegister(reader: ByteReader, version: number, policies: string[]): 
   const isLong = head % 4 >= 2;
   const resets = isLong ? reader.number() : 0;
   const windows = isLong ? readWindows(reader) : NO_WINDOWS;
-  return { version, id: Math.floor(head / 32), names, units, demand, levels, resets, windows };
+  return { version, id, names, ageUs, units, demand, levels, resets, windows };
 }
 
 function readWindows(reader: ByteReader): ReceivedWindow[] {
-  return Array.from({ length: reader.count(MAX_LIMITS, 3) }, () => {
-    return { ageUs: readAge(reader), present: reader.number(), before: reader.number() };
+  return Array.from({ length: reader.count(MAX_LIMITS, 2) }, () => {
+    const ageUs = readAge(reader);
+    const present = reader.number() - 1;
+    if (present < 0) return { ageUs, present: Number.POSITIVE_INFINITY, before: 0 };
+    return { ageUs, present, before: reader.number() };
   });
 }
 
-function readNames(reader: ByteReader, policies: string[]): ReceivedNames {
-  const policy = readPolicy(reader, policies);
+function readNames(reader: ByteReader, first: number): ReceivedNames {
+  const policy = reader.repeatedText(MAX_POLICY);
   const key = reader.text(MAX_COUNTED);
-  return { policy, key, base: readUnits(reader), ageUs: readAge(reader) };
-}
-
-function readPolicy(reader: ByteReader, policies: string[]): string {
-  const number = reader.number();
-  if (number === 0) policies.push(reader.text(MAX_POLICY));
-  const name = number === 0 ? policies.at(-1) : policies[number - 1];
-  if (name === undefined) throw new MalformedMessage("unknown policy number");
-  return name;
+  return { policy, key, version: first + readVersion(reader), life: reader.byte() };
 }
 
 function readUnits(reader: ByteReader): number {

@@ -1,46 +1,50 @@
-// The data that nodes replicate. A register has the count of one node for one key. Only that node writes it, each time
-// with a higher version.
+// The data that nodes replicate. A register has the recent units of one node for one key. Only that node writes it,
+// each time with a higher version. Once all nodes have counted an idle register, it is closed and removed: its units
+// then stand only in the stores. See folding.ts.
 //
 // Source: R. van Renesse, D. Dumitriu, V. Gough, C. Thomas, "Efficient Reconciliation and Flow Control for Anti-Entropy
 // Protocols" (LADIS 2008), "scuttlebutt".
 
 import type { Policy } from "../../policy/policy.ts";
+import type { ActiveKey } from "./active-key.ts";
 
 /** The count of one node for one key. */
 export class Register {
   readonly node: NodeState;
-  /** Unique among the registers of its node, and never used again. */
+  /** The version of its first write. Messages have the names of policy and key only at this version. */
   readonly id: number;
   readonly key: CountedKey;
   version = 0;
-  /** The version sent with the names of policy and key: the register is new, or peers may have dropped it. */
-  namedAt: number;
-  /** Total that an up-to-date peer has already counted. */
-  base = 0;
   /** Units admitted since the register was created, less refunds. */
   units = 0;
   /** Demand in units per second, encoded by demand.ts. */
   demand = 0;
   /** How often that node has reset the key. */
   resets = 0;
+  /** Its units matter for at most 2 to the power of this many seconds after its last write. It is then closed. */
+  life = 0;
   /** Number of limits of the policy on that node. */
   readonly limits: number;
   /** Levels of the first four limits, one byte each. `#moreLevels` has the other four. */
   #levels = 0;
   #moreLevels = 0;
   /** One entry for each limit that counts in windows. */
-  windows: readonly WindowCount[] = [];
+  windows: readonly WindowCount[] = NO_WINDOWS;
   /** When it was last written or received, by this node's steady clock, in microseconds. */
   updatedAt = 0;
-  /** The version of its last entry in the log of its node. Below `version` only after a rewind. */
+  /** The version of its last entry in the log of its node. Below `version` until that entry arrives; 0 once removed. */
   loggedAt = 0;
 
-  constructor(node: NodeState, id: number, key: CountedKey, namedAt: number, limits: number) {
+  constructor(node: NodeState, id: number, key: CountedKey, limits: number) {
     this.node = node;
     this.id = id;
     this.key = key;
-    this.namedAt = namedAt;
     this.limits = limits;
+  }
+
+  /** The time after which its writer does not continue it, if it is at least `leastUs` after the last write. */
+  expiresAt(leastUs: number): number {
+    return this.updatedAt + Math.max(1_000_000 * 2 ** this.life, leastUs);
   }
 
   /** Returns how much of a limit all nodes together had used, as that node counted it: in percent, 255 at most. */
@@ -60,10 +64,17 @@ export class Register {
 /** Units that one node admitted in the present window of a limit, and in the window before. */
 export interface WindowCount {
   /** Start of the present window by this node's steady clock. Messages contain its age, so clocks need not agree. */
-  startedAt: number;
-  present: number;
-  before: number;
+  readonly startedAt: number;
+  /** Infinity if all units of the register belong to the present window. */
+  readonly present: number;
+  readonly before: number;
 }
+
+const NO_WINDOWS: readonly WindowCount[] = [];
+
+/** Lists of windows that a node keeps for registers to share, and the difference of starts that counts as none. */
+const SHARED_WINDOWS = 8;
+const SAME_START_US = 2_000;
 
 /**
  * One run of a node, from start to stop, with its registers. A version stands for all writes up to it, so one number
@@ -78,22 +89,26 @@ export class NodeState {
   hasLeft = false;
   /** All writes up to this version have arrived. */
   version = 0;
+  /** Registers whose last write is not after this version are closed: they are never written again. */
+  floor = 0;
+  /** Writes up to this version may be missing from the log. At least `floor`. */
+  loggedAfter = 0;
+  /** That node had all counts that any of its peers had published by this time. */
+  knownAsOf = Number.NEGATIVE_INFINITY;
   /** The registers were complete at this time: later writes may be missing. */
   asOf = Number.NEGATIVE_INFINITY;
-  /** When a message last contained counts of this node. */
-  receivedAt = Number.NEGATIVE_INFINITY;
   /** Whether its counts are too old for it to be reachable. Set by `Peers`, like the next two. */
   isAway = true;
   /** Whether its counts are older than usual; always true if it is away. */
   isStale = true;
   /** Whether the node has left, or has restarted as another instance. */
   isObsolete = false;
-  /** When it was last rewound. */
-  rewoundAt = Number.NEGATIVE_INFINITY;
-  /** When `Replica.prune` last removed registers of it. */
-  prunedAt = Number.NEGATIVE_INFINITY;
-  /** By id. */
-  readonly registers = new Map<number, Register>();
+  /** Whether it ended so long ago that it was removed here before. Its registers do not count again. */
+  isForgotten = false;
+  /** Number of registers. */
+  size = 0;
+  #removed = 0;
+  #sharedWindows: (readonly WindowCount[])[] = [];
   /** The log of writes, in the order of their versions. See isCurrent(). */
   #written: Register[] = [];
   #versions: number[] = [];
@@ -102,50 +117,60 @@ export class NodeState {
     this.instance = instance;
   }
 
-  addRegister(id: number, key: CountedKey, version: number, limits: number): Register {
-    const register = new Register(this, id, key, version, limits);
-    this.registers.set(id, register);
-    return register;
+  /** Adds a register. Record its first write next. */
+  addRegister(id: number, key: CountedKey, limits: number): Register {
+    this.size += 1;
+    return new Register(this, id, key, limits);
   }
 
-  removeRegister(register: Register): void {
-    this.registers.delete(register.id);
-    register.loggedAt = 0;
-    register.namedAt = 0;
-    this.#compactLog();
+  findRegister(id: number): Register | undefined {
+    const register = this.#written[this.#indexAfter(id) - 1];
+    return register?.id === id ? register : undefined;
   }
 
-  /** Records a write. Its version must be the highest so far, or since the last rewind. */
-  recordWrite(register: Register, version: number, now: number): void {
-    // After a rewind old versions arrive again. They must not replace a newer one.
+  /** Records an entry of the log. Its version must be the highest so far. */
+  recordWrite(register: Register, version: number): void {
     register.version = Math.max(version, register.version);
-    register.updatedAt = now;
     register.loggedAt = version;
+    this.version = version;
     this.#written.push(register);
     this.#versions.push(version);
-    this.#compactLog();
-  }
-
-  /** Returns to version 0, so that peers send all registers again. Needed if a register arrived without its names. */
-  rewind(now: number): void {
-    this.version = 0;
-    this.rewoundAt = now;
-    this.#written = [];
-    this.#versions = [];
+    if (this.#versions.length > 4 * this.size) this.#compactLog();
   }
 
   /**
-   * Writes all registers again, at versions above the given one. Needed if peers have a higher version of this node
-   * than the node itself.
+   * Passes each register whose last write is between two versions to `removes`, and removes it if that returns true.
+   * @param after the highest version that is left out.
    */
-  raiseVersion(version: number): void {
-    const inOrder = [...this.registers.values()].sort((one, other) => one.version - other.version);
-    this.version = version + 1;
-    for (const register of inOrder) {
-      this.version += 1;
-      register.namedAt = this.version;
-      this.recordWrite(register, this.version, register.updatedAt);
+  removeBetween(after: number, upTo: number, removes: (register: Register) => boolean): void {
+    for (let index = this.#indexAfter(after); this.#versions[index]! <= upTo; index += 1) {
+      const register = this.#written[index]!;
+      if (
+        register.loggedAt !== this.#versions[index] ||
+        register.version > upTo ||
+        !removes(register)
+      )
+        continue;
+      register.loggedAt = 0;
+      this.size -= 1;
+      this.#removed += 1;
     }
+    // The log keeps removed registers in memory.
+    if (this.#removed > this.size / 8) this.#compactLog();
+  }
+
+  /** Returns an equal list that other registers have already, if there is one. That saves 40 % of a register. */
+  shareWindows(windows: readonly WindowCount[]): readonly WindowCount[] {
+    if (windows.length === 0) return NO_WINDOWS;
+    if (windows.some(({ present }) => present !== Number.POSITIVE_INFINITY)) return windows;
+    const isSame = ({ startedAt }: WindowCount, index: number) =>
+      Math.abs(startedAt - windows[index]!.startedAt) < SAME_START_US;
+    const shared = this.#sharedWindows.find(
+      (one) => one.length === windows.length && one.every(isSame),
+    );
+    if (shared !== undefined) return shared;
+    this.#sharedWindows = [windows, ...this.#sharedWindows.slice(0, SHARED_WINDOWS - 1)];
+    return windows;
   }
 
   /**
@@ -154,8 +179,7 @@ export class NodeState {
    */
   visitAfter(version: number, visit: (register: Register, at: number) => boolean): number {
     let last = version;
-    const first = this.#versions.findLastIndex((at) => at <= version) + 1;
-    for (let index = first; index < this.#versions.length; index += 1) {
+    for (let index = this.#indexAfter(version); index < this.#versions.length; index += 1) {
       const register = this.#written[index]!;
       const at = this.#versions[index]!;
       if (!isCurrent(register, at)) continue;
@@ -165,9 +189,19 @@ export class NodeState {
     return this.version;
   }
 
-  /** Removes the outdated entries of the log once they are more than half of it. */
+  /** Returns the index of the first entry after a version. */
+  #indexAfter(version: number): number {
+    let low = 0;
+    for (let high = this.#versions.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.#versions[middle]! <= version) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Removes the outdated entries of the log. */
   #compactLog(): void {
-    if (this.#versions.length <= 4 * this.registers.size) return;
     let length = 0;
     for (let index = 0; index < this.#versions.length; index += 1) {
       if (!isCurrent(this.#written[index]!, this.#versions[index]!)) continue;
@@ -175,23 +209,23 @@ export class NodeState {
       this.#versions[length] = this.#versions[index]!;
       length += 1;
     }
+    this.#removed = 0;
     this.#written.length = length;
     this.#versions.length = length;
   }
 }
 
 /**
- * Whether a write must still be sent: the last one of its register, or the last one with names. A message may end
- * between the two, and must not lose the names.
+ * Whether a write must still be sent: the last one of its register, or the first. A message may end between the two,
+ * and must not lose the names.
  */
-function isCurrent({ loggedAt, namedAt }: Register, version: number): boolean {
-  return version === loggedAt || version === namedAt;
+function isCurrent({ loggedAt, id }: Register, version: number): boolean {
+  return loggedAt !== 0 && (version === loggedAt || version === id);
 }
 
-/**
- * A key of one policy: the units that this node admitted, the registers of the other nodes, and the units that this
- * node may spend. Times are in microseconds of the steady clock unless stated otherwise.
- */
+const NO_REGISTERS: readonly Register[] = [];
+
+/** A key of one policy that has registers, or gets requests on this node. Other keys stand only in the store. */
 export class CountedKey {
   readonly policyName: string;
   readonly name: string;
@@ -201,69 +235,14 @@ export class CountedKey {
   policy: Policy | undefined;
   /** Generation of the policies when `policy` was looked up; -1 if it must be looked up each time. */
   generation = -1;
-  /** Counts of the other nodes. */
-  readonly registers: Register[] = [];
+  /** Counts of the other nodes, and earlier registers of this one. */
+  registers = NO_REGISTERS;
   /** Counts of this node, as last published; undefined before that. */
   own: Register | undefined;
-  /** Units that this node admitted since its register was created, less refunds. */
-  units = 0;
-  /** One entry for each limit that counts in windows. */
-  windows: OwnWindow[] = [];
-  resets = 0;
-  /** Units requested since `demand` was updated. */
-  requested = 0;
-  /** Rounds in which the key had changed but was not published, for lack of room. */
-  roundsWaited = 0;
-  /** Average demand on this node in units per second. */
-  demand = 0;
-  /** The last update of `demand` that found new requests. */
-  demandAt = 0;
-  /** Since when the key is in use; Infinity if it is idle. The publisher looks at the keys in use in each round. */
-  activeSince = Number.POSITIVE_INFINITY;
-  /** Units that this node may still spend in `round`. */
-  allowance = 0;
-  round = -1;
-  /** When the allowance expires because a window ends, by the store's clock. */
-  validUntil = 0;
-  /** The allowance before spending: `granted - allowance` units are spent. */
-  granted = 0;
-  /** This node's share of the refill, in units per microsecond. */
-  unitsPerUs = 0;
-  /** The allowance includes the refill up to this time. */
-  refilledAt = 0;
-  /** Units spent here lately. They serve to estimate the spending that near nodes have not reported yet. */
-  recentUnits = 0;
-  /** The counts of all near nodes were complete up to this time when `recentUnits` was updated. */
-  recentAsOf = Number.NEGATIVE_INFINITY;
-  /** The same for nodes whose counts arrive late: stale ones and those of other regions. */
-  recentUnitsLate = 0;
-  recentLateAsOf = Number.NEGATIVE_INFINITY;
-  /** Units of other nodes beyond the largest debt, since one last fitted. They count again if the limits change. */
-  forgiven = 0;
-  /** Since when the key is in debt; Infinity if it is not. */
-  inDebtSince = Number.POSITIVE_INFINITY;
-  /** Part of the demand that is reserved for unreachable nodes, with `partition: share`. */
-  unreachableShare = 0;
-  /** `freshChangedAt` of the cluster when `unreachableShare` was set; 0 if all nodes are reachable. */
-  unreachableSince = 0;
-  /** Units charged because unreachable nodes have presumably spent them. */
-  presumed = 0;
-  /** Fraction of a unit that is still to be charged. */
-  presumedFraction = 0;
-  /** Units divided with the unreachable nodes so far. */
-  divided = 0;
-  /** Units that the key would have left if none came back. Any surplus is divided with the unreachable nodes. */
-  expectedRemaining = 0;
+  active: ActiveKey | undefined;
 
   constructor(policyName: string, name: string) {
     this.policyName = policyName;
     this.name = name;
   }
-}
-
-/** A window of a limit, with the key's `units` at its start and at the start of the window before. */
-export interface OwnWindow {
-  start: number;
-  base: number;
-  baseBefore: number;
 }

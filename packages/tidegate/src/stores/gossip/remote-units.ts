@@ -9,9 +9,12 @@ import {
   consumed,
   give,
   raise,
+  take,
   windowEnd,
 } from "../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../algorithms/state.ts";
+import { MAX_SENT_UNITS } from "./bytes.ts";
+import type { WindowCount } from "./register.ts";
 
 /** The units of a key that a node may spend a share of. */
 export interface Availability {
@@ -83,6 +86,54 @@ export function createRemoteUnits(limits: number): RemoteUnits {
   return { present: new Float64Array(limits), before: new Float64Array(limits) };
 }
 
+/** One moment by the store's clock and by the steady clock, in microseconds. */
+export interface Moment {
+  readonly now: number;
+  readonly steadyNow: number;
+}
+
+/** Assigns the units by which a register has grown to the windows in which they were admitted. */
+export function assignToWindows(
+  limits: readonly CompiledLimit[],
+  windows: readonly WindowCount[],
+  units: number,
+  moment: Moment,
+  { present, before }: RemoteUnits,
+): void {
+  let window = 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    present[index] = units;
+    before[index] = 0;
+    const limit = limits[index]!;
+    if (!isWindow(limit)) continue;
+    const remote = windows[window++];
+    if (remote === undefined) continue;
+    const distance = windowDistance(limit, remote, moment);
+    // A refund belongs to the present window.
+    const inPresent = units < 0 ? units : Math.min(units, remote.present);
+    if (distance === 0) {
+      present[index] = inPresent;
+      before[index] = Math.min(Math.max(units - inPresent, 0), remote.before);
+    } else if (distance < 0) {
+      present[index] = 0;
+      before[index] = distance === -1 ? inPresent : 0;
+    }
+  }
+}
+
+/**
+ * Returns the distance from the present window here to another node's window: 0 for the same, -1 for the one before.
+ * Rounded, since the nodes' clocks differ.
+ */
+export function windowDistance(
+  limit: CompiledLimit,
+  remote: WindowCount,
+  { now, steadyNow }: Moment,
+): number {
+  const startedAt = now - (steadyNow - remote.startedAt);
+  return Math.round((startedAt - windowStart(limit, now)) / limit.windowUs);
+}
+
 /**
  * Counts units that other nodes admitted.
  * @returns how many of them exceed the debt that can be repaid, which ends at the limit.
@@ -104,7 +155,9 @@ export function addRemoteUnits(
       const most = isRepaid(limit) ? 2 * limit.limit : limit.limit;
       const beyond = consumed(limit, state) + present - most;
       forgiven = Math.max(forgiven, Math.min(beyond, present));
-      charge(limit, state, present);
+      // They count in full, though: the limit may be raised, or be higher on the other nodes.
+      if (isRepaid(limit)) charge(limit, state, present);
+      else take(limit, state, Math.min(present, MAX_SENT_UNITS - consumed(limit, state)));
     }
     const before = units.before[index]!;
     if (before > 0 && limit.algorithm === "sliding-window") {
@@ -117,7 +170,7 @@ export function addRemoteUnits(
   return forgiven;
 }
 
-function isRepaid({ algorithm }: CompiledLimit): boolean {
+export function isRepaid({ algorithm }: CompiledLimit): boolean {
   return algorithm === "token-bucket" || algorithm === "sliding-window";
 }
 
@@ -131,7 +184,7 @@ export interface SeenUsage {
   readonly most: number;
 }
 
-/** Raises the units in use to at least those of another node, less the refill since. */
+/** Raises the units in use of buckets and sliding windows to at least those of another node, less the refill since. */
 export function raiseUsage(
   limits: readonly CompiledLimit[],
   key: State,
@@ -140,6 +193,7 @@ export function raiseUsage(
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
     const state = stateOfLimit(limits, key, index);
+    if (!isRepaid(limit)) continue;
     advance(limit, state);
     const back = limit.algorithm === "token-bucket" ? (ageUs * limit.units) / limit.periodUs : 0;
     const present = consumed(limit, state);

@@ -2,21 +2,25 @@
 // registers that a peer lacks. Each register has a single writer, so a merge keeps the later version.
 
 import type { CountedKeys } from "./counted-keys.ts";
-import type { Delta, Header, MessageWriter, ReceivedRegister } from "./message.ts";
+import {
+  type Delta,
+  MAX_AGE_MS,
+  MAX_VERSION,
+  type Message,
+  type MessageWriter,
+  type ReceivedRegister,
+} from "./message.ts";
 import { readMessage } from "./read-message.ts";
 import { NodeState, type Register } from "./register.ts";
 
 /** Largest number of nodes, with earlier runs of them. */
 const MAX_NODES = 2_048;
 
-/** Least time between two rewinds of a node, in microseconds. */
-const REWIND_AFTER_US = 10_000_000;
-
 /** State of a register before an update. */
 export interface PreviousCount {
   readonly units: number;
   readonly resets: number;
-  /** Whether the register is new here, and its node is not complete here yet: its total may include old units. */
+  /** Whether the register is new here, and this node is about to copy the state of its key. */
   readonly isInitial: boolean;
 }
 
@@ -24,8 +28,7 @@ export interface PreviousCount {
 export type OnUpdate = (register: Register, previous: PreviousCount) => void;
 
 /** The parts of a message that its answer depends on. */
-export interface ReceivedMessage {
-  readonly header: Header;
+export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "page"> {
   /** Whether it answers a message of this node. Counts in other messages are ignored: they may be recorded ones. */
   readonly isAnswer: boolean;
   /** The sender's version of each instance. */
@@ -34,18 +37,23 @@ export interface ReceivedMessage {
   readonly isComplete: boolean;
 }
 
-const NO_WINDOWS: Register["windows"] = [];
-
 /** The registers of all nodes. */
 export class Replica {
   readonly own: NodeState;
-  /** When a message last brought a register that was new here. */
+  /** Whether this node has started without counts, and has not joined yet. */
+  isEmpty = false;
+  /** Whether the store lacks writes up to the versions here, since they were folded. A copy of a peer's store ends it. */
+  lacksCounts = false;
+  /** How often writes were found missing. */
+  gaps = 0;
+  /** When a message last had no room for all counts, and when such a message last brought new ones. */
+  behindAt = Number.NEGATIVE_INFINITY;
   grownAt = Number.NEGATIVE_INFINITY;
+  /** Nodes that ended before this time may have been removed here. The store includes their counts. */
+  forgottenAsOf = Number.NEGATIVE_INFINITY;
   readonly #nodes = new Map<string, NodeState>();
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
-  /** Nodes whose registers were complete here since their last rewind. */
-  readonly #caughtUp = new WeakSet<NodeState>();
   /** Index of the first node in the next message. It moves on, so that each node finds room in some message. */
   #turn = 0;
 
@@ -65,19 +73,15 @@ export class Replica {
     return this.#nodes.get(instance);
   }
 
-  /** Removes a node and its registers. */
-  remove(node: NodeState): void {
-    for (const register of node.registers.values()) removeRegister(register);
-    this.#nodes.delete(node.instance);
+  /** The nodes of a digest. */
+  listed(): NodeState[] {
+    return [...this.#nodes.values()].filter(({ version }) => version > 0);
   }
 
-  /** Removes the registers of an obsolete node for keys that another node counts as well. */
-  prune(node: NodeState): void {
-    for (const register of node.registers.values()) {
-      const { own, registers } = register.key;
-      const isCounted = own !== undefined || registers.some((other) => !other.node.isObsolete);
-      if (isCounted) removeRegister(register);
-    }
+  /** Removes a node and its registers. */
+  remove(node: NodeState): void {
+    this.#keys.fold(node, Number.POSITIVE_INFINITY);
+    this.#nodes.delete(node.instance);
   }
 
   /**
@@ -86,19 +90,37 @@ export class Replica {
    * @throws MalformedMessage if it is invalid, and merges nothing.
    */
   receive(bytes: Uint8Array, now: number, timeOf: (timestamp: number) => number): ReceivedMessage {
-    const { header, digest, deltas, isTruncated } = readMessage(bytes);
+    const { header, digest, deltas, isTruncated, page } = readMessage(bytes);
     const writtenAt = timeOf(header.echo);
     const isAnswer = writtenAt !== Number.NEGATIVE_INFINITY;
-    for (const delta of isAnswer ? deltas : []) this.#mergeDelta(delta, now, writtenAt);
+    const isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
+    for (const delta of isAnswer ? deltas : []) {
+      const isNews = this.#mergeDelta(delta, now, writtenAt, header.hasJoined);
+      if (isNews && !isComplete) this.grownAt = now;
+    }
+    if (isAnswer && !isComplete) this.behindAt = now;
     // A copy that is as complete as the sender's is also as recent.
-    for (const { instance, version, ageUs } of digest) {
+    for (const { instance, version, floor, ageUs, knownAgeUs } of digest) {
       const node = this.#nodes.get(instance);
+      if (node === this.own) this.#correctOwn(version, floor);
       if (node === undefined || node === this.own || node.version < version) continue;
       node.asOf = Math.max(node.asOf, writtenAt - ageUs);
+      node.knownAsOf = Math.max(node.knownAsOf, writtenAt - knownAgeUs);
+      this.#keys.fold(node, floor);
     }
     const versions = new Map(digest.map(({ instance, version }) => [instance, version]));
-    const isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
-    return { header, isAnswer, versions, isComplete };
+    return { header, digest, page, isAnswer, versions, isComplete };
+  }
+
+  /**
+   * Closes all registers of this node if a peer is ahead of it: the peer has closed them, the process was restored to
+   * an earlier state, or the message is forged. The peers then copy the store of this node.
+   */
+  #correctOwn(version: number, floor: number): void {
+    const { own } = this;
+    if ((version <= own.version && floor <= own.floor) || version > MAX_VERSION) return;
+    own.version = Math.max(version, own.version) + 1;
+    this.#keys.fold(own, own.version);
   }
 
   /**
@@ -112,15 +134,17 @@ export class Replica {
     isNeeded: (node: NodeState, register?: Register) => boolean,
   ): boolean {
     const nodes = [...this.#nodes.values()].filter((node) => {
-      return node.version > (versions.get(node.instance) ?? 0) && isNeeded(node);
+      return (
+        node.version > (versions.get(node.instance) ?? 0) && !node.isForgotten && isNeeded(node)
+      );
     });
     let isComplete = true;
     let written = 0;
     for (; written < nodes.length && !writer.isFull; written += 1) {
       const node = nodes[(this.#turn + written) % nodes.length]!;
       const from = versions.get(node.instance) ?? 0;
-      const isWhole = writer.delta(node, from, (register) => isNeeded(node, register));
-      isComplete &&= isWhole;
+      const to = writer.delta(node, from, (register) => isNeeded(node, register));
+      isComplete &&= to === node.version;
     }
     writer.end(written < nodes.length);
     isComplete &&= written === nodes.length;
@@ -128,74 +152,88 @@ export class Replica {
     return isComplete;
   }
 
-  /** @param writtenAt when this node wrote the message that the delta answers. */
-  #mergeDelta(delta: Delta, now: number, writtenAt: number): void {
-    const node = this.#nodeOf(delta);
-    if (node === undefined) return;
-    node.receivedAt = now;
-    const versionBefore = node.version;
+  /**
+   * Returns whether the delta had new writes.
+   * @param writtenAt when this node wrote the message that the delta answers.
+   */
+  #mergeDelta(delta: Delta, now: number, writtenAt: number, hasJoined: boolean): boolean {
+    const asOf = delta.ageUs < 1_000 * MAX_AGE_MS ? writtenAt - delta.ageUs : Number.NaN;
+    const node = this.#nodeOf(delta, asOf);
+    if (node === undefined) return false;
+    const before = node.version;
+    if (node.isForgotten) {
+      node.version = Math.max(before, delta.to);
+      this.#keys.fold(node, node.version);
+      node.isForgotten = !(asOf > this.forgottenAsOf);
+      if (!node.isForgotten) this.#recordGap();
+    }
+    // The totals of a running cluster do not show how much has been refilled.
+    const isOld = this.isEmpty && hasJoined && before === 0 && delta.registers.length > 0;
+    if (isOld || delta.loggedAfter > node.version) this.#recordGap();
+    if (delta.to > before)
+      node.loggedAfter = Math.max(node.loggedAfter, Math.min(delta.loggedAfter, MAX_VERSION));
     for (const received of delta.registers) {
       if (received.version <= node.version) continue;
-      const existing = node.registers.get(received.id);
-      if (existing !== undefined || received.names !== undefined) {
-        this.#merge(node, received, existing, now);
-      } else if (now - node.rewoundAt >= REWIND_AFTER_US && !this.#keys.isFull) {
-        // The sender assumes that the names are here, but they were dropped. Request all registers again, unless a
-        // recent attempt did not help or there is no room for the key.
-        node.rewind(now);
-        this.#caughtUp.delete(node);
-        return;
-      }
+      // The next round makes room, and the sender repeats the rest.
+      if (received.names !== undefined && this.#keys.fill >= 1) return node.version > before;
+      this.#merge(node, received, now);
     }
     // A node that still writes has not left, even if a forged message contained that.
-    if (delta.to > versionBefore && !delta.hasLeft) node.hasLeft = false;
+    if (delta.to > before && !delta.hasLeft) node.hasLeft = false;
     node.version = Math.max(node.version, delta.to);
-    if (!delta.isComplete) return;
-    this.#caughtUp.add(node);
-    node.asOf = Math.max(node.asOf, writtenAt - delta.ageUs);
+    if (delta.isComplete) node.asOf = Math.max(node.asOf, writtenAt - delta.ageUs);
+    return node.version > before;
+  }
+
+  #recordGap(): void {
+    this.gaps += 1;
+    this.lacksCounts = true;
   }
 
   /** Finds or adds the node of a delta. Undefined if it is this node, or if writes before the delta are missing. */
-  #nodeOf({ instance, address, region, hasLeft, from }: Delta): NodeState | undefined {
+  #nodeOf(
+    { instance, address, region, hasLeft, from }: Delta,
+    asOf: number,
+  ): NodeState | undefined {
     if (instance === this.own.instance) return undefined;
     const known = this.#nodes.get(instance);
     if (hasLeft && known !== undefined) known.hasLeft = true;
     if (from > (known?.version ?? 0)) return undefined;
     if (known !== undefined) return known;
     if (this.#nodes.size >= MAX_NODES) this.remove(this.#leastUseful());
-    const node = Object.assign(new NodeState(instance), { address, region, hasLeft });
+    const isForgotten = asOf <= this.forgottenAsOf;
+    const node = Object.assign(new NodeState(instance), { address, region, hasLeft, isForgotten });
     this.#nodes.set(instance, node);
     return node;
   }
 
-  #merge(node: NodeState, received: ReceivedRegister, existing: Register | undefined, now: number) {
-    const { version, names } = received;
-    const register = existing ?? this.#addRegister(node, received);
+  #merge(node: NodeState, received: ReceivedRegister, now: number): void {
+    const { id, names, version, levels, windows } = received;
+    const keys = this.#keys;
+    const register =
+      names === undefined
+        ? node.findRegister(id)
+        : keys.addRegister(node, id, keys.findOrAdd(names.policy, names.key), levels.length);
+    // This node has closed the register. Its writer will see the floor, and close it too.
     if (register === undefined) return;
-    if (existing === undefined) this.grownAt = now;
-    node.version = version;
+    const { units, resets } = register;
     const isNewer = version > register.version;
-    const previous = {
-      units: existing?.units ?? register.base,
-      resets: register.resets,
-      isInitial: existing === undefined && !this.#caughtUp.has(node),
-    };
-    if (isNewer) copy(received, register, now);
-    node.recordWrite(register, version, Math.max(now - (names?.ageUs ?? 0), register.updatedAt));
-    if (isNewer) this.#onUpdate(register, previous);
-  }
-
-  /** Adds a register that has names; returns undefined if there is no room for its key. */
-  #addRegister(node: NodeState, { id, names, version, levels }: ReceivedRegister) {
-    const key = this.#keys.findOrAdd(names!.policy, names!.key);
-    if (key === undefined) return undefined;
-    const replaced = key.registers.find((register) => register.node === node);
-    if (replaced !== undefined) removeRegister(replaced);
-    const register = node.addRegister(id, key, version, levels.length);
-    register.base = names!.base;
-    register.updatedAt = Number.NEGATIVE_INFINITY;
-    key.registers.push(register);
-    return register;
+    node.recordWrite(register, version);
+    if (!isNewer) return;
+    // A late reset does not show which units of other nodes came before it.
+    if (node.isAway && received.resets > resets) this.#recordGap();
+    register.version = names?.version ?? version;
+    register.life = names?.life ?? register.life;
+    register.updatedAt = now - received.ageUs;
+    register.units = received.units;
+    register.demand = received.demand;
+    register.resets = received.resets;
+    const limits = Math.min(levels.length, register.limits);
+    for (let index = 0; index < limits; index += 1) register.setLevel(index, levels[index]!);
+    register.windows = node.shareWindows(
+      windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before })),
+    );
+    this.#onUpdate(register, { units, resets, isInitial: names !== undefined && this.lacksCounts });
   }
 
   /** Returns the node to remove if there are too many: an obsolete one, or else the one with the oldest counts. */
@@ -206,27 +244,4 @@ export class Replica {
       return node.asOf < least.asOf ? node : least;
     });
   }
-}
-
-function copy(received: ReceivedRegister, to: Register, now: number): void {
-  const { levels, windows, names } = received;
-  to.units = received.units;
-  to.demand = received.demand;
-  to.resets = received.resets;
-  const limits = Math.min(levels.length, to.limits);
-  for (let index = 0; index < limits; index += 1) to.setLevel(index, levels[index]!);
-  to.windows =
-    windows.length === 0
-      ? NO_WINDOWS
-      : windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before }));
-  if (names === undefined) return;
-  to.namedAt = received.version;
-  to.base = names.base;
-}
-
-/** Removes a register from its key and its node. */
-function removeRegister(register: Register): void {
-  const { registers } = register.key;
-  registers.splice(registers.indexOf(register), 1);
-  register.node.removeRegister(register);
 }

@@ -15,10 +15,10 @@
 
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { ActiveKey } from "./active-key.ts";
 import { decodeDemand } from "./demand.ts";
 import { Levelling } from "./levelling.ts";
 import type { ClusterView, GroupView, NodeContext } from "./node-context.ts";
-import type { CountedKey } from "./register.ts";
 import { createAvailability, createRemoteUnits, isWindow } from "./remote-units.ts";
 
 /** A key refills soon if that takes less than this many times the age of the other nodes' counts. */
@@ -48,7 +48,7 @@ export class Shares {
    * @param cost cost of the present request.
    * @param now steady clock, in microseconds.
    */
-  setAllowance(key: CountedKey, policy: Policy, cost: number, now: number): void {
+  setAllowance(key: ActiveKey, policy: Policy, cost: number, now: number): void {
     const { intervalUs, cluster } = this.#context;
     const availability = this.#availability;
     this.#measure(key, policy);
@@ -74,13 +74,13 @@ export class Shares {
     key.validUntil = availability.windowsEndAt;
   }
 
-  #measure(key: CountedKey, policy: Policy): void {
+  #measure(key: ActiveKey, policy: Policy): void {
     const { store, intervalUs } = this.#context;
-    store.measureAvailability(policy, key, intervalUs, this.#availability);
+    store.measureAvailability(policy, key.counted, intervalUs, this.#availability);
   }
 
   /** Returns this node's share of the remaining units, less the spending that other nodes did not report yet. */
-  #allowanceOf(key: CountedKey, policy: Policy, cost: number, now: number): number {
+  #allowanceOf(key: ActiveKey, policy: Policy, cost: number, now: number): number {
     const { remaining, refill } = this.#availability;
     const share = this.#share;
     const lateShare = this.#lateShare;
@@ -99,7 +99,7 @@ export class Shares {
   }
 
   /** Adds `spent` to the recent spending of a key, and lets older spending decay as counts from other nodes arrive. */
-  #updateRecentUnits(key: CountedKey, policy: Policy, spent: number, lagUs: number): void {
+  #updateRecentUnits(key: ActiveKey, policy: Policy, spent: number, lagUs: number): void {
     const { cluster, intervalUs } = this.#context;
     const group = groupOf(policy, cluster);
     const { near } = cluster;
@@ -121,13 +121,13 @@ export class Shares {
    * Divides a key by demand between this node, late nodes and unreachable ones. Call it as soon as nodes become
    * unreachable: with `partition: share` they keep the share that they have at that moment.
    */
-  updateShares(key: CountedKey, policy: Policy): void {
+  updateShares(key: ActiveKey, policy: Policy): void {
     const { cluster, region, horizonUs, intervalUs } = this.#context;
     const keepsShares = policy.partition === "share";
     let near = 0;
     let late = 0;
     let unreachable = 0;
-    for (const { node, demand: code, updatedAt } of key.registers) {
+    for (const { node, demand: code, updatedAt } of key.counted.registers) {
       if (node.isObsolete || (policy.isRegional && node.region !== region)) continue;
       const demand = decodeDemand(code, (node.asOf - updatedAt) / horizonUs);
       if (keepsShares ? node.isStale : node.isAway) unreachable += demand;
@@ -176,7 +176,7 @@ export class Shares {
   }
 
   /** Charges the key as if the unreachable nodes had spent their share of the refill. */
-  #presume(key: CountedKey, policy: Policy, spent: number): void {
+  #presume(key: ActiveKey, policy: Policy, spent: number): void {
     const { remaining } = this.#availability;
     const gained = Math.max(remaining - (key.expectedRemaining - spent), 0);
     key.divided += gained;
@@ -184,7 +184,7 @@ export class Shares {
     const units = Math.floor(key.presumedFraction);
     if (units > 0) {
       this.#presumed.present.fill(units);
-      this.#context.store.addRemoteUnits(policy, key, this.#presumed);
+      this.#context.store.addRemoteUnits(policy, key.counted, this.#presumed);
       this.#measure(key, policy);
       key.presumed += units;
       key.presumedFraction -= units;
@@ -192,15 +192,25 @@ export class Shares {
     key.expectedRemaining = this.#availability.remaining;
   }
 
+  /** Whether an idle key must keep its division for a partition. If all nodes are back, its division ends. */
+  isDivided(key: ActiveKey, policy: Policy): boolean {
+    if (key.presumed === 0 && key.unreachableSince === 0) return false;
+    const { fresh, nodes } = groupOf(policy, this.#context.cluster);
+    if (fresh < nodes) return true;
+    this.#refundPresumed(key, policy);
+    key.unreachableSince = 0;
+    return false;
+  }
+
   /** After a partition, when all counts have arrived: gives back the presumed units that no node spent. */
-  #refundPresumed(key: CountedKey, policy: Policy): void {
+  #refundPresumed(key: ActiveKey, policy: Policy): void {
     if (key.presumed > 0) {
       policy.limits.forEach((limit, index) => {
         // With several limits, the units may have been charged in an earlier window.
         const isOld = isWindow(limit) && policy.limits.length > 1;
         this.#presumed.present[index] = isOld ? 0 : -key.presumed;
       });
-      this.#context.store.addRemoteUnits(policy, key, this.#presumed);
+      this.#context.store.addRemoteUnits(policy, key.counted, this.#presumed);
       this.#measure(key, policy);
     }
     key.presumed = 0;
@@ -211,7 +221,7 @@ export class Shares {
 }
 
 /** Adds this node's share of the refill since the last call to the allowance. */
-export function addRefill(key: CountedKey, now: number): void {
+export function addRefill(key: ActiveKey, now: number): void {
   const units = key.unitsPerUs * (now - key.refilledAt);
   if (!(units > 0)) return;
   key.allowance += units;
@@ -224,7 +234,7 @@ export function addRefill(key: CountedKey, now: number): void {
  * new allowance.
  */
 export function estimateWaitUs(
-  key: CountedKey,
+  key: ActiveKey,
   cost: number,
   now: number,
   { nextRoundAt }: ClusterView,

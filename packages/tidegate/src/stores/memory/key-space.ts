@@ -65,7 +65,8 @@ export class KeySpace {
   readonly #random: Random;
   readonly #sweepSlots: number;
   readonly #listener: RoomListener;
-  readonly #usage: MemoryUsage = { bytes: 0 };
+  /** Gossip adds the bytes that it keeps beside the keys. */
+  readonly usage: MemoryUsage = { bytes: 0 };
   readonly #byName = new Map<string, Tables>();
   /** Start of the hash that chooses a shared count, so that callers cannot choose one. */
   hashStart: number | undefined;
@@ -91,7 +92,7 @@ export class KeySpace {
 
   /** Below 0 if the store has outgrown its bound. */
   get freeBytes(): number {
-    return this.#maxBytes - this.#usage.bytes;
+    return this.#maxBytes - this.usage.bytes;
   }
 
   /** Adapts all states to a change of the date. */
@@ -118,7 +119,7 @@ export class KeySpace {
     }
     let table = tables.get(policy.width);
     if (table === undefined) {
-      table = new KeyTable(policy.limits, this.#usage);
+      table = new KeyTable(policy.limits, this.usage);
       tables.set(policy.width, table);
       this.hasWidths ||= tables.size > 1;
     }
@@ -216,7 +217,7 @@ export class KeySpace {
 
   /** Evicts keys until the store has at most `maxBytes`. Returns false if it found none that may be evicted. */
   #evict(policy: Policy, maxBytes: number, now: number, kept?: KeptSlots): boolean {
-    for (let count = 0; this.#usage.bytes > maxBytes && count < MAX_EVICTIONS; count += 1) {
+    for (let count = 0; this.usage.bytes > maxBytes && count < MAX_EVICTIONS; count += 1) {
       const victim = this.#victim(policy, now, kept);
       if (victim === undefined) return false;
       victim.table.remove(victim.slot);

@@ -118,7 +118,7 @@ export class InMemory implements MemoryStore {
         for (const telemetry of this.#listeners.all)
           telemetry.count?.("memory_evictions", withoutUnit(policy));
       },
-      overflowed: (policy) => this.#overflowed(withoutUnit(policy)),
+      overflowed: (policy) => this.overflowed(withoutUnit(policy)),
     });
     this.commands = new MemoryCommands(this.keys, maxBytes, sweepSlots > 0);
   }
@@ -139,7 +139,8 @@ export class InMemory implements MemoryStore {
     this.commands.followDate(us);
   }
 
-  #overflowed(policy: string): void {
+  /** Reports that a new key of a policy found no room. */
+  overflowed(policy: string): void {
     const { all } = this.#listeners;
     for (const telemetry of all) telemetry.count?.("memory_overflow", policy);
     if (this.#hasWarned || all.some(({ count }) => count !== undefined)) return;

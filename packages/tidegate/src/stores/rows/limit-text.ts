@@ -4,6 +4,7 @@
 import { DEFINITIONS } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { bucketOf } from "../../algorithms/token-bucket/arithmetic.ts";
+import type { Policy } from "../../policy/policy.ts";
 
 export function writeLimits(limits: readonly CompiledLimit[]): string {
   return limits.map((limit) => wordsOf(limit).join(" ").trimEnd()).join(";");
@@ -12,6 +13,13 @@ export function writeLimits(limits: readonly CompiledLimit[]): string {
 /** The limits have no `unit`: it is part of the name of their counts. */
 export function readLimits(text: string): CompiledLimit[] {
   return text.split(";").map((one) => Object.freeze(limitOf(one.split(" "))));
+}
+
+/** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
+export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Policy {
+  const width = limits.reduce((sum, limit) => sum + limit.width, 0);
+  const fairShare = limits.find((limit) => limit.algorithm === "fair-share");
+  return { name, limits, width, fairShare } as Policy;
 }
 
 /** Returns the rule, and the properties that it leaves out. */

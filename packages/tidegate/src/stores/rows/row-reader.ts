@@ -12,7 +12,7 @@ import type { InMemory } from "../memory/memory-store.ts";
 import { Recorded } from "../memory/recorded-answers.ts";
 import type { Records, Remembered } from "../memory/records.ts";
 import { readPart } from "../part-answer.ts";
-import { readLimits } from "./limit-text.ts";
+import { readLimits, storedPolicy } from "./limit-text.ts";
 import {
   type HistoryRow,
   type KeyRow,
@@ -183,13 +183,6 @@ export class RowReader {
     const record = new Recorded(splitRecordName(name)[1], { asked, parts, ttlUs }, answers, at);
     records.set(Object.assign(record, { status, expiresAt }), 0);
   }
-}
-
-/** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
-function storedPolicy(name: string, limits: Limits): Policy {
-  const width = limits.reduce((sum, limit) => sum + limit.width, 0);
-  const fairShare = limits.find((limit) => limit.algorithm === "fair-share");
-  return { name, limits, width, fairShare } as Policy;
 }
 
 function remove<Value extends Remembered<Value>>(records: Records<Value>, name: string): void {

@@ -5,6 +5,7 @@ import type { Decision } from "../../decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Priority } from "../../policy/request.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
+import type { SavedLines } from "../../ports/gossip-context.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -18,6 +19,8 @@ import { ChangedSlots } from "./changed-slots.ts";
 import { RowReader } from "./row-reader.ts";
 import { type RecordPlace, RowWriter, recordsOf } from "./row-writer.ts";
 
+export type { SavedLines };
+
 /** The changed keys of one policy name, besides those in ChangedSlots. */
 interface ChangedKeys {
   readonly policy: Policy;
@@ -29,7 +32,7 @@ interface ChangedKeys {
 /** If more changes wait, as for a full disk, they are forgotten, and only a snapshot can save them. */
 const MAX_CHANGES = 500_000;
 
-export class SavedStore implements MemoryStore {
+export class SavedStore implements MemoryStore, SavedLines {
   readonly #memory: InMemory;
   readonly #rows: RowWriter;
   readonly #clock: SteadyClock;
@@ -55,7 +58,6 @@ export class SavedStore implements MemoryStore {
     return this.#memory.size;
   }
 
-  /** Whether the store has changes that changes() will not return. */
   get needsSnapshot(): boolean {
     this.#memory.now();
     return this.#hasForgotten || this.#steppedUs !== this.#clock.steppedUs;

@@ -12,6 +12,7 @@ import { type GossipOptions, validateGossip } from "../../../src/stores/gossip/g
 import { GossipingStore } from "../../../src/stores/gossip/gossiping-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
+import { nodeStateOf } from "./messages.ts";
 
 const transport = (members: readonly string[] = []) => ({
   address: "a:1",
@@ -21,7 +22,7 @@ const transport = (members: readonly string[] = []) => ({
   close() {},
 });
 
-/** Creates a node with room for three keys, in a cluster of five. */
+/** Creates a node with room for three active keys, in a cluster of five. */
 function createNode() {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -36,7 +37,7 @@ function createNode() {
     random,
     instance: "00000000000000aa",
     region: "",
-    maxKeys: 3,
+    maxBytes: 2_700,
     telemetry: {
       gossipWatched: (given) => {
         status = given;
@@ -46,11 +47,13 @@ function createNode() {
     generation: () => 1,
     hasOverrides: () => false,
   });
-  return { store, policy, timer, status: () => status() };
+  const overflows: string[] = [];
+  store.attach({ count: (name) => void overflows.push(name) });
+  return { store, policy, overflows, timer, status: () => status() };
 }
 
 test("keys beyond the maximum are decided by this node's share, in every call", async () => {
-  const { store, policy, timer, status } = createNode();
+  const { store, policy, timer, status, overflows } = createNode();
   await timer.advanceMs(3_000);
   assert.equal(status().joined, true);
   const allowed = (key: string, cost = 1) => {
@@ -60,7 +63,7 @@ test("keys beyond the maximum are decided by this node's share, in every call", 
   for (const key of ["a", "b", "c"]) assert.equal(allowed(key), true);
   const admitted = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
   assert.equal(admitted.length, 10, "a fifth of 50");
-  assert.equal(status().keys, 3);
+  assert.deepEqual([status().keys, overflows.length], [4, 60]);
   const parts = [{ policy, key: "e", cost: 11 }];
   const whole = await store.run({ kind: "take", parts });
   assert.equal(whole.decision.allowed, false);
@@ -73,22 +76,20 @@ test("keys beyond the maximum are decided by this node's share, in every call", 
   await store.detach(undefined);
 });
 
-test("keys are found by policy and name, counted, bounded, and dropped with their policy", () => {
-  const keys = new CountedKeys(3);
-  const one = keys.findOrAdd("api", "k")!;
+test("keys are found by policy and name, and take memory until they have no register and are idle", () => {
+  const usage = { bytes: 0 };
+  const keys = new CountedKeys(10_000, usage);
+  const one = keys.findOrAdd("api", "k");
   assert.equal(keys.findOrAdd("api", "k"), one);
   assert.equal(keys.find("login", "k"), undefined);
-  const other = keys.findOrAdd("login", "k")!;
-  assert.notEqual(other, one);
-  keys.findOrAdd("api", "l");
-  assert.deepEqual([keys.size, keys.isFull, keys.findOrAdd("api", "m")], [3, true, undefined]);
-  assert.equal(keys.findOrAdd("api", "k"), one, "an existing key is still found");
-  assert.equal([...keys.sweep(2)].length, 2);
-  keys.remove(other);
-  keys.remove(other);
-  assert.deepEqual([keys.size, keys.find("login", "k")], [2, undefined]);
-  assert.notEqual(keys.findOrAdd("login", "k"), other);
-  assert.equal([...keys.all()].length, 3);
+  const node = nodeStateOf("00000000000000bb");
+  node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
+  for (const key of [one, keys.findOrAdd("login", "k")]) keys.activate(key);
+  assert.deepEqual([keys.size, keys.fill], [2, usage.bytes / 10_000]);
+  keys.filterActive(() => false);
+  assert.deepEqual([keys.size, keys.find("api", "k")], [1, one]);
+  keys.fold(node, 2);
+  assert.deepEqual([keys.size, usage.bytes], [0, 0]);
 });
 
 test("invalid options are rejected by name", () => {

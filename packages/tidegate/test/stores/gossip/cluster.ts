@@ -9,8 +9,9 @@ import {
   type PeerChange,
 } from "../../../src/index.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
+import type { SavedLines } from "../../../src/ports/gossip-context.ts";
 import type { Random } from "../../../src/ports/random.ts";
-import { gossip } from "../../../src/stores/gossip/index.ts";
+import { type Gossip, type GossipOptions, gossip } from "../../../src/stores/gossip/index.ts";
 
 /** State of the network. */
 export interface Weather {
@@ -33,6 +34,9 @@ export interface ClusterNode {
   isDown: boolean;
   /** A sleeping node does nothing: its timers wait, and messages to it are lost. */
   isAsleep: boolean;
+  warnings: string[];
+  /** Brings the file of the node up to date, as a service does twice a second, and returns its lines. */
+  save(): string[];
 }
 
 /** Options of a cluster. */
@@ -46,12 +50,26 @@ export interface ClusterOptions {
   readonly secret?: (node: number) => string;
   readonly skewUs?: (node: number) => number;
   readonly maxMessageBytes?: number;
+  readonly maxBytes?: number;
   readonly startUs?: number;
   /** Whether the clocks measure durations independently of the wall clock; default true. */
   readonly hasSteadyClock?: boolean;
 }
 
 const START_US = 1_767_225_600_000_000;
+
+function withFile(node: ClusterNode, lines: readonly string[], options: GossipOptions): Gossip {
+  let file: string[] | undefined;
+  const save = (source: SavedLines) => {
+    node.save = () => {
+      if (file === undefined || source.needsSnapshot) file = [...source.snapshot()];
+      file.push(...source.changes());
+      return [...file];
+    };
+    return [...lines];
+  };
+  return { open: (context) => gossip(options).open({ ...context, save }) };
+}
 
 /** Nodes, the network between them, and the time that passes. */
 export class Cluster {
@@ -68,6 +86,8 @@ export class Cluster {
   members: string[];
   /** Whether the transports report that a member does not list their node. */
   isRefused = false;
+  /** Returns the members of one node. */
+  membersOf = (_address: string): readonly string[] => this.members;
   bytes = 0;
   /** The error with which a new node's transport fails to open; undefined if it can be opened. */
   openError: Error | undefined;
@@ -84,8 +104,8 @@ export class Cluster {
     for (let index = 0; index < options.nodes; index += 1) this.start(index);
   }
 
-  /** Starts a node, with an empty memory. */
-  start(index: number): ClusterNode {
+  /** Starts a node, with the lines of a file or an empty memory. */
+  start(index: number, lines: readonly string[] = []): ClusterNode {
     const { policies, random, interval = "100ms", region, secret, skewUs } = this.#options;
     const { regionInterval } = this.#options;
     const { time } = this;
@@ -94,6 +114,7 @@ export class Cluster {
       address,
       changes: [],
       messages: [],
+      warnings: [],
       isDown: false,
       isAsleep: false,
     } as unknown as ClusterNode;
@@ -111,7 +132,8 @@ export class Cluster {
       policies,
       coordination: "gossip",
       ...(region === undefined ? {} : { region: region(index) }),
-      gossip: gossip({
+      maxBytes: this.#options.maxBytes,
+      gossip: withFile(node, lines, {
         transport: {
           address,
           open: (receive) => {
@@ -121,8 +143,8 @@ export class Cluster {
             });
           },
           send: (to, message) => this.#send(address, to, message),
-          members: () => this.members,
           isRefused: () => this.isRefused,
+          members: () => this.membersOf(address),
           close: () => {
             life = false;
             node.isDown = true;
@@ -149,6 +171,7 @@ export class Cluster {
           node.status = status;
         },
         peerChanged: (change) => void node.changes.push(change),
+        warned: ({ code }) => void node.warnings.push(code),
         gossiped: (message) => void node.messages.push(message),
       },
     });

@@ -7,7 +7,8 @@ import { SEED } from "../../../../../test/support/seed.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
-import { type Header, MAX_SENT_UNITS, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
+import { MAX_SENT_UNITS } from "../../../src/stores/gossip/bytes.ts";
+import { type Header, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
 import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
@@ -87,7 +88,7 @@ test("random bytes are rejected, with and without a secret", { skip: onlyLong },
     for (let time = 0; time < 3_000; time += 1) {
       const bytes = Uint8Array.from({ length: below(random, 200) }, () => below(random, 256));
       // Half of them begin as messages do, so that more than their first bytes is read.
-      if (time % 2 === 0) bytes.set([0x54, 0x47, 1, time % 3].slice(0, bytes.length));
+      if (time % 2 === 0) bytes.set([0x54, 0x47, 2, time % 3].slice(0, bytes.length));
       cluster.deliver(node.address, bytes);
     }
     assert.equal(counts(node.messages, "refused") + counts(node.messages, "received"), 3_000);

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "../../../../../test/support/fast-check.ts";
-import { ByteWriter, MalformedMessage } from "../../../src/stores/gossip/bytes.ts";
-import { MAX_SENT_UNITS, MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { ByteWriter, MAX_SENT_UNITS, MalformedMessage } from "../../../src/stores/gossip/bytes.ts";
+import { MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { readMessage, versionOf } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { headerOf, messageOf, nodeStateOf, updateRegister, writeRegister } from "./messages.ts";
@@ -19,11 +19,14 @@ test("a header and a digest survive encoding", () => {
     askedAddress: "10.0.0.7:9000",
     timestamp: 2 ** 45,
     echo: 77,
+    wanted: { from: 0, listing: 3 },
   });
   const writer = new MessageWriter(new ByteWriter(), header, 5_000_000, 1_024);
   const node = nodeStateOf(two);
   node.version = MAX_VERSION;
   node.asOf = 3_498_499;
+  node.knownAsOf = 3_000_000;
+  node.floor = 9;
   const never = nodeStateOf(one);
   never.asOf = Number.NEGATIVE_INFINITY;
   writer.digest([node, never]);
@@ -32,8 +35,8 @@ test("a header and a digest survive encoding", () => {
   assert.deepEqual(read.header, header);
   assert.equal(read.isTruncated, true);
   assert.deepEqual(read.digest, [
-    { instance: two, version: MAX_VERSION, ageUs: 1_502_000 },
-    { instance: one, version: 1, ageUs: 4_000_000_000_000_000 },
+    { instance: two, version: MAX_VERSION, floor: 9, ageUs: 1_502_000, knownAgeUs: 2_000_000 },
+    { instance: one, version: 1, floor: 0, ageUs: 4e15, knownAgeUs: 4e15 },
   ]);
 });
 
@@ -43,6 +46,7 @@ test("registers survive encoding, with names only for receivers that need them",
   const windows = [
     { startedAt: now - 3_000_000, present: 7, before: 1_000_000_000 },
     { startedAt: now - 61_000_000, present: 0, before: 0 },
+    { startedAt: now, present: Number.POSITIVE_INFINITY, before: 0 },
   ];
   const levels = new Uint8Array([0, 100, 255]);
   const plain = writeRegister(
@@ -60,12 +64,20 @@ test("registers survive encoding, with names only for receivers that need them",
   writeRegister(node, { policy: "api", name: "k2" }, { units: 1 });
   const [delta] = readMessage(messageOf([[node, 0]], now)).deltas;
   const { registers: _, ...ends } = delta!;
-  const start = { instance: one, hasLeft: false, address: "a:1", region: "us", from: 0 };
+  const start = {
+    instance: one,
+    hasLeft: false,
+    address: "a:1",
+    region: "us",
+    from: 0,
+    loggedAfter: 0,
+  };
   assert.deepEqual(ends, { ...start, to: 4, isComplete: true, ageUs: now });
   assert.deepEqual(delta!.registers[0], {
     version: 2,
-    id: 1,
-    names: { policy: "api", key: "k", base: 0, ageUs: 1_000_000 },
+    id: 2,
+    names: { policy: "api", key: "k", version: 2, life: 0 },
+    ageUs: 1_000_000,
     units: -3,
     demand: 9,
     levels: [0],
@@ -73,11 +85,12 @@ test("registers survive encoding, with names only for receivers that need them",
     windows: [],
   });
   const { names, version, resets, windows: read, levels: readLevels } = delta!.registers[1]!;
-  assert.deepEqual(names, { policy: "other", key: "\ud800é", base: 0, ageUs: 0 });
+  assert.deepEqual(names, { policy: "other", key: "\ud800é", version: 3, life: 0 });
   assert.deepEqual([version, resets, [...readLevels]], [3, 2, [0, 100, 255]]);
   assert.deepEqual(read, [
     { ageUs: 3_000_000, present: 7, before: 1_000_000_000 },
     { ageUs: 61_000_000, present: 0, before: 0 },
+    { ageUs: 0, present: Number.POSITIVE_INFINITY, before: 0 },
   ]);
   assert.equal(
     delta!.registers[2]!.names?.policy,
@@ -90,16 +103,15 @@ test("registers survive encoding, with names only for receivers that need them",
     later!.registers.map(({ id, units, names }) => [id, units, names]),
     [[plain.id, 5, undefined]],
   );
-  long.namedAt = node.version + 1;
-  long.base = 12;
   updateRegister(long, { units: 20 });
-  const [anew] = readMessage(messageOf([[node, 5]], now)).deltas;
-  assert.deepEqual(anew!.registers[0]!.names, {
-    policy: "other",
-    key: "\ud800é",
-    base: 12,
-    ageUs: now,
-  });
+  const [late] = readMessage(messageOf([[node, 5]], 60_000_000)).deltas;
+  assert.equal(late!.registers[0]!.ageUs, 60_000_000, "an old write has its age");
+  const [first] = readMessage(messageOf([[node, 2]], now)).deltas[0]!.registers;
+  assert.deepEqual(
+    [first!.version, first!.names!.version, first!.units],
+    [3, 6, 20],
+    "the first entry has the last values",
+  );
 });
 
 test("a message with several nodes is read as one, with independent deltas", () => {
@@ -126,7 +138,7 @@ test("registers that do not fit are sent in the next message", () => {
     const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_024);
     writer.digest(Array.from({ length: 100 }, () => node));
     const before = writer.bytes.length;
-    const isComplete = writer.delta(node, from, () => true);
+    const isComplete = writer.delta(node, from, () => true) === node.version;
     writer.end(false);
     assert.ok(writer.bytes.length - before < 1_024 + 100, "the digest takes nothing from the rest");
     const [delta] = readMessage(writer.bytes).deltas;
@@ -182,7 +194,7 @@ test("invalid versions, addresses, regions and names are rejected", () => {
 
 test("other versions, unknown kinds and data after the end are rejected", () => {
   const message = messageOf([]);
-  assert.equal(versionOf(message), 1);
+  assert.equal(versionOf(message), 2);
   assert.equal(versionOf(new Uint8Array(4)), undefined);
   assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
   const changed = (at: number, to: number) => {
@@ -190,10 +202,14 @@ test("other versions, unknown kinds and data after the end are rejected", () => 
     bytes[at] = to;
     return () => readMessage(bytes);
   };
-  assert.throws(changed(2, 2), /unsupported version/);
+  assert.throws(changed(2, 1), /unsupported version/);
   assert.throws(changed(3, 3), /unknown kind/);
   assert.throws(changed(message.length - 1, 3), /no end/);
-  assert.throws(() => readMessage(new Uint8Array([...message, 0])), /data after the end marker/);
+  const emptyPage = [0, 0, 0, 0, 0, 0];
+  assert.throws(
+    () => readMessage(new Uint8Array([...message, ...emptyPage, 0])),
+    /data after the end marker/,
+  );
 });
 
 test("a truncated message is rejected at every length", () => {

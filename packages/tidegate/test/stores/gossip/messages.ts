@@ -18,6 +18,8 @@ export function headerOf(fields: Partial<Header> = {}): Header {
     declinesPush: false,
     timestamp: 12_345,
     echo: 0,
+    hasAllCounts: true,
+    wanted: undefined,
     ...fields,
   };
 }
@@ -56,10 +58,10 @@ export function writeRegister(
 ): Register {
   const counted = key instanceof CountedKey ? key : new CountedKey(key.policy, key.name);
   const { levels = new Uint8Array(1), ...rest } = fields;
-  node.version += 1;
-  const register = node.addRegister(node.registers.size + 1, counted, node.version, levels.length);
+  const register = node.addRegister(node.version + 1, counted, levels.length);
   setFields(register, { ...rest, levels });
-  node.recordWrite(register, node.version, now);
+  register.updatedAt = now;
+  node.recordWrite(register, register.id);
   return register;
 }
 
@@ -70,9 +72,8 @@ export function updateRegister(
   now = 0,
 ): void {
   const { node } = register;
-  Object.assign(register, fields);
-  node.version += 1;
-  node.recordWrite(register, node.version, now);
+  Object.assign(register, fields, { updatedAt: now });
+  node.recordWrite(register, node.version + 1);
 }
 
 /** Creates a node of an address. */

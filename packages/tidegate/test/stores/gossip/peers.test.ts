@@ -258,16 +258,6 @@ test("an answer from an unexpected address identifies no member", () => {
   assert.deepEqual(states(1_000), ["b:1 away", "evil:1 reachable"]);
 });
 
-test("the state of a node is dropped ten minutes after it has left, once it is unused", () => {
-  const { peers, receiveFrom, replica } = createPeers([]);
-  peers.refresh(0);
-  const b = receiveFrom("b:1", 1_000);
-  for (let now = SECOND; now < 600 * SECOND; now += 60 * SECOND) peers.refresh(now);
-  assert.ok(replica.find(b.instance) !== undefined);
-  for (let now = 600 * SECOND; now < 603 * SECOND; now += 400_000) peers.refresh(now);
-  assert.equal(replica.find(b.instance), undefined);
-});
-
 test("the age of the state is that of the oldest active peer", () => {
   const { peers, receiveFrom, cluster } = createPeers(["away:1"]);
   receiveFrom("b:1", 100_000);

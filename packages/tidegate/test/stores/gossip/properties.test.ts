@@ -15,14 +15,19 @@ import { headerOf, readInto } from "./messages.ts";
 
 const KEYS = ["a", "b", "c"];
 
+function registersOf(node: NodeState): Register[] {
+  const registers = new Set<Register>();
+  node.visitAfter(0, (register) => registers.add(register).size > 0);
+  return [...registers];
+}
+
 /** A node that reports its admissions, and adds up those of the others. */
 class Node {
   readonly keys = new CountedKeys();
   readonly replica: Replica;
-  /** Units counted from each register of another node: counted, or taken over at the first contact. */
+  /** Units counted from each register of another node. */
   readonly counted = new Map<string, number>();
   readonly #registers = new Map<string, Register>();
-  #ids = 0;
 
   constructor(instance: string) {
     const own = new NodeState(instance);
@@ -30,8 +35,7 @@ class Node {
     this.replica = new Replica(own, this.keys, (register, previous) => {
       const name = `${register.node.instance} ${register.id} ${register.key.name}`;
       const sum = this.counted.get(name) ?? 0;
-      if (previous.isInitial) this.counted.set(name, register.units);
-      else this.counted.set(name, sum + register.units - previous.units);
+      this.counted.set(name, sum + register.units - previous.units);
     });
   }
 
@@ -39,18 +43,12 @@ class Node {
     const { own } = this.replica;
     const key = this.keys.findOrAdd("api", name)!;
     let register = this.#registers.get(name);
-    if (register !== undefined && isAnew) {
-      own.removeRegister(register);
-      register = undefined;
-    }
-    own.version += 1;
-    if (register === undefined) {
-      this.#ids += 1;
-      register = own.addRegister(this.#ids, key, own.version, 1);
+    if (register === undefined || isAnew) {
+      register = this.keys.addOwn(own, key, 1);
       this.#registers.set(name, register);
     }
     register.units += units;
-    own.recordWrite(register, own.version, 0);
+    own.recordWrite(register, own.version + 1);
   }
 
   versions(): Map<string, number> {
@@ -69,7 +67,7 @@ class Node {
   state(): Record<string, unknown> {
     const state: Record<string, unknown> = {};
     for (const node of this.replica.nodes()) {
-      const registers = [...node.registers.values()].map(({ id, key, version, units }) => {
+      const registers = registersOf(node).map(({ id, key, version, units }) => {
         return `${id} ${key.name} v${version} ${units}`;
       });
       state[node.instance] = [node.version, ...registers.sort()];
@@ -179,7 +177,7 @@ function requireSums(one: Node, nodes: readonly Node[]): void {
   for (const other of nodes) {
     if (other === one) continue;
     const { own } = other.replica;
-    for (const { id, key, units } of own.registers.values()) {
+    for (const { id, key, units } of registersOf(own)) {
       const name = `${own.instance} ${id} ${key.name}`;
       assert.equal(one.counted.get(name) ?? 0, units, name);
     }
@@ -240,5 +238,5 @@ test("the later of two versions is kept, in any order", () => {
   const late = one.writeDeltas(new Map(), 1_000);
   assert.equal(readMessage(late).deltas[0]!.registers[0]!.units, 3);
   assert.deepEqual(stateAfter([early, late]), stateAfter([late, early]));
-  assert.deepEqual(stateAfter([late, early])["00000000000000aa"], [3, "1 a v3 3"]);
+  assert.deepEqual(stateAfter([late, early])["00000000000000aa"], [3, "2 a v3 3"]);
 });

@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
+import { MAX_SENT_UNITS } from "../../../src/stores/gossip/bytes.ts";
 import { decodeDemand } from "../../../src/stores/gossip/demand.ts";
-import { MAX_SENT_UNITS } from "../../../src/stores/gossip/message.ts";
 import { Publisher } from "../../../src/stores/gossip/publisher.ts";
-import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { nodeStateOf } from "./messages.ts";
 import { createRig } from "./rig.ts";
 
+const ALL = Number.POSITIVE_INFINITY;
 const bucket = tokenBucket({ capacity: 100, refill: "100/s" });
 const minute = fixedWindow({ limit: 100, window: "1m" });
 
@@ -19,20 +19,19 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   const own = nodeStateOf("00000000000000aa");
   const publisher = new Publisher(rig.context, own, maxKeys);
   const admit = (units: number, key = rig.key) => {
-    publisher.activate(key, rig.steady());
-    publisher.startWindows(key, key.policy!);
+    key.activeSince = Math.min(key.activeSince, rig.steady());
+    publisher.startWindows(key, key.counted.policy!);
     key.requested += Math.max(units, 0);
     key.units += units;
-    if (units > 0) rig.store.decide(key.policy!, key.name, units, true);
+    if (units > 0) rig.store.decide(key.counted.policy!, key.counted.name, units, true);
   };
   const round = (milliseconds = 100) => {
     rig.clock.advanceMs(milliseconds);
     publisher.publish(rig.steady());
   };
   const keyOf = (name: string) => {
-    const key = new CountedKey("api", name);
-    key.policy = rig.policy;
-    return key;
+    const { keys } = rig.context;
+    return keys.activate(Object.assign(keys.findOrAdd("api", name), { policy: rig.policy }));
   };
   return { ...rig, own, publisher, admit, round, keyOf };
 }
@@ -107,7 +106,7 @@ test("windows roll: units belong to the current window or to the one before", ()
   const { key, admit, round, steady, clock } = createPublisher([minute]);
   admit(7);
   round();
-  assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: 7, before: 0 }]);
+  assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: ALL, before: 0 }]);
   clock.advanceMs(59_900);
   admit(4);
   round();
@@ -138,7 +137,7 @@ test("a reset starts a new sum, is sent at once, and counts once", () => {
   round();
   publisher.reset(key, policy, steady());
   assert.deepEqual([own.version, key.own!.units, key.own!.resets], [3, 0, 1]);
-  assert.equal(key.own!.windows[0]!.present, 0);
+  assert.equal(key.own!.windows[0]!.present, ALL);
   admit(2);
   round();
   assert.deepEqual([key.own!.units, key.own!.resets], [2, 1]);
@@ -150,12 +149,12 @@ test("after a change of the number of limits, unsent units are sent, and the res
   admit(7);
   round();
   const before = key.own!;
-  key.policy = createPolicy("api", { limits: [minute, bucket] });
+  key.counted.policy = createPolicy("api", { limits: [minute, bucket] });
   admit(2);
   round();
   assert.notEqual(key.own, before);
   assert.deepEqual([key.own!.units, key.own!.resets, key.own!.limits], [2, 0, 2]);
-  assert.deepEqual([own.registers.size, key.own!.windows[0]!.present], [1, 9]);
+  assert.deepEqual([own.size, before.demand, key.own!.windows[0]!.present], [2, 0, ALL]);
   publisher.reset(key, createPolicy("api", { limits: [minute] }), steady());
   assert.deepEqual(
     [key.own!.units, key.own!.resets],
@@ -164,17 +163,37 @@ test("after a change of the number of limits, unsent units are sent, and the res
   );
 });
 
-test("after a silence a key is sent with its name, and with the units that peers already have", () => {
-  const { own, key, admit, round } = createPublisher([slidingWindow({ limit: 9, window: "1h" })]);
-  admit(3);
+test("a register is continued until it is closed or has expired, and the next one has the later units", () => {
+  const { own, key, context, admit, round } = createPublisher([
+    slidingWindow({ limit: 9, window: "1m" }),
+  ]);
+  const publish = (units: number, afterMs = 100) => {
+    admit(units);
+    round(afterMs);
+    return [key.own!.id, key.own!.units];
+  };
+  assert.deepEqual(publish(3), [2, 3]);
+  assert.deepEqual(publish(1, 100_000), [2, 4]);
+  context.keys.fold(own, own.version);
+  assert.deepEqual(publish(2), [4, 2]);
+  assert.deepEqual(publish(1, 300_000), [5, 1]);
+});
+
+test("a key that becomes active again continues the windows of its register", () => {
+  const { key, context, admit, round, keyOf } = createPublisher([minute]);
+  admit(7);
+  round(60_000);
+  admit(4);
   round();
-  assert.deepEqual([key.own!.namedAt, key.own!.base], [2, 0]);
-  admit(1);
-  round(29_000);
-  assert.deepEqual([key.own!.namedAt, key.own!.base], [2, 0]);
-  admit(2);
-  round(31_000);
-  assert.deepEqual([key.own!.namedAt, key.own!.base, key.own!.units], [own.version, 4, 6]);
+  context.keys.filterActive(() => false);
+  const again = keyOf("k");
+  admit(1, again);
+  round();
+  assert.equal(again.own, key.own);
+  assert.deepEqual(
+    again.own!.windows.map(({ present, before }) => [present, before]),
+    [[5, 7]],
+  );
 });
 
 test("a sum that exceeds the maximum starts again", () => {
@@ -192,7 +211,7 @@ test("a sum that exceeds the maximum starts again", () => {
 test("a key that no longer uses gossip is not sent", () => {
   const { own, key, admit, round } = createPublisher();
   admit(5);
-  key.policy = undefined;
+  key.counted.policy = undefined;
   round();
   assert.equal(own.version, 1);
   for (let time = 0; time < 20; time += 1) round();

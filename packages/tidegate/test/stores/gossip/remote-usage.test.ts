@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { Register } from "../../../src/stores/gossip/register.ts";
-import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { RemoteUsage } from "../../../src/stores/gossip/remote-usage.ts";
 import type { PreviousCount } from "../../../src/stores/gossip/replica.ts";
 import { nodeStateOf, setFields } from "./messages.ts";
@@ -97,28 +96,34 @@ test("a window carries no debt into the next: all excess is dropped", () => {
   assert.equal(remaining(), 100);
 });
 
-test("a new node's state counts by the level of its key at the time of the message", () => {
-  const { add, other, remaining, clock, steady } = createUsage([bucket, minute]);
-  clock.advanceMs(30_000);
-  const register = other(1, {
-    units: 1_000_000,
-    levels: new Uint8Array([60, 0]),
-    windows: windowOf(steady(), 30_000, 1),
-  });
+test("before a copy, the total of a new register counts in a bucket only as far as it is in use", () => {
+  const { add, other, remaining, steady } = createUsage([bucket]);
+  const register = other(1, { units: 1_000_000, levels: new Uint8Array([60]) });
+  register.node.asOf = Number.NEGATIVE_INFINITY;
   register.updatedAt = steady() - 6_000_000;
   add(register, from(0, { isInitial: true }));
   assert.equal(remaining(), 50, "60 then, and 10 are back");
-  add(register, from(0, { isInitial: true }));
-  assert.equal(remaining(), 50, "also if several nodes have this level");
-  setFields(register, { levels: new Uint8Array([0, 80]) });
-  add(register, from(0, { isInitial: true }));
-  assert.equal(remaining(), 20, "a window that goes on");
+});
+
+test("late units count in a bucket as far as they cannot have returned, and in full if it is used up", () => {
+  const cases = [
+    { level: 5, awayMs: 3_600_000, left: 95 },
+    { level: 5, awayMs: 6_000, left: 30 },
+    { level: 100, awayMs: 3_600_000, left: 20 },
+  ];
+  for (const { level, awayMs, left } of cases) {
+    const { add, other, remaining, steady } = createUsage([bucket]);
+    const register = other(1, { units: 80, levels: new Uint8Array([level]) });
+    Object.assign(register.node, { isAway: true, asOf: steady() - 1_000 * awayMs });
+    add(register, from(0));
+    assert.equal(remaining(), left);
+  }
 });
 
 test("an expired window stays expired", () => {
   const { add, other, remaining, steady } = createUsage([minute]);
   const windows = windowOf(steady(), 90_000, 70);
-  add(other(1, { levels: new Uint8Array([70]), windows }), from(0, { isInitial: true }));
+  add(other(1, { units: 70, levels: new Uint8Array([70]), windows }), from(0, { isInitial: true }));
   assert.equal(remaining(), 100);
 });
 
@@ -165,14 +170,15 @@ test("keys of several policies have expectations within their own limits", () =>
   const rig = createRig([bucket]);
   const { policy, other } = rig;
   const small = createPolicy("small", { limits: [tokenBucket({ capacity: 10, refill: "10/m" })] });
-  const tiny = new CountedKey("small", "k");
-  tiny.policy = small;
+  const { keys } = rig.context;
+  const tiny = keys.activate(Object.assign(keys.findOrAdd("small", "k"), { policy: small }));
   const usage = new RemoteUsage(rig.context);
   usage.startMessage();
   const registers = [
     other(1, { units: 2 ** 50 }),
-    nodeStateOf("00000000000000ff").addRegister(1, tiny, 1, 1),
+    nodeStateOf("00000000000000ff").addRegister(1, tiny.counted, 1),
   ];
+  registers[1]!.node.isAway = false;
   setFields(registers[1]!, { units: 2 ** 50 });
   for (const register of registers) usage.add(register, from(0));
   assert.deepEqual(

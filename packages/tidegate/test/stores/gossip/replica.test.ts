@@ -28,9 +28,9 @@ interface Update {
 }
 
 /** Creates a replica, and a list of its updates. */
-function createReplica(maxKeys?: number) {
+function createReplica(maxBytes?: number) {
   const updates: Update[] = [];
-  const keys = new CountedKeys(maxKeys);
+  const keys = new CountedKeys(maxBytes);
   const replica = new Replica(nodeStateOf(B), keys, ({ key, units }, previous) => {
     updates.push({ key: key.name, units, previous: { ...previous } });
   });
@@ -49,18 +49,18 @@ const writtenAfter = (node: NodeState, from: number) => {
 test("a log returns the names and registers that changed after a version, in order", () => {
   const node = nodeStateOf(A);
   const registers = ["a", "b", "c"].map((name) => writeRegister(node, { policy: "api", name }));
-  assert.deepEqual(writtenAfter(node, 0), { ids: [1, 2, 3], to: 4 });
+  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4], to: 4 });
   updateRegister(registers[0]!, { units: 2 });
-  assert.deepEqual(writtenAfter(node, 0), { ids: [1, 2, 3, 1], to: 5 });
-  assert.deepEqual(writtenAfter(node, 3), { ids: [3, 1], to: 5 });
+  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4, 2], to: 5 });
+  assert.deepEqual(writtenAfter(node, 3), { ids: [4, 2], to: 5 });
   assert.deepEqual(writtenAfter(node, 5), { ids: [], to: 5 });
   assert.equal(
-    node.visitAfter(0, ({ id }) => id !== 3),
+    node.visitAfter(0, ({ id }) => id !== 4),
     3,
     "up to the last visited register",
   );
-  node.removeRegister(registers[2]!);
-  assert.deepEqual(writtenAfter(node, 0), { ids: [1, 2, 1], to: 5 });
+  node.removeBetween(3, 4, () => true);
+  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 2], to: 5 });
 });
 
 test("a register that changes while its state is sent in parts is sent with its name", () => {
@@ -82,7 +82,6 @@ test("a register that changes while its state is sent in parts is sent with its 
       ["b", registers[1]!.units],
     ]),
   );
-  assert.equal(copy().rewoundAt, Number.NEGATIVE_INFINITY, "and no full transfer starts");
 });
 
 test("a log is at most twice as long as the number of its registers", () => {
@@ -96,7 +95,7 @@ test("a log is at most twice as long as the number of its registers", () => {
     return true;
   });
   assert.equal(steps, 4);
-  assert.deepEqual(writtenAfter(node, node.version - 1).ids, [2]);
+  assert.deepEqual(writtenAfter(node, node.version - 1).ids, [3]);
 });
 
 test("a register is received once, with its previous value", () => {
@@ -135,122 +134,90 @@ test("changes after a gap are ignored until the gap is filled", () => {
   assert.deepEqual([updates.length, copy().version], [2, 3]);
 });
 
-test("the first state from a new peer has no previous values, and later changes have", () => {
+test("a relay with older values of a register changes nothing, also before its last entry has arrived", () => {
   const node = nodeStateOf(A);
-  const { updates, receive } = createReplica();
-  writeRegister(node, { policy: "api", name: "old" }, { units: 1_000 });
-  receive(messageOf([[node, 0]]));
-  writeRegister(node, { policy: "api", name: "new" }, { units: 3 });
-  receive(messageOf([[node, 2]]));
-  assert.deepEqual(
-    updates.map(({ key, previous }) => [key, previous.isInitial]),
-    [
-      ["old", true],
-      ["new", false],
-    ],
-  );
-});
-
-test("an update of a dropped register requests the full state once", () => {
-  const node = nodeStateOf(A);
-  const { replica, updates, receive, copy, keys } = createReplica();
+  const { updates, receive, copy } = createReplica();
   const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
-  writeRegister(node, { policy: "api", name: "other" }, { units: 1 });
-  receive(messageOf([[node, 0]]));
-  const key = keys.find("api", "k")!;
-  copy().removeRegister(key.registers.pop() as typeof register);
-  updateRegister(register, { units: 8 });
-  receive(messageOf([[node, 3]]));
-  assert.equal(copy().version, 0, "it requests all registers");
-  receive(messageOf([[node, 0]]));
-  assert.equal(copy().version, 4);
-  const [named, written] = updates.filter(({ key }) => key === "k").slice(-2);
-  assert.deepEqual([named!.units, named!.previous.isInitial], [8, true]);
-  assert.deepEqual(
-    [written!.units, written!.previous.units],
-    [8, 8],
-    "and nothing is counted twice",
-  );
-  copy().removeRegister(key.registers.pop() as typeof register);
-  updateRegister(register, { units: 9 });
-  receive(messageOf([[node, 4]]), 5_000_000);
-  assert.equal(copy().version, 5, "a recent request did not help");
-  updateRegister(register, { units: 10 });
-  receive(messageOf([[node, 5]]), 20_000_000);
-  assert.equal(copy().version, 0);
-  assert.equal([...replica.nodes()].length, 2);
-});
-
-test("during a full transfer, a peer with older state changes nothing", () => {
-  const node = nodeStateOf(A);
-  const { updates, receive, copy, keys } = createReplica();
-  const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
-  const other = writeRegister(node, { policy: "api", name: "other" });
+  writeRegister(node, { policy: "api", name: "a long name, which fills the message" });
   updateRegister(register, { units: 6 });
-  const before = messageOf([[node, 0]]);
-  updateRegister(register, { units: 8, resets: 1 });
-  receive(messageOf([[node, 0]]));
-  copy().removeRegister(keys.find("api", "other")!.registers.pop() as typeof other);
-  updateRegister(other, { units: 1 });
-  receive(messageOf([[node, 5]]));
-  assert.equal(copy().version, 0, "it requests all registers");
-  receive(before);
-  receive(messageOf([[node, copy().version]]));
-  assert.equal(copy().version, 6);
-  const ofKey = updates.filter(({ key }) => key === "k");
+  const older = messageOf([[node, 2]]);
+  updateRegister(register, { units: 8 });
+  receive(messageOf([[node, 0]], 0, undefined, 45));
+  assert.equal(copy().version, 2);
+  receive(older);
+  receive(messageOf([[node, 4]]));
   assert.deepEqual(
-    ofKey.map(({ units, previous }) => [previous.units, units, previous.resets]),
-    [
-      [0, 8, 0],
-      [8, 8, 1],
-    ],
+    updates.filter(({ key }) => key === "k").map(({ units }) => units),
+    [8],
   );
 });
 
-test("a register that peers may have dropped is sent with its name and their last value", () => {
+/** Writes a message that has only the digest of a node. */
+function digestOf(node: NodeState): Uint8Array {
+  const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_000);
+  writer.digest([node]);
+  writer.end(false);
+  return writer.bytes.slice();
+}
+
+test("a floor removes registers only when all writes before it was raised are here", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy, keys } = createReplica();
-  const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
+  const { receive, keys, updates } = createReplica();
+  const [hot] = ["hot", "idle"].map((name) =>
+    writeRegister(node, { policy: "api", name }, { units: 1 }),
+  );
   receive(messageOf([[node, 0]]));
-  const mine = keys.find("api", "k")!.registers.pop()!;
-  copy().removeRegister(mine as typeof register);
-  register.namedAt = node.version + 1;
-  register.base = register.units;
-  updateRegister(register, { units: 8 });
-  receive(messageOf([[node, 2]]));
-  assert.deepEqual([updates.at(-1)!.previous.units, updates.at(-1)!.units], [5, 8]);
-  assert.equal(copy().version, 3, "and no other register is sent again");
+  updateRegister(hot!, { units: 2 });
+  node.floor = 3;
+  receive(digestOf(node));
+  assert.equal(keys.size, 2);
+  receive(messageOf([[node, 3]]));
+  receive(digestOf(node));
+  assert.deepEqual([keys.size, keys.find("api", "idle"), updates.at(-1)!.units], [1, undefined, 2]);
 });
 
-test("if there is no room for a key, the other keys are received, and no full transfer starts", () => {
+test("a node lacks counts if writes after its version were folded", () => {
+  for (const [loggedAfter, lacksCounts] of [
+    [2, false],
+    [3, true],
+  ] as const) {
+    const node = nodeStateOf(A);
+    const { replica, receive, copy } = createReplica();
+    writeRegister(node, { policy: "api", name: "a" });
+    receive(messageOf([[node, 0]]));
+    Object.assign(node, { version: 5, loggedAfter });
+    receive(messageOf([[node, 2]]));
+    assert.deepEqual([replica.lacksCounts, copy().loggedAfter], [lacksCounts, loggedAfter]);
+  }
+});
+
+test("if there is no room for a register, it and the later ones wait for the next message", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy, keys } = createReplica(2);
+  const { updates, receive, copy, keys } = createReplica(700);
+  for (const name of ["a", "b", "c"]) writeRegister(node, { policy: "api", name });
   receive(messageOf([[node, 0]]));
-  const registers = ["a", "b", "c"].map((name) => writeRegister(node, { policy: "api", name }));
-  receive(messageOf([[node, 1]]));
+  assert.deepEqual([updates.length, copy().version], [2, 3]);
+  keys.fold(copy(), 3);
+  receive(messageOf([[node, 3]]));
   assert.deepEqual(
     updates.map(({ key }) => key),
-    ["a", "b"],
+    ["a", "b", "c"],
   );
-  for (const register of registers) updateRegister(register, { units: 1 });
-  receive(messageOf([[node, 4]]));
-  assert.deepEqual([copy().version, keys.size, keys.isFull], [7, 2, true]);
 });
 
-test("if a node starts a key again, it is counted anew, and its old register is dropped", () => {
-  const node = nodeStateOf(A);
-  const { updates, receive, keys } = createReplica();
-  receive(messageOf([[node, 0]]));
-  const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
-  receive(messageOf([[node, 1]]));
-  node.removeRegister(register);
-  node.version += 1;
-  const again = node.addRegister(7, register.key, node.version, 2);
-  again.units = 2;
-  node.recordWrite(again, node.version, 0);
-  receive(messageOf([[node, 2]]));
-  assert.deepEqual([updates.at(-1)!.previous.units, updates.at(-1)!.units], [0, 2]);
-  assert.equal(keys.find("api", "k")!.registers.length, 1);
+test("a node closes its registers if a peer has a higher version or floor of it", () => {
+  for (const fields of [{ version: 50 }, { version: 2, floor: 2 }]) {
+    const { replica, receive, keys } = createReplica();
+    const { own } = replica;
+    own.recordWrite(keys.addOwn(own, keys.findOrAdd("api", "k"), 1), 2);
+    receive(digestOf(Object.assign(nodeStateOf(B), { version: 2 })));
+    assert.equal(own.size, 1);
+    receive(digestOf(Object.assign(nodeStateOf(B), fields)));
+    assert.deepEqual(
+      [own.size, own.version, own.floor],
+      [0, fields.version + 1, fields.version + 1],
+    );
+  }
 });
 
 test("the age of the state is never less than its writer can prove", () => {
@@ -289,42 +256,6 @@ test("the number of instances is bounded: stopped ones make room", () => {
   assert.equal(copy.length, 2_048);
   assert.ok(copy.includes(replica.own));
   assert.ok(replica.find(lives.at(-1)!.instance) !== undefined, "the newest instance is kept");
-});
-
-test("the state of a stopped instance is dropped if another one covers the key, and kept otherwise", () => {
-  const { replica, receive, keys } = createReplica();
-  const nodes = [nodeStateOf(A), nodeStateOf("00000000000000cc")];
-  writeRegister(nodes[0]!, { policy: "api", name: "shared" });
-  writeRegister(nodes[0]!, { policy: "api", name: "lonely" });
-  writeRegister(nodes[1]!, { policy: "api", name: "shared" });
-  receive(messageOf(nodes.map((node) => [node, 0] as const)));
-  const copy = replica.find(A)!;
-  copy.isObsolete = true;
-  replica.prune(copy);
-  assert.equal(copy.registers.size, 1);
-  assert.deepEqual(
-    ["shared", "lonely"].map((name) => keys.find("api", name)!.registers.length),
-    [1, 1],
-  );
-  replica.remove(copy);
-  assert.equal(keys.find("api", "lonely")!.registers.length, 0);
-});
-
-test("if peers have newer state of a node than itself, it sends everything again with higher versions", () => {
-  const own = nodeStateOf(A);
-  const registers = ["a", "b"].map((name) =>
-    writeRegister(own, { policy: "api", name }, { units: 1 }),
-  );
-  const { updates, receive, copy } = createReplica();
-  receive(messageOf([[own, 0]]));
-  copy().version = 50;
-  updateRegister(registers[0]!, { units: 4 });
-  receive(messageOf([[own, 3]]));
-  assert.equal(updates.at(-1)!.units, 1, "an older version is ignored");
-  own.raiseVersion(50);
-  receive(messageOf([[own, 50]]));
-  assert.deepEqual([updates.at(-1)!.previous.units, updates.at(-1)!.units], [1, 4]);
-  assert.deepEqual(writtenAfter(own, 50).ids, [2, 1]);
 });
 
 test("small messages receive turns between the nodes, so that all are sent eventually", () => {

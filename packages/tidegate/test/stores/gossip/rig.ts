@@ -4,10 +4,11 @@ import { createSeededRandom } from "../../../../simulator/src/world/seeded-rando
 import type { Limit } from "../../../src/index.ts";
 import { createPolicy, type Policy } from "../../../src/policy/policy.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
+import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
 import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
 import { encodeDemand } from "../../../src/stores/gossip/demand.ts";
 import { createClusterView, type NodeContext } from "../../../src/stores/gossip/node-context.ts";
-import { CountedKey, type NodeState, type Register } from "../../../src/stores/gossip/register.ts";
+import type { NodeState, Register } from "../../../src/stores/gossip/register.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
 
@@ -21,20 +22,22 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
   const random = createSeededRandom(1);
   const store = countingStore({ clock, random });
   const policy: Policy = createPolicy("api", { ...options, limits });
-  const key = new CountedKey("api", "k");
-  key.policy = policy;
+  const keys = new CountedKeys();
+  const key = keys.activate(keys.findOrAdd("api", "k"));
+  key.counted.policy = policy;
   const cluster = createClusterView();
   cluster.hasJoined = true;
   const steady = () => clock.now() - began + STEADY_AT_START;
   const context: NodeContext = {
     store,
+    keys,
     random,
     cluster,
     steady,
     region: "",
     wall: () => clock.now(),
     policyOf: (counted) => counted.policy,
-    basePolicyOf: (counted) => counted.policy,
+    basePolicyOf: () => policy,
     intervalUs: 100_000,
     horizonUs: 500_000,
     retentionUs: 30_000_000,
@@ -55,10 +58,9 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
       const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
       node.isAway = false;
       node.isStale = false;
-      const register = node.addRegister(1, key, 1, limits.length);
+      const register = keys.addRegister(node, 1, key.counted, limits.length);
       setFields(register, { demand: encodeDemand(demand), ...fields });
       register.updatedAt = steady();
-      key.registers.push(register);
       return register;
     },
     remaining: () => store.decide(policy, "k", 0, false).remaining,

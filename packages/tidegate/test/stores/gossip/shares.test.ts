@@ -203,7 +203,7 @@ test("nodes converge to the mean of their bucket levels; windows and silent node
   const levelling = new Levelling({ ...rig.context, random: { next: () => 0 } });
   const own = rig.other(1, { levels: new Uint8Array([20, 50]) });
   rig.key.own = own;
-  rig.key.registers.length = 0;
+  rig.key.counted.registers = [];
   const level = () => levelling.level(rig.key, rig.policy, rig.steady());
   assert.equal(level(), false);
   rig.other(1, { levels: new Uint8Array([100, 100]) });
@@ -211,7 +211,7 @@ test("nodes converge to the mean of their bucket levels; windows and silent node
   assert.equal(rig.store.decide(rig.policy, "k", 0, false).remaining, 96, "a tenth of 40");
   const stale = rig.other(1, { levels: new Uint8Array([255, 255]) });
   stale.node.isStale = true;
-  rig.key.registers.shift();
+  rig.key.counted.registers = rig.key.counted.registers.slice(1);
   assert.equal(level(), false);
   rig.clock.advanceMs(500);
   rig.other(1, { levels: new Uint8Array([100, 100]) });
@@ -225,7 +225,7 @@ test("assumed but unused units are refunded, but not to a window that may have c
     [[bucket, day], 50],
   ] as const) {
     const rig = createRig(limits, { coordination: "gossip", partition: "share" });
-    rig.store.addRemoteUnits(rig.policy, rig.key, {
+    rig.store.addRemoteUnits(rig.policy, rig.key.counted, {
       present: new Float64Array([50, 50]),
       before: new Float64Array(2),
     });

@@ -1,0 +1,223 @@
+// Copies the store of a peer, page by page, if this node lacks counts that are no longer in registers: it is new, was
+// started from old files, or was cut off and no member.
+//
+// A peer that has all counts replaces the states here, exactly. If all peers lack some, since both sides of a partition
+// had to fold, each key gets the highest of its counts.
+
+import type { Warning } from "../../ports/telemetry.ts";
+import { type KeyStates, type Listing, registersOf } from "./key-states.ts";
+import type { Header, MessageWriter, PagePlace } from "./message.ts";
+import type { NodeContext } from "./node-context.ts";
+import type { Peers } from "./peers.ts";
+import type { ReceivedMessage, Replica } from "./replica.ts";
+
+export interface CopierOptions {
+  readonly replica: Replica;
+  readonly peers: Peers;
+  readonly states: KeyStates;
+  readonly warn: (warning: Warning) => void;
+}
+
+/** A request for a page is repeated after a horizon without an answer. The copy ends after this many horizons. */
+const PATIENCE = 4;
+
+/** Most peers that may copy from this node at once. A listing takes 8 bytes for each key. */
+const MAX_LISTINGS = 8;
+
+const INEXACT: Warning = {
+  code: "TIDEGATE_COUNTS_MERGED",
+  message:
+    "Nodes that were cut off from each other could not add up their counts, because their memory was full or they " +
+    "were not members of each other. Each key now has the higher of its counts, so some units are available again. " +
+    "Raise maxBytes (maxMemory), and keep unreachable nodes in the members.",
+};
+
+/** One copy from one peer. */
+interface Copy {
+  readonly peer: Header;
+  /** `gaps` of the replica at the start. */
+  readonly gaps: number;
+  /** The keys here that the peer has not sent yet, by policy. It has no counts of those that remain. */
+  readonly unsent: Map<string, Set<string>>;
+  place: PagePlace;
+  /** Whether all pages so far replaced the states here. */
+  replaces: boolean;
+  askAt: number;
+  answeredAt: number;
+}
+
+export class Copier {
+  /** Number of pages applied. */
+  pages = 0;
+  /** Whether a whole copy from a peer with all counts has arrived. */
+  hasCopied = false;
+  readonly #context: NodeContext;
+  readonly #options: CopierOptions;
+  #copy: Copy | undefined;
+  #copies = 0;
+  /** The peers that lacked counts too and were copied since `#mergedGaps`, by address. */
+  readonly #merged = new Set<string>();
+  #mergedGaps = 0;
+  /** Since when this node lacks counts. */
+  #lacksSince = Number.POSITIVE_INFINITY;
+  /** The keys of this node that each peer is copying, by its instance. */
+  readonly #listings = new Map<string, { id: number; listing: Listing; usedAt: number }>();
+
+  constructor(context: NodeContext, options: CopierOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  get isCopying(): boolean {
+    return this.#copy !== undefined;
+  }
+
+  /** Starts a round. Returns the addresses of which one should be asked for a copy. */
+  startRound(now: number): string[] {
+    const { replica, peers } = this.#options;
+    const silentSince = now - PATIENCE * this.#context.horizonUs;
+    for (const [instance, { usedAt }] of this.#listings)
+      if (usedAt < silentSince) this.#listings.delete(instance);
+    if (this.#copy !== undefined && this.#copy.answeredAt < silentSince) this.#copy = undefined;
+    if (this.#copy !== undefined) return now >= this.#copy.askAt ? [this.#copy.peer.address] : [];
+    if (!replica.lacksCounts) return [];
+    const others = peers.addresses().filter((address) => !this.#merged.has(address));
+    if (others.length === 0 && this.#merged.size > 0 && this.#mergedGaps === replica.gaps)
+      this.#finishMerging();
+    return others;
+  }
+
+  /** Returns the page to request in a message to an address, if one is due. */
+  wantedFrom(address: string, now: number): PagePlace | undefined {
+    const copy = this.#copy;
+    if (copy?.peer.address !== address || now < copy.askAt) return undefined;
+    copy.askAt = now + this.#context.horizonUs;
+    return copy.place;
+  }
+
+  /** Adds the page that a peer has requested to an answer that has all its missing registers. */
+  writePage(writer: MessageWriter, { instance, region, wanted }: Header, now: number): void {
+    if (wanted === undefined) return;
+    const { states } = this.#options;
+    let own = this.#listings.get(instance);
+    if (own?.id !== wanted.listing) {
+      if (wanted.from > 0 || (own === undefined && this.#listings.size >= MAX_LISTINGS)) return;
+      own = {
+        id: wanted.listing,
+        listing: states.list(region !== this.#context.region),
+        usedAt: now,
+      };
+      this.#listings.set(instance, own);
+    }
+    own.usedAt = now;
+    writer.page(states.headAt(wanted), states.read(own.listing, wanted.from));
+  }
+
+  /** Handles an ack. Returns whether to ask its sender again at once. */
+  receive(received: ReceivedMessage, now: number): boolean {
+    const { header, page, isComplete } = received;
+    if (!this.#options.replica.lacksCounts) return false;
+    const copy = this.#copy;
+    if (copy?.peer.instance !== header.instance) return this.#start(received, now);
+    if (!isComplete) {
+      copy.answeredAt = now;
+      copy.askAt = now;
+    }
+    if (page?.listing !== copy.place.listing || page.from !== copy.place.from) return false;
+    copy.answeredAt = now;
+    copy.askAt = now;
+    if (!this.#isKnownTo(received.versions)) return false;
+    copy.replaces &&= header.hasAllCounts;
+    const offsetUs = Math.round(this.#context.wall() - page.date);
+    this.#options.states.apply(received, { replaces: copy.replaces, offsetUs, writtenAt: now });
+    this.pages += 1;
+    this.#options.replica.grownAt = now;
+    for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);
+    copy.place = { listing: page.listing, from: page.next };
+    if (page.next === 0) this.#finish(copy, received.versions);
+    return page.next > 0;
+  }
+
+  /** Begins to copy from the sender of an ack, if it is the best peer so far. */
+  #start({ header, versions }: ReceivedMessage, now: number): boolean {
+    const { replica, peers, states } = this.#options;
+    if (this.#mergedGaps !== replica.gaps) this.#merged.clear();
+    this.#mergedGaps = replica.gaps;
+    this.#lacksSince = Math.min(this.#lacksSince, now);
+    if (this.#merged.has(header.address) && !header.hasAllCounts) return false;
+    const present = this.#copy;
+    const isGone =
+      present &&
+      replica.find(present.peer.instance)?.isAway &&
+      !replica.find(header.instance)?.isAway;
+    if (present && !isGone && (present.replaces || !header.hasAllCounts)) return false;
+    // Another region lacks the counts that each region has for itself.
+    const isFar = header.region !== this.#context.region;
+    const mayBeNear =
+      now - this.#lacksSince < this.#context.horizonUs ||
+      peers.near().some((one) => !this.#merged.has(one));
+    if (isFar && mayBeNear) return false;
+    const unsent = new Map<string, Set<string>>();
+    for (const { policy, keys } of states.list(isFar)) {
+      const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
+      for (const key of keys) if (!this.#isNewer(policy, key, versions)) own.add(key);
+    }
+    const place = { listing: ++this.#copies, from: 0 };
+    const replaces = header.hasAllCounts;
+    this.#copy = {
+      peer: header,
+      gaps: replica.gaps,
+      unsent,
+      place,
+      replaces,
+      askAt: now,
+      answeredAt: now,
+    };
+    return true;
+  }
+
+  /** Whether a key has units here that a peer with these versions lacks. */
+  #isNewer(policy: string, name: string, versions: ReadonlyMap<string, number>): boolean {
+    const key = this.#context.keys.find(policy, name);
+    if (key === undefined) return false;
+    if (key.active !== undefined) return true;
+    return registersOf(key).some((one) => one.version > (versions.get(one.node.instance) ?? 0));
+  }
+
+  /** Whether a peer with these versions has met all nodes of this one, and their missing writes. If not, it soon will. */
+  #isKnownTo(versions: ReadonlyMap<string, number>): boolean {
+    return this.#options.replica.listed().every(({ instance, loggedAfter, size, isForgotten }) => {
+      return (
+        isForgotten || (versions.get(instance) ?? 0) >= Math.max(loggedAfter, Math.min(size, 1))
+      );
+    });
+  }
+
+  #finish({ peer, gaps, unsent, replaces }: Copy, versions: ReadonlyMap<string, number>): void {
+    const { store } = this.#context;
+    this.#copy = undefined;
+    if (!replaces) {
+      if (gaps === this.#mergedGaps) this.#merged.add(peer.address);
+      return;
+    }
+    for (const [policy, keys] of unsent) {
+      for (const key of keys)
+        if (!this.#isNewer(policy, key, versions)) store.setCount(policy, key, undefined, 0);
+    }
+    this.hasCopied = true;
+    if (gaps === this.#options.replica.gaps) this.#end();
+  }
+
+  #finishMerging(): void {
+    const { higher, lower } = this.#options.states.differed;
+    if (higher && lower) this.#options.warn(INEXACT);
+    this.#end();
+  }
+
+  #end(): void {
+    Object.assign(this.#options.states.differed, { higher: false, lower: false });
+    this.#options.replica.lacksCounts = false;
+    this.#lacksSince = Number.POSITIVE_INFINITY;
+    this.#merged.clear();
+  }
+}

@@ -1,0 +1,170 @@
+// Reads the states of keys for a page, and applies those of a received page. Sender and receiver may have different
+// versions of a key's registers. So the receiver corrects each state by the differences, and then has exactly the
+// units of its own registers, beside those that the sender has folded.
+
+import { type CompiledLimit, followDate, windowEnd } from "../../algorithms/dispatch.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
+import { createState, mapLimits, type State } from "../../algorithms/state.ts";
+import { raiseTo } from "./counting-store.ts";
+import { MAX_AGE_MS, type PagePlace } from "./message.ts";
+import type { NodeContext } from "./node-context.ts";
+import type { CountedKey, Register, WindowCount } from "./register.ts";
+import {
+  addRemoteUnits,
+  assignToWindows,
+  createRemoteUnits,
+  isWindow,
+  type Moment,
+  windowStart,
+} from "./remote-units.ts";
+import type { ReceivedMessage, Replica } from "./replica.ts";
+import type { Count, KeyState, PageHead } from "./state-page.ts";
+
+/** The keys of some policies at one moment. */
+export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
+
+export interface ApplyOptions {
+  /** Whether the page replaces the states here. Otherwise each key gets the higher of the two counts. */
+  readonly replaces: boolean;
+  /** How far the date here is ahead of the sender's, in microseconds. */
+  readonly offsetUs: number;
+  /** When the page was written, or later, by the steady clock. */
+  readonly writtenAt: number;
+}
+
+export class KeyStates {
+  /** Whether a page that replaced nothing had a higher count than this node, and whether one had a lower count. */
+  readonly differed = { higher: false, lower: false };
+  readonly #context: NodeContext;
+  readonly #replica: Replica;
+  readonly #units = createRemoteUnits(MAX_LIMITS);
+
+  constructor(context: NodeContext, replica: Replica) {
+    this.#context = context;
+    this.#replica = replica;
+  }
+
+  /** @param isFar whether to leave out the policies that have a count for each region. */
+  list(isFar = false): Listing {
+    const { store, basePolicyOf } = this.#context;
+    const tables = store
+      .plainTables()
+      .filter(({ name }) => !(isFar && basePolicyOf(name)?.isRegional));
+    return tables.map(({ name, table }) => ({
+      policy: name,
+      keys: table.keys.filter((key) => typeof key === "string"),
+    }));
+  }
+
+  headAt(place: PagePlace): PageHead {
+    const { wall, steady } = this.#context;
+    const forgottenAgeMs = Math.min(
+      Math.ceil((steady() - this.#replica.forgottenAsOf) / 1_000),
+      MAX_AGE_MS,
+    );
+    return { ...place, date: wall(), forgottenAgeMs };
+  }
+
+  /** Returns the states of a listing from a place on. Use them at once, in a message with the present digest. */
+  *read(listing: Listing, from = 0): Generator<KeyState> {
+    const { store, keys: countedKeys } = this.#context;
+    const now = store.now();
+    const places = new Map(this.#replica.listed().map((node, place) => [node, place]));
+    let skipped = from;
+    for (const { policy, keys } of listing) {
+      for (let index = skipped; index < keys.length; index += 1) {
+        const key = keys[index]!;
+        const counted = countedKeys.find(policy, key);
+        const registers = registersOf(counted).map(({ node, id, units, resets }) => {
+          return { node: places.get(node)!, id, units, resets };
+        });
+        const unpublished = counted?.active?.unpublished ?? 0;
+        yield { policy, key, count: store.countOf(policy, key, now), unpublished, registers };
+      }
+      skipped = Math.max(skipped - keys.length, 0);
+    }
+  }
+
+  /** Applies the page of a message. */
+  apply(received: ReceivedMessage, { replaces, offsetUs, writtenAt }: ApplyOptions): void {
+    const { store, steady } = this.#context;
+    const { states, forgottenAgeMs } = received.page!;
+    const moment = { now: store.now(), steadyNow: steady() };
+    const { now } = moment;
+    if (forgottenAgeMs < MAX_AGE_MS)
+      this.#replica.forgottenAsOf = Math.max(
+        this.#replica.forgottenAsOf,
+        writtenAt - 1_000 * forgottenAgeMs,
+      );
+    for (const state of states) {
+      const { policy, key } = state;
+      if (state.count !== undefined && offsetUs !== 0) moveDate(state.count, offsetUs);
+      const own = store.countOf(policy, key, now);
+      const count =
+        state.count ??
+        (own && { limits: own.limits, numbers: new Float64Array(own.numbers.length) });
+      if (count === undefined) continue;
+      const corrected = this.#correct(state, count, received, moment);
+      if (replaces || own === undefined) {
+        store.setCount(policy, key, corrected, now);
+        continue;
+      }
+      const difference = raiseTo(own.limits, createState(own.numbers, now), corrected);
+      if (difference !== 0) this.differed[difference > 0 ? "higher" : "lower"] = true;
+    }
+  }
+
+  /** Changes a count from the registers of its sender to those of this node. */
+  #correct(
+    state: KeyState,
+    count: Count,
+    { digest, versions }: ReceivedMessage,
+    moment: Moment,
+  ): Count {
+    const { limits, numbers } = count;
+    const counted = this.#context.keys.find(state.policy, state.key);
+    const add = (units: number, windows: readonly WindowCount[] = []) => {
+      if (units === 0) return;
+      assignToWindows(limits, windows, units, moment, this.#units);
+      addRemoteUnits(limits, createState(numbers, moment.now), this.#units);
+    };
+    let surplus = state.unpublished;
+    for (const { node, id, units } of state.registers) {
+      if (id > (this.#replica.find(digest[node]?.instance ?? "")?.version ?? 0)) surplus += units;
+    }
+    let isReset = false;
+    for (const { node, id, units, resets, windows } of registersOf(counted)) {
+      const included = state.registers.find(
+        (one) => one.id === id && digest[one.node]?.instance === node.instance,
+      );
+      // The sender has folded it.
+      if (included === undefined && id <= (versions.get(node.instance) ?? 0)) continue;
+      const resetsKey = resets > (included?.resets ?? 0);
+      if (resetsKey) numbers.fill(0);
+      isReset ||= resetsKey;
+      add(units - (resetsKey ? 0 : (included?.units ?? 0)), windows);
+    }
+    add((counted?.active?.unpublished ?? 0) - (isReset ? 0 : surplus));
+    return isReset ? { limits, numbers } : count;
+  }
+}
+
+export function registersOf(key: CountedKey | undefined): readonly Register[] {
+  return key?.own === undefined ? (key?.registers ?? []) : [...key.registers, key.own];
+}
+
+/** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
+function moveDate({ limits, numbers }: Count, us: number): void {
+  mapLimits(limits, createState(numbers, 0), (limit, state) => {
+    if (!isWindow(limit)) followDate(limit, state, { us, from: 0, undoneTo: 0 });
+    else if (Math.abs(us) > limit.windowUs / 2) moveWindow(limit, state, us);
+  });
+}
+
+function moveWindow(limit: CompiledLimit, state: State, us: number): void {
+  const { numbers, at } = state;
+  const middle = Math.floor((numbers[at]! + windowEnd(limit, state)) / 2) + us;
+  numbers[at] = windowStart(limit, middle);
+  if (limit.algorithm === "calendar-window")
+    numbers[at + 2] = limit.calendar.boundariesAround(middle)[2]!;
+}
