@@ -96,7 +96,13 @@ export const LAYERS: readonly Layer[] = [
       "runtime/",
       "stores/memory/memory-store.ts",
       "stores/memory/key-table.ts",
+      "stores/rows/limit-text.ts",
     ],
+    packages: [],
+  },
+  {
+    files: ["stores/gossip/state-page.ts"],
+    may: [...DOWN, "stores/gossip/", "stores/rows/limit-text.ts"],
     packages: [],
   },
   { files: ["stores/gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },

@@ -9,6 +9,7 @@ import { extrasOf } from "../../algorithms/extras.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
 import { createDecision, type Decision } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
+import type { KeyTable } from "../memory/key-table.ts";
 import { InMemory, type MemoryStoreOptions } from "../memory/memory-store.ts";
 import { storedPolicy } from "../rows/limit-text.ts";
 import {
@@ -96,7 +97,7 @@ function copyingOf(memory: InMemory) {
   };
   return {
     /** Returns the tables without those of adaptive limits, which each node has for itself. */
-    plainTables() {
+    plainTables(): { readonly name: string; readonly table: KeyTable }[] {
       return [...keys.tables()].filter(({ table }) => {
         return (
           table.size > 0 &&

@@ -157,7 +157,8 @@ export class Gossiper {
       const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
       if (hasStalled || cluster.nodes === 1) this.#setJoined();
     }
-    eachRound();
+    // The first round runs before the limiter has its policies.
+    if (cluster.round > 1) eachRound();
   }
 
   /**

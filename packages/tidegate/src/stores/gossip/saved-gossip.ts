@@ -21,6 +21,9 @@ export interface SavedGossipOptions {
 const DELTA_BYTES = 8_192;
 const SNAPSHOT_KEYS = 1_000;
 
+/** The `listing` of a page marks the first and the last line of a snapshot. Its `from` is the number of the line. */
+const MARKS = { none: 0, first: 1, last: 2 };
+
 export class SavedGossip implements SavedLines {
   /** Whether saved lines are being read. Their pages count the units of their registers. */
   isLoading = false;
@@ -36,6 +39,7 @@ export class SavedGossip implements SavedLines {
   #misses = 0;
   #missesAtStart = 0;
   #missesSaved = 0;
+  #lines = 0;
 
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
@@ -48,20 +52,27 @@ export class SavedGossip implements SavedLines {
     const { wall, steady } = this.#context;
     this.isLoading = true;
     replica.isEmpty = lines.length === 0;
-    let lacksCounts = false;
+    let hasAllCounts = true;
+    /** The last mark, and whether the lines have a whole snapshot, since the last line that is missing. */
+    let [mark, isWhole, next] = [MARKS.none, replica.isEmpty, 0];
     for (lines.reverse(); lines.length > 0; ) {
       const bytes = Buffer.from(lines.pop()!, "base64");
       try {
         const writtenAt = steady() - Math.max(wall() - timestampOf(bytes), 0);
         const received = replica.receive(bytes, writtenAt, () => writtenAt);
         states.apply(received, { replaces: true, offsetUs: 0, writtenAt });
-        lacksCounts = !received.header.hasAllCounts;
+        const { listing, from } = received.page!;
+        // Each run begins with line 0.
+        if (from !== next && from > 0) [mark, isWhole] = [MARKS.none, false];
+        isWhole ||= mark === MARKS.first && listing === MARKS.last;
+        [mark, next] = [listing || mark, from + 1];
+        hasAllCounts = received.header.hasAllCounts;
       } catch {
         // Another version of the layout. The peers may have the counts.
-        lacksCounts = true;
+        isWhole = false;
       }
     }
-    replica.lacksCounts = lacksCounts;
+    replica.lacksCounts = !(hasAllCounts && isWhole);
     this.isLoading = false;
     for (const node of replica.listed()) {
       // A node that had left may have come back since, and must be waited for.
@@ -91,13 +102,14 @@ export class SavedGossip implements SavedLines {
     const misses = this.#misses;
     this.#missesAtStart = misses;
     this.#versions = new Map();
+    yield this.#line(undefined, MARKS.first);
     yield* this.changes();
     for (const { policy, keys } of this.#options.states.list()) {
       for (let from = 0; from < keys.length; from += SNAPSHOT_KEYS)
         yield this.#line([{ policy, keys: keys.slice(from, from + SNAPSHOT_KEYS) }]);
     }
     this.#missesSaved = misses;
-    yield this.#line();
+    yield this.#line(undefined, MARKS.last);
   }
 
   /** The store changes without a register by a copy from a peer. And a register may be folded before it is saved. */
@@ -116,7 +128,7 @@ export class SavedGossip implements SavedLines {
   }
 
   /** Returns a line with the states of some keys, or else with the next registers. */
-  #line(listing?: Listing): string {
+  #line(listing?: Listing, mark = MARKS.none): string {
     const { replica, states } = this.#options;
     const { steady, wall } = this.#context;
     this.#findMisses();
@@ -148,7 +160,7 @@ export class SavedGossip implements SavedLines {
     const keys =
       listing ?? Array.from(changed, ([policy, names]) => ({ policy, keys: [...names] }));
     writer.page(
-      states.headAt({ listing: 0, from: 0 }),
+      states.headAt({ listing: mark, from: this.#lines++ }),
       states.read(keys),
       Number.POSITIVE_INFINITY,
     );
