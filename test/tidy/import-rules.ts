@@ -113,7 +113,12 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["stores/gossip/"],
-    may: [...DOWN, "stores/gossip/counting-store.ts", "stores/gossip/signed-transport.ts"],
+    may: [
+      ...DOWN,
+      "stores/gossip/counting-store.ts",
+      "stores/gossip/signed-transport.ts",
+      "stores/gossip/state-page.ts",
+    ],
     packages: [],
   },
   { files: ["validation.ts"], may: DOWN, packages: [] },

@@ -156,7 +156,7 @@ export class Copier {
     const mayBeNear =
       now - this.#lacksSince < this.#context.horizonUs ||
       peers.near().some((one) => !this.#merged.has(one));
-    if (isFar && mayBeNear) return false;
+    if ((isFar && mayBeNear) || !this.#isKnownTo(versions)) return false;
     const unsent = new Map<string, Set<string>>();
     for (const { policy, keys } of states.list(isFar)) {
       const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
@@ -184,7 +184,7 @@ export class Copier {
     return registersOf(key).some((one) => one.version > (versions.get(one.node.instance) ?? 0));
   }
 
-  /** Whether a peer with these versions has met all nodes of this one, and their missing writes. If not, it soon will. */
+  /** Whether a peer with these versions has met all nodes of this one, and their missing writes. It soon will. */
   #isKnownTo(versions: ReadonlyMap<string, number>): boolean {
     return this.#options.replica.listed().every(({ instance, loggedAfter, size, isForgotten }) => {
       return (

@@ -1,8 +1,7 @@
 // The keys that have registers or get requests, by policy, and the memory that they take beside the store.
 
 import { ownCopy } from "../../policy/counted-key.ts";
-import { ActiveKey } from "./active-key.ts";
-import { CountedKey, type NodeState, type Register } from "./register.ts";
+import { ActiveKey, CountedKey, type NodeState, type Register } from "./register.ts";
 
 /** Sizes in memory, in bytes, as measured. That of a key is without its text. */
 const KEY_BYTES = 220;

@@ -20,7 +20,7 @@ import {
   raiseUsage,
   type SeenUsage,
 } from "./remote-units.ts";
-import type { Count } from "./state-page.ts";
+import type { KeyCount } from "./state-page.ts";
 
 /** A key with its last slot in the store, usually still right. With 20,000 keys, it saves 15 % of a round. */
 export interface KeySlot {
@@ -106,7 +106,7 @@ function copyingOf(memory: InMemory) {
       });
     },
     /** Returns the state of a key; undefined if it is unused. Its numbers are those in the store. */
-    countOf(policy: string, key: string, now: number): Count | undefined {
+    countOf(policy: string, key: string, now: number): KeyCount | undefined {
       const place = keys.findAnywhere(policyOf(policy), key);
       if (place === undefined || place.table.resetAfter(place.slot, now) <= 0) return undefined;
       const limits = place.table.limitsOf(place.slot);
@@ -115,7 +115,7 @@ function copyingOf(memory: InMemory) {
       return { limits, numbers, extras: extrasOf(state) };
     },
     /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
-    setCount(policy: string, key: string, count: Count | undefined, now: number): void {
+    setCount(policy: string, key: string, count: KeyCount | undefined, now: number): void {
       keys.remove(policyOf(policy), key);
       if (count === undefined) return;
       const state = stateOfCopy(count, now);
@@ -127,12 +127,12 @@ function copyingOf(memory: InMemory) {
   };
 }
 
-function stateOfCopy({ numbers, extras }: Count, now: number): State {
+function stateOfCopy({ numbers, extras }: KeyCount, now: number): State {
   return { numbers, at: 0, now, entries: undefined, index: 0, extras };
 }
 
 /** Gives each limit of a key the higher of two counts. Returns by how many units the other one was higher or lower. */
-export function raiseTo(limits: readonly CompiledLimit[], key: State, count: Count): number {
+export function raiseTo(limits: readonly CompiledLimit[], key: State, count: KeyCount): number {
   const copy = stateOfCopy(count, key.now);
   const other = sameRules(count.limits, limits)
     ? copy

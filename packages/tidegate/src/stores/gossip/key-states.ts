@@ -18,7 +18,7 @@ import {
   windowStart,
 } from "./remote-units.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
-import type { Count, KeyState, PageHead } from "./state-page.ts";
+import type { KeyCount, KeyState, PageHead } from "./state-page.ts";
 
 /** The keys of some policies at one moment. */
 export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
@@ -117,10 +117,10 @@ export class KeyStates {
   /** Changes a count from the registers of its sender to those of this node. */
   #correct(
     state: KeyState,
-    count: Count,
+    count: KeyCount,
     { digest, versions }: ReceivedMessage,
     moment: Moment,
-  ): Count {
+  ): KeyCount {
     const { limits, numbers } = count;
     const counted = this.#context.keys.find(state.policy, state.key);
     const add = (units: number, windows: readonly WindowCount[] = []) => {
@@ -154,7 +154,7 @@ export function registersOf(key: CountedKey | undefined): readonly Register[] {
 }
 
 /** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
-function moveDate({ limits, numbers }: Count, us: number): void {
+function moveDate({ limits, numbers }: KeyCount, us: number): void {
   mapLimits(limits, createState(numbers, 0), (limit, state) => {
     if (!isWindow(limit)) followDate(limit, state, { us, from: 0, undoneTo: 0 });
     else if (Math.abs(us) > limit.windowUs / 2) moveWindow(limit, state, us);

@@ -10,9 +10,8 @@ import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { ActiveKey } from "./active-key.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { Register } from "./register.ts";
+import type { ActiveKey, Register } from "./register.ts";
 import { createRemoteUnits, isWindow } from "./remote-units.ts";
 
 /** Part of the distance to the mean that each round covers. */

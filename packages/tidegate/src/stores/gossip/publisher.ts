@@ -4,11 +4,10 @@
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { ActiveKey, OwnWindow } from "./active-key.ts";
 import { MAX_SENT_UNITS } from "./bytes.ts";
 import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "./demand.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { NodeState, Register, WindowCount } from "./register.ts";
+import type { ActiveKey, NodeState, OwnWindow, Register, WindowCount } from "./register.ts";
 import { isWindow, windowStart } from "./remote-units.ts";
 
 /** A change of demand alone is published only if it is larger than this factor. */

@@ -2,9 +2,8 @@
 
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { ActiveKey } from "./active-key.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { Register } from "./register.ts";
+import type { ActiveKey, Register } from "./register.ts";
 import {
   assignToWindows,
   createRemoteUnits,

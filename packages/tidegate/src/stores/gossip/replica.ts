@@ -42,7 +42,7 @@ export class Replica {
   readonly own: NodeState;
   /** Whether this node has started without counts, and has not joined yet. */
   isEmpty = false;
-  /** Whether the store lacks writes up to the versions here, since they were folded. A copy of a peer's store ends it. */
+  /** Whether the store lacks writes up to the versions here, since they were folded. A copy from a peer ends it. */
   lacksCounts = false;
   /** How often writes were found missing. */
   gaps = 0;

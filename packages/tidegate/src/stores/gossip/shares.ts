@@ -15,10 +15,10 @@
 
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { ActiveKey } from "./active-key.ts";
 import { decodeDemand } from "./demand.ts";
 import { Levelling } from "./levelling.ts";
 import type { ClusterView, GroupView, NodeContext } from "./node-context.ts";
+import type { ActiveKey } from "./register.ts";
 import { createAvailability, createRemoteUnits, isWindow } from "./remote-units.ts";
 
 /** A key refills soon if that takes less than this many times the age of the other nodes' counts. */

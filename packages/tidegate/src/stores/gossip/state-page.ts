@@ -3,8 +3,8 @@
 //
 //   the sender's date, age of its `forgottenAsOf` in ms, listing, place of the first state; states; 0 (byte);
 //     place of the next page, or 0 after the last one
-//   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the place of its node in the
-//     digest, its id, units (signed) and resets; 0 if the key is unused, 1 if a count follows, 2 if extras follow too
+//   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the place of its node in
+//     the digest, its id, units (signed) and resets; 0 if the key is unused, 1 for a count, 2 if it has extras
 //   count: the text of its limits, their numbers
 //   extras: number of absent counts; for each its id and a count; merged units, their start and end, end of all
 
@@ -40,7 +40,7 @@ export interface StatePage extends PageHead {
 }
 
 /** The state of a key, with the limits under which it was written. */
-export interface Count {
+export interface KeyCount {
   readonly limits: readonly CompiledLimit[];
   readonly numbers: Float64Array;
   readonly extras?: KeyExtras | undefined;
@@ -50,7 +50,7 @@ export interface KeyState {
   readonly policy: string;
   readonly key: string;
   /** Undefined if the key is unused. */
-  readonly count: Count | undefined;
+  readonly count: KeyCount | undefined;
   /** Units that the count includes beside those of registers. */
   readonly unpublished: number;
   readonly registers: readonly IncludedRegister[];
@@ -118,7 +118,7 @@ function writeState(
 
 const texts = new WeakMap<readonly CompiledLimit[], string>();
 
-function writeCount(writer: ByteWriter, { limits, numbers }: Count): void {
+function writeCount(writer: ByteWriter, { limits, numbers }: KeyCount): void {
   writer.repeatedText(texts.get(limits) ?? texts.set(limits, writeLimits(limits)).get(limits)!);
   for (const number of numbers) writeWhole(writer, number);
 }
@@ -161,7 +161,7 @@ function readState(reader: ByteReader): KeyState {
 /** Keys with the same list of limits share a table without a list for each. */
 const limitsByText = new Map<string, readonly CompiledLimit[]>();
 
-function readCount(reader: ByteReader): Count {
+function readCount(reader: ByteReader): KeyCount {
   const text = reader.repeatedText(MAX_LIMITS_TEXT);
   if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
   const limits = limitsByText.get(text) ?? limitsByText.set(text, parseLimits(text)).get(text)!;

@@ -58,6 +58,12 @@ export interface ClusterOptions {
 
 const START_US = 1_767_225_600_000_000;
 
+/** Returns a node that has yet to get its limiter. */
+function createNode(address: string): ClusterNode {
+  const node = { address, changes: [], messages: [], warnings: [], isDown: false, isAsleep: false };
+  return node as unknown as ClusterNode;
+}
+
 function withFile(node: ClusterNode, lines: readonly string[], options: GossipOptions): Gossip {
   let file: string[] | undefined;
   const save = (source: SavedLines) => {
@@ -110,14 +116,7 @@ export class Cluster {
     const { regionInterval } = this.#options;
     const { time } = this;
     const address = `node-${index}`;
-    const node = {
-      address,
-      changes: [],
-      messages: [],
-      warnings: [],
-      isDown: false,
-      isAsleep: false,
-    } as unknown as ClusterNode;
+    const node = createNode(address);
     let life = true;
     const loop = createLoop(time, (work) => {
       const workIfThere = () => {

@@ -55,7 +55,7 @@ test("registers survive encoding, with names only for receivers that need them",
     { units: -3, demand: 9 },
     9_000_000,
   );
-  const long = writeRegister(
+  writeRegister(
     node,
     { policy: "other", name: "\ud800é" },
     { units: 12, resets: 2, levels, windows },
@@ -103,15 +103,15 @@ test("registers survive encoding, with names only for receivers that need them",
     later!.registers.map(({ id, units, names }) => [id, units, names]),
     [[plain.id, 5, undefined]],
   );
-  updateRegister(long, { units: 20 });
-  const [late] = readMessage(messageOf([[node, 5]], 60_000_000)).deltas;
-  assert.equal(late!.registers[0]!.ageUs, 60_000_000, "an old write has its age");
-  const [first] = readMessage(messageOf([[node, 2]], now)).deltas[0]!.registers;
-  assert.deepEqual(
-    [first!.version, first!.names!.version, first!.units],
-    [3, 6, 20],
-    "the first entry has the last values",
-  );
+});
+
+test("an old write has its age, and the first entry of a register has its last values", () => {
+  const node = nodeStateOf(one);
+  updateRegister(writeRegister(node, { policy: "api", name: "k" }), { units: 20 });
+  const [late] = readMessage(messageOf([[node, 2]], 60_000_000)).deltas;
+  assert.equal(late!.registers[0]!.ageUs, 60_000_000);
+  const [first] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
+  assert.deepEqual([first!.version, first!.names!.version, first!.units], [2, 3, 20]);
 });
 
 test("a message with several nodes is read as one, with independent deltas", () => {
