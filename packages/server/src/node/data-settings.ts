@@ -16,7 +16,8 @@ const entries = {
   }),
   counts: optional(flag, {
     default: true,
-    description: "whether a node without Redis [saves its counts](restarts.md) there",
+    description:
+      "whether a node without Redis, or with gossip, [saves its counts](restarts.md) there",
   }),
 };
 

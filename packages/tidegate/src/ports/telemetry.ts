@@ -129,6 +129,8 @@ export interface GossipStatus {
   readonly region: string;
   /** Whether it has received the counts of the other nodes, or found that there are none. */
   readonly joined: boolean;
+  /** Whether it knows of counts that it has yet to copy from a peer. */
+  readonly lacksCounts: boolean;
   readonly peers: readonly Peer[];
   /** Number of rounds begun. */
   readonly rounds: number;

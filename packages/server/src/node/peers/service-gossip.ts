@@ -75,8 +75,7 @@ export async function openGossip(
           const status = counts.status();
           if (hasJoined || status?.joined !== true) return;
           hasJoined = true;
-          const hasMet = status.peers.some(({ instance }) => instance !== "");
-          logJoined(logger, readinessOf(status, sinceOf, whyAway), hasMet);
+          logJoined(logger, readinessOf(status, sinceOf, whyAway), status);
           endWait();
         };
         const stopChecks = timers.every(CHECK_EVERY_MS, check);
@@ -144,11 +143,13 @@ async function openTransport(
   }
 }
 
-/** @param hasMet whether any counts of another node have arrived. */
-function logJoined(logger: Logger, readiness: GossipReadiness, hasMet: boolean): void {
+function logJoined(logger: Logger, readiness: GossipReadiness, status: GossipStatus): void {
   const { address, region, reachable, nodes } = readiness;
   const fields = { address, region: region || undefined, reachable, nodes };
-  if (reachable > 1 || nodes === 1)
+  const hasMet = status.peers.some(({ instance }) => instance !== "");
+  if (reachable > 1 && status.lacksCounts)
+    logger.warn(fields, "joined without all counts: copying the rest when a peer has them");
+  else if (reachable > 1 || nodes === 1)
     logger.info(fields, "joined: received the counts of the other nodes");
   else if (hasMet) logger.warn(fields, "lost the peers before all their counts had arrived");
   else logger.warn(fields, "found no peers: counting alone until one connects");

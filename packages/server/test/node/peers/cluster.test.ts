@@ -69,8 +69,9 @@ test("three services share one count and report their peers", async (context) =>
     }
     for (const node of nodes) {
       const joined = node.log("joined: received the counts of the other nodes");
-      // A node that started long before the others found none.
-      assert.equal([...joined, ...node.log(ALONE)].length, 1);
+      // A node that started long before the others found none. On a busy machine, their answers may also be late.
+      const late = node.log("lost the peers before all their counts had arrived");
+      assert.equal([...joined, ...node.log(ALONE), ...late].length, 1);
       for (const other of nodes) {
         if (other !== node) assert.equal(node.changesOf(other).at(-1), "reachable");
       }

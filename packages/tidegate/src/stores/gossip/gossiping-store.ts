@@ -287,15 +287,17 @@ export class GossipingStore implements Store {
     const { address, instance, region } = this.#replica.own;
     const { cluster, steady } = this.#context;
     const now = steady();
+    const stored = this.#store.plainTables().reduce((sum, { table }) => sum + table.size, 0);
     return {
       address,
       instance,
       region,
       joined: cluster.hasJoined,
+      lacksCounts: this.#replica.lacksCounts,
       peers: this.#peers.all(now),
       rounds: cluster.round,
       lagMs: Math.round(this.#peers.lagUs(now) / 1_000),
-      keys: Math.max(this.#store.size, this.#keys.size),
+      keys: Math.max(stored, this.#keys.size),
       keysWaiting: this.#publisher.waiting,
       forgivenUnits: this.#usage.forgivenUnits,
       debts: () => sumDebts(this.#context),

@@ -83,7 +83,7 @@ export class RemoteUsage {
   }
 
   #addUnits(register: Register, policy: Policy, grown: number, isInitial: boolean): void {
-    const { store, keys } = this.#context;
+    const { store, keys, retentionUs } = this.#context;
     const { key, node } = register;
     let { active } = key;
     let units = grown;
@@ -95,8 +95,8 @@ export class RemoteUsage {
     }
     if (units === 0) return;
     assignToWindows(policy.limits, register.windows, units, this.#moment, this.#units);
-    if (units > 0 && (isInitial || node.isAway))
-      this.#leaveOutRefilled(register, policy, isInitial);
+    const isLate = node.isAway && this.#moment.steadyNow - node.asOf > retentionUs;
+    if (units > 0 && (isInitial || isLate)) this.#leaveOutRefilled(register, policy, isInitial);
     const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
     this.forgivenUnits += forgiven;
     const isLost = forgiven > 0 && policy.limits.some(isRepaid);

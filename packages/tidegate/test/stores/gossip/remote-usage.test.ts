@@ -108,7 +108,8 @@ test("before a copy, the total of a new register counts in a bucket only as far 
 test("late units count in a bucket as far as they cannot have returned, and in full if it is used up", () => {
   const cases = [
     { level: 5, awayMs: 3_600_000, left: 95 },
-    { level: 5, awayMs: 6_000, left: 30 },
+    { level: 5, awayMs: 6_000, left: 20 },
+    { level: 5, awayMs: 36_000, left: 80 },
     { level: 100, awayMs: 3_600_000, left: 20 },
   ];
   for (const { level, awayMs, left } of cases) {
