@@ -19,6 +19,8 @@ interface Side {
   readonly instances: ReadonlySet<string>;
   readonly region: string;
   readonly skewUs: number;
+  /** When the clock was last set. That may refill buckets and end windows, so earlier units do not count. */
+  readonly steppedUs: number;
 }
 
 /** The state of a node when it admitted a request. */
@@ -53,8 +55,14 @@ export class GossipBound {
     });
     const instances = [instance, ...reached.map((peer) => peer.instance)].sort();
     const skewUs = node.clockUs - nowUs;
-    const name = `${instances} ${skewUs} ${node.steps}`;
-    const side = this.#sides.get(name) ?? { instances: new Set(instances), region, skewUs };
+    const { steppedUs } = node;
+    const name = `${instances} ${skewUs} ${steppedUs}`;
+    const side = this.#sides.get(name) ?? {
+      instances: new Set(instances),
+      region,
+      skewUs,
+      steppedUs,
+    };
     this.#sides.set(name, side);
     const lagMs =
       Math.max(0, ...reached.map((peer) => peer.lagMs!)) + LONGEST_ROUND * gossip!.intervalMs;
@@ -85,7 +93,7 @@ export class GossipBound {
 /** Whether a side counts an admission. For a window, both clocks must put it into the same one. */
 function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: Traced): boolean {
   const { instance, isWaiting, side: own } = origin!;
-  if (isWaiting || !side.instances.has(instance)) return false;
+  if (isWaiting || trueUs < side.steppedUs || !side.instances.has(instance)) return false;
   if (limit.algorithm === "token-bucket") return true;
   const isNear = Math.abs(own.skewUs - side.skewUs) < limit.windowUs / 2;
   return isNear && windowOf(limit, trueUs + own.skewUs) === windowOf(limit, trueUs + side.skewUs);

@@ -56,6 +56,8 @@ export class SimulatedNode {
   isReady = true;
   /** Number of times that the clock was set. */
   steps = 0;
+  /** The virtual time at which the clock was last set. */
+  steppedUs = 0;
   /** True if a check has started whose promise may have to settle before time goes on. */
   isUnsettled = false;
   readonly #options: NodeOptions;
@@ -177,6 +179,7 @@ export class SimulatedNode {
   /** Changes the date by `stepUs`, which may be negative. */
   step(stepUs: number): void {
     this.steps += 1;
+    this.steppedUs = this.#options.store.time.nowUs;
     this.#skewUs += stepUs;
   }
 

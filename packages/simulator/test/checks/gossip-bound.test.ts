@@ -75,3 +75,11 @@ for (const limit of [BUCKET, WINDOW, slidingWindow({ limit: 30, window: "1s" })]
     assert.ok(held, detail);
   });
 }
+
+test("a clock that is set slightly ahead may refill a bucket", async () => {
+  const scenario = scenarioOf(BUCKET, 1, [{ rate: 500, keys: ["k"] }]);
+  const faults = [{ fault: "clock-step" as const, at: "1s", nodes: [1], stepMs: 20 }];
+  const { held, excesses } = (await simulate({ ...scenario, faults })).configurations[0]!
+    .verdicts[0]!;
+  assert.ok(held && excesses![0]!.units > 0.1, JSON.stringify(excesses));
+});
