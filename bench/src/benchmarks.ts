@@ -20,6 +20,7 @@ import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
 import { quotaReportBenchmark } from "./quota/large-report.ts";
 import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
+import { restartsBenchmark } from "./restarts/benchmark.ts";
 import { savedCountsBenchmark } from "./saved-counts/benchmark.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { latencyBenchmark } from "./service/latency.ts";
@@ -55,4 +56,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   quotaRestartBenchmark,
   quotaReportBenchmark,
   savedCountsBenchmark,
+  restartsBenchmark,
 ];

@@ -8,10 +8,11 @@ export function encodeCheck(policy: string, key: string): Buffer {
 }
 
 /** Encodes a CheckLimitsRequest. */
-export function encodeBatch(policy: string, keys: readonly string[]): Buffer {
+export function encodeBatch(policy: string, keys: readonly string[], cost?: number): Buffer {
   return Buffer.concat(
     keys.flatMap((key) => {
-      const check = encodeCheck(policy, key);
+      const check =
+        cost === undefined ? encodeCheck(policy, key) : encodeFields([policy, key, cost]);
       return [Buffer.from([0x0a, check.length]), check];
     }),
   );
@@ -37,6 +38,25 @@ export function readAdmitted(message: Buffer, admitted: Uint8Array, from: number
     at += length;
   }
   return place - from;
+}
+
+/** Returns `remaining` of each decision in a CheckLimitsResponse. */
+export function readRemaining(message: Buffer): number[] {
+  const remaining: number[] = [];
+  let at = 0;
+  const readVarint = (): number => {
+    const byte = message[at]!;
+    at += 1;
+    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * readVarint();
+  };
+  while (at < message.length) {
+    const [tag, value] = [readVarint(), readVarint()];
+    // A decision begins, and its fields follow. Field 6 is left out if it is 0.
+    if (tag === 0x0a) remaining.push(0);
+    else if (tag === 0x30) remaining[remaining.length - 1] = value;
+    else if ((tag & 7) === 2) at += value;
+  }
+  return remaining;
 }
 
 /** Adds gRPC's five-byte prefix: not compressed, and the length. */

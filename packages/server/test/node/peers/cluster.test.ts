@@ -1,9 +1,11 @@
 // Three real services that gossip: one count, killed and frozen nodes, strangers, and the log lines and metrics of it.
 
 import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { type ClusterNode, withCluster } from "./cluster.ts";
 
 const FILE = `
@@ -37,6 +39,13 @@ async function takeUpTo(node: ClusterNode, policy: string, units: number): Promi
     } else denied += 1;
   }
   return admitted;
+}
+
+/** Returns the complete lines of gossip in a folder of counts, decoded. */
+function savedIn(folder: string): string {
+  const text = globSync(`${folder}/*.rows`).map((file) => readFileSync(file, "utf8"));
+  const lines = text.join("").matchAll(/^\w+ g(.+)\n/gm);
+  return Array.from(lines, ([, line]) => atob(line!)).join();
 }
 
 test("three services share one count and report their peers", async (context) => {
@@ -105,6 +114,33 @@ test("a killed node is logged once, and receives the counts after its restart", 
     await eventually(async () =>
       assert.equal(await a.metric('rate_limiter_gossip_peers{state="away"}'), 0),
     );
+  });
+});
+
+test("nodes that are all killed get their counts back from their files, once", async (context) => {
+  const directory = temporaryDirectory(context);
+  await withCluster(context, `${FILE}data: { directory: ${directory} }`, async (nodes) => {
+    const takeOnEach = async (total: number) => {
+      for (const node of nodes)
+        await eventually(async () => assert.equal(await node.check("api", 5), true));
+      await allKnow(nodes, "api", total);
+    };
+    await takeOnEach(15);
+    await nodes[0]!.http("POST", "/v1/check", { policy: "api", key: "the last call" });
+    await eventually(() => {
+      const folders = globSync(`${directory}/*/counts`);
+      const saved = folders.filter((folder) => savedIn(folder).includes("the last call"));
+      assert.equal(saved.length, 3);
+    });
+    await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
+    for (const node of nodes) node.restart();
+    for (const node of nodes) {
+      await node.waitForReachable(3);
+      assert.equal(await node.used("api"), 15);
+    }
+    await takeOnEach(30);
+    // The files must stop changing before their directory is removed.
+    await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
   });
 });
 
