@@ -240,6 +240,30 @@ test("a request that may wait in schedule() starts no block", async (t) => {
   assert.equal(await isBlocked(), true);
 });
 
+test("schedule() takes no place that is later than maxWait in a queue that the client cannot describe", async (t) => {
+  const limits = [leakyBucket({ rate: "1/d", queue: 5 })];
+  const policies = { api: { limits: upTo(4) }, mail: { limits } };
+  const { url } = await serve(t, { access, policies });
+  // With a local fallback, a client describes the limits of a request by itself.
+  const open = () => {
+    const client = createClient({ url, token: "root", deadline: "1m", telemetry: {} });
+    t.after(() => client.close());
+    return client;
+  };
+  const other = open();
+  for (const request of [
+    { ...API, limits },
+    { ...API, policy: "mail" },
+  ]) {
+    const { remaining } = await other.check(request);
+    const client = open();
+    // Without a ping, the client has no policies yet.
+    if ("limits" in request) await client.ping();
+    assert.equal((await client.schedule(request, undefined, { maxWait: "1m" })).allowed, false);
+    assert.equal((await other.check(request)).remaining, remaining - 1, request.policy);
+  }
+});
+
 test("schedule() releases a permit that only a candidate holds", async (t) => {
   const candidate = [concurrency({ limit: 1, ttl: "1h" })];
   const { url } = await serve(t, { access, policies: { api: { limits: upTo(4), candidate } } });

@@ -226,9 +226,16 @@ export class Turns {
    * queue cannot be given back: requests that took one in vain would keep it full.
    */
   async #findLate(job: Job): Promise<Decision | undefined> {
-    const queued = listOf(job.requests).filter((one) => hasTrait(this.#limitsOf(one), "delays"));
-    const looks = await Promise.all(queued.map((one) => this.#lookAtQueue(one)));
-    const late = looks.find(({ delayMs }) => delayMs > Math.max(this.#leftMs(job), 0));
+    const look = (request: CheckRequest) => {
+      const limits = this.#limitsOf(request);
+      // A client may not have the policy yet. If the request is wrong, `reserve` reports that.
+      if (limits.length === 0) return this.#lookAtQueue(request).catch(() => undefined);
+      // A client describes the limits of a request only after the first answer for them.
+      const all = [limits, request.limits ?? []].flat().filter(Boolean);
+      return hasTrait(all, "delays") ? this.#lookAtQueue(request) : undefined;
+    };
+    const looks = await Promise.all(listOf(job.requests).map(look));
+    const late = looks.find((one) => one && one.delayMs > Math.max(this.#leftMs(job), 0));
     return late && denialOf({ ...late, retryAfterMs: late.delayMs });
   }
 
