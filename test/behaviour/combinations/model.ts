@@ -55,11 +55,14 @@ export class Model {
   readonly policies: Record<string, PolicyOptions>;
   /** If false, the limiter may count more than the model, and only admissions are judged. */
   readonly isExact: boolean;
+  readonly #isShared: boolean;
   readonly #now: () => number;
   readonly #keys = new Map<string, ModelKey>();
   readonly #keysOfPolicy: Record<string, ModelKey[]> = { api: [], web: [] };
 
-  constructor(policies: Policies, isExact: boolean, now: () => number) {
+  /** @param options `isShared`: whether the counts are in a store that nodes share. */
+  constructor(policies: Policies, now: () => number, { isExact = true, isShared = false } = {}) {
+    this.#isShared = isShared;
     this.policies = { ...policies };
     this.isExact = isExact;
     this.#now = now;
@@ -202,10 +205,15 @@ export class Model {
       key.blockedUntilMs = this.#now() + msOf(policy.blockFor);
   }
 
+  /** Returns the limits that keep a choice. All nodes must show the same one, and an adaptive limit is on one node. */
+  #withChoice({ limits }: Target): ModelLimit[] {
+    return limits.filter(({ unit }) => !this.#isShared || unit !== CALLS);
+  }
+
   #choose(target: Target, isSure: boolean, holdsPermits: boolean): void {
     const { key, override, requests } = target;
     const choice = override?.plan || override?.only ? "" : choiceOf(requests[0]!);
-    const charged = target.limits.filter(({ isPermit }) => holdsPermits || !isPermit);
+    const charged = this.#withChoice(target).filter(({ isPermit }) => holdsPermits || !isPermit);
     for (const { unit } of charged.filter((limit) => costIn(target, limit.unit) > 0))
       key.choices.set(unit, isSure ? [choice] : [...(key.choices.get(unit) ?? [""]), choice]);
   }
@@ -327,7 +335,7 @@ export class Model {
     const isKept = ({ limit, units, endMs }: Charge) =>
       units > 0 && endMs > this.#now() && key.choices.has(limit.unit);
     // The policy's own limits come first if they are in use, even if only a settlement has charged them.
-    const isSettled = this.targetsOf([request])[0]!.limits.some(
+    const isSettled = this.#withChoice(this.targetsOf([request])[0]!).some(
       (limit) => !key.choices.has(limit.unit) && key.used(limit, this.#now()) > 0,
     );
     const mayLack =

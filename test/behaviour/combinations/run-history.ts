@@ -91,8 +91,9 @@ class Runner {
     this.#kind = kind;
     this.#lines = lines;
     this.isExact = history.isExact && ["local", "central"].includes(kind.coordination);
-    this.#model = new Model(history.policies, this.isExact, world.nowMs);
-    this.#candidates = new Model({}, true, world.nowMs);
+    const isShared = ["central", "hybrid"].includes(kind.coordination);
+    this.#model = new Model(history.policies, world.nowMs, { isExact: this.isExact, isShared });
+    this.#candidates = new Model({}, world.nowMs, { isShared });
     this.#setCandidate();
   }
 

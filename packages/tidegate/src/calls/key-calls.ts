@@ -10,7 +10,7 @@ import { abortable, type CallContext } from "./call-context.ts";
 import { decisionOf } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
 import { readTtl } from "./reservations.ts";
-import type { CallPart } from "./resolve.ts";
+import type { CallPart, Resolved } from "./resolve.ts";
 
 export function createKeyCalls(
   context: CallContext,
@@ -110,16 +110,23 @@ function lookAt(parts: readonly CallPart[]): Promise<Look[]> {
 /** Returns the choice of a key's last charge. If the limits of `looks` are unused, other units may have it. */
 async function findChoice(list: PartList, looks: Look[]): Promise<string | undefined> {
   const request = list.requests[0]!;
-  // An adaptive limit in the memory of this node has not seen the charges of other nodes, so its choice comes last.
   const shared = (some: Look[]) =>
     some.filter((_, index) => list.parts[index]!.store === request.entry.store);
   const choiceIn = (some: Look[]) => some.find(({ chosen }) => chosen !== undefined)?.chosen;
   const isUsed = ({ limits }: Look) => limits?.some((one) => one.remaining < one.limit);
   const chosen = choiceIn(shared(looks));
   if (chosen !== undefined || shared(looks).some(isUsed)) return chosen;
-  if (!looks.some(isUsed)) list.addOtherUnits(request);
+  list.addOtherUnits(request);
   const all = [...looks, ...(await lookAt(list.parts.slice(looks.length)))];
-  return choiceIn(shared(all)) ?? choiceIn(all);
+  // An adaptive limit in the memory of this node misses the charges and resets of other nodes, and keeps the choice of
+  // a call that the store denied. So its choice counts only if the store has none of the chosen limits.
+  const own = choiceIn(all);
+  return choiceIn(shared(all)) ?? (own && isOnlyAdaptive(request, own) ? own : undefined);
+}
+
+function isOnlyAdaptive({ entry }: Resolved, choice: string): boolean {
+  const { plan, limits = entry.plans.get(plan!)?.chosen.limits } = readChoice(choice);
+  return limits?.every(({ algorithm }) => algorithm === "adaptive") === true;
 }
 
 /** Runs a command for each unit of a key, whichever limits are in force. */
