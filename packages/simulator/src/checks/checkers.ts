@@ -74,7 +74,9 @@ export class Checkers {
   #memory(up: readonly SimulatedNode[], remaining: Remaining): CheckResult | undefined {
     if (this.idleUs === 0) return undefined;
     const units = up.reduce((sum, node) => sum + node.unitsHeld(), 0);
-    const keys = up.reduce((sum, node) => sum + (node.gossip()?.keys ?? 0), 0);
+    // A store keeps the key of a reservation for its whole ttl.
+    const counted = this.#subject.scenario.backend ? "recentKeys" : "keys";
+    const keys = up.reduce((sum, node) => sum + (node.gossip()?.[counted] ?? 0), 0);
     const isGossip = this.#subject.configuration.gossip !== undefined;
     const kept = isGossip ? `store ${sayCount(keys, "key")}` : `hold ${sayUnits(units)} in leases`;
     const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;

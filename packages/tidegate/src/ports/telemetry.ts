@@ -139,6 +139,8 @@ export interface GossipStatus {
   /** Number of keys counted, and of those whose counts wait for room in a message. */
   readonly keys: number;
   readonly keysWaiting: number;
+  /** Number of keys that take memory beside their count: they had requests lately, or a peer lacks their units. */
+  readonly recentKeys: number;
   /**
    * Adds up the debts of all keys. Yields the sum so far after every 1,000 keys, so that its caller can let checks run
    * in between; the last sum is the total.

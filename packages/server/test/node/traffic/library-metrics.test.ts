@@ -81,6 +81,7 @@ function sendEvents(telemetry: Telemetry): void {
     rounds: 0,
     keys: 0,
     keysWaiting: 0,
+    recentKeys: 0,
     lacksCounts: false,
     forgivenUnits: 0,
     lagMs: 250,

@@ -298,6 +298,7 @@ export class GossipingStore implements Store {
       rounds: cluster.round,
       lagMs: Math.round(this.#peers.lagUs(now) / 1_000),
       keys: Math.max(stored, this.#keys.size),
+      recentKeys: this.#keys.size,
       keysWaiting: this.#publisher.waiting,
       forgivenUnits: this.#usage.forgivenUnits,
       debts: () => sumDebts(this.#context),
