@@ -107,7 +107,9 @@ export class SavedCounts {
     // A crash may cut a snapshot short, but then the file before it is still there.
     if (!hasSnapshot && this.#faults.size === 0)
       this.#faults.set(listed.paths[0]!, "the end of its snapshot is missing");
-    logger.info({ folder, keys: this.store.size }, "loaded the counts");
+    // The keys of gossip are read later.
+    const keys = this.#hasGossipLines ? undefined : this.store.size;
+    logger.info({ folder, keys }, "loaded the counts");
   }
 
   /** Saves the counts of gossip too. Returns those that were loaded. */

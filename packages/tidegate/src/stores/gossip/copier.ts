@@ -24,6 +24,9 @@ const PATIENCE = 4;
 /** Most peers that may copy from this node at once. A listing takes 8 bytes for each key. */
 const MAX_LISTINGS = 8;
 
+/** A new node waits this long for a peer that answers but sends no page, as while many nodes copy from it. */
+const BUSY_US = 30_000_000;
+
 const INEXACT: Warning = {
   code: "TIDEGATE_COUNTS_MERGED",
   message:
@@ -116,7 +119,10 @@ export class Copier {
   /** Handles an ack. Returns whether to ask its sender again at once. */
   receive(received: ReceivedMessage, now: number): boolean {
     const { header, page, isComplete } = received;
-    if (!this.#options.replica.lacksCounts) return false;
+    const { replica } = this.#options;
+    if (!replica.lacksCounts) return false;
+    this.#lacksSince = Math.min(this.#lacksSince, now);
+    if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.grownAt = now;
     const copy = this.#copy;
     if (copy?.peer.instance !== header.instance) return this.#start(received, now);
     if (!isComplete) {
@@ -131,7 +137,7 @@ export class Copier {
     const offsetUs = Math.round(this.#context.wall() - page.date);
     this.#options.states.apply(received, { replaces: copy.replaces, offsetUs, writtenAt: now });
     this.pages += 1;
-    this.#options.replica.grownAt = now;
+    replica.grownAt = now;
     for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);
     copy.place = { listing: page.listing, from: page.next };
     if (page.next === 0) this.#finish(copy, received.versions);
@@ -143,7 +149,6 @@ export class Copier {
     const { replica, peers, states } = this.#options;
     if (this.#mergedGaps !== replica.gaps) this.#merged.clear();
     this.#mergedGaps = replica.gaps;
-    this.#lacksSince = Math.min(this.#lacksSince, now);
     if (this.#merged.has(header.address) && !header.hasAllCounts) return false;
     const present = this.#copy;
     const isGone =

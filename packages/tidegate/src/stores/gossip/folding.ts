@@ -51,7 +51,8 @@ export class Folding {
     for (const node of this.#replica.nodes()) {
       const isStranger = node !== this.#replica.own && node.isAway && !peers.includes(node.address);
       const isSilent = isStranger && (isForced || now - node.asOf > KEEP_SILENT_US);
-      const hasEnded = node.isObsolete || isSilent;
+      // Of two running nodes with the same address, one counts as obsolete.
+      const hasEnded = (node.isObsolete && node.isAway) || isSilent;
       if (isOverfull) keys.fold(node, node.version);
       else if (hasEnded || node === this.#replica.own) this.#fold(node, until, now);
       if (hasEnded && node.floor === node.version) this.#forget(node, now);

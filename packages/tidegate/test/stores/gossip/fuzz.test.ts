@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../../../../../test/support/seed.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong, sized } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
 import { MAX_SENT_UNITS } from "../../../src/stores/gossip/bytes.ts";
@@ -124,6 +124,20 @@ test("corrupted, truncated, joined or repeated messages crash no node", {
     // A flipped bit may create a key that does not exist. A message creates no more keys than its bytes allow.
     assert.ok(node.status().keys < before + 20_000, `${node.status().keys} keys`);
     await requireUsable(cluster);
+  }
+});
+
+test("corrupted pages of states crash no node", async () => {
+  const { cluster, random } = await createTarget(11);
+  const lines = cluster.nodes[0]!.save().map((line) => Buffer.from(line, "base64"));
+  for (let time = 0; time < sized(2_000, 100); time += 1) {
+    const bytes = Buffer.from(lines[below(random, lines.length)]!);
+    for (let flips = 0; flips < 2; flips += 1)
+      bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
+    cluster.kill(0);
+    const { save } = cluster.start(0, [bytes.toString("base64")]);
+    for (let key = 0; key < 20; key += 1) await cluster.ask(0, "api", `user:${key}`);
+    save();
   }
 });
 

@@ -71,3 +71,23 @@ test("nodes that reach each other wait a minute for a member that refuses them",
   await cluster.pass(2_500);
   assert.deepEqual(joined(), [true, true]);
 });
+
+test("if many nodes start at once, none is ready without the counts", async () => {
+  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
+  const cluster = new Cluster({
+    policies,
+    nodes: 1,
+    random: createSeededRandom(5),
+    maxMessageBytes: 1_024,
+  });
+  for (let key = 0; key < 600; key += 1) await cluster.ask(0, "day", `k${key}`);
+  await cluster.pass(70_000);
+  cluster.weather.latencyUs = 100_000;
+  cluster.members = Array.from({ length: 13 }, (_, node) => `node-${node}`);
+  for (let node = 1; node < 13; node += 1) cluster.start(node);
+  for (let ms = 0; cluster.nodes.some(({ status }) => !status().joined); ms += 100) {
+    assert.ok(ms < 30_000, "all are ready in the end");
+    await cluster.pass(100);
+    for (const { status } of cluster.nodes) assert.ok(!status().joined || status().keys === 600);
+  }
+});
