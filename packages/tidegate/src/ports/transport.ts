@@ -18,6 +18,8 @@ export interface Transport {
   send(address: string, message: Uint8Array): void;
   /** Addresses of all nodes that should exist, with or without this one. Called before each round. */
   members(): readonly string[];
+  /** False until the members have been found, as by a lookup in DNS. A new node waits a minute for that. */
+  knowsMembers?(): boolean;
   /** Whether a member refuses the messages of this node because it does not list it. A new node then waits. */
   isRefused?(): boolean;
   /** Closes the transport within about a second, after the messages in flight have arrived. */

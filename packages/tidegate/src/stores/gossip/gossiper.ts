@@ -44,7 +44,10 @@ const MAX_PROBES = 16;
 /** Joining ends if no new counts have arrived for ten rounds or this time, whichever is longer. */
 const JOIN_MS = 2_000;
 
-/** Longest wait of a joining node for a member that refuses it, if it reaches others. DNS caches last up to 30 s. */
+/**
+ * Longest wait of a joining node for its members, and for a member that refuses it if it reaches others. DNS caches
+ * last up to 30 s.
+ */
 const REFUSED_US = 60_000_000;
 
 /** Longest wait for a confirmation when the node leaves. */
@@ -152,10 +155,12 @@ export class Gossiper {
       for (const address of new Set([...away, ...copied, ...peers.startOwnAddressChecks(now)]))
         this.#request(address);
       this.#requests.start(this.#chooseTargets(now), nextMs);
-      if (!cluster.hasJoined && this.#awaitsAdmission(now)) this.#openedAt = now;
+      const lacksMembers =
+        gossip.transport.knowsMembers?.() === false && now - this.#startedAt < REFUSED_US;
+      if (!cluster.hasJoined && (lacksMembers || this.#awaitsAdmission(now))) this.#openedAt = now;
       const stalledUs = now - Math.max(this.#openedAt, replica.grownAt);
       const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
-      if (hasStalled || cluster.nodes === 1) this.#setJoined();
+      if (hasStalled || (cluster.nodes === 1 && !lacksMembers)) this.#setJoined();
     }
     // The first round runs before the limiter has its policies.
     if (cluster.round > 1) eachRound();

@@ -143,6 +143,7 @@ export class Cluster {
           },
           send: (to, message) => this.#send(address, to, message),
           isRefused: () => this.isRefused,
+          knowsMembers: () => this.membersOf(address).length > 0,
           members: () => this.membersOf(address),
           close: () => {
             life = false;

@@ -72,6 +72,16 @@ test("nodes that reach each other wait a minute for a member that refuses them",
   assert.deepEqual(joined(), [true, true]);
 });
 
+test("a node whose members cannot be found waits a minute for them", async () => {
+  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
+  const cluster = new Cluster({ policies, nodes: 0, random: createSeededRandom(5) });
+  const { status } = cluster.start(0);
+  await cluster.pass(59_000);
+  assert.equal(status().joined, false);
+  await cluster.pass(2_000);
+  assert.equal(status().joined, true);
+});
+
 test("if many nodes start at once, none is ready without the counts", async () => {
   const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const cluster = new Cluster({

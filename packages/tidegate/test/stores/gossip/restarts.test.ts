@@ -220,6 +220,22 @@ test("a node that was cut off and no member for a while adds its units to those 
   );
 });
 
+test("a member that was away until the memory of the others was full gets the exact counts", async () => {
+  const cluster = await createCluster({ maxBytes: 100_000 });
+  cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
+  await take(cluster, 2, 5, "k0");
+  for (let key = 0; key < 200; key += 1) {
+    for (const node of [0, 1]) await cluster.ask(node, "api", `k${key}`);
+    await cluster.pass(2_000);
+  }
+  assert.ok(cluster.nodes[0]!.status().recentKeys < 150);
+  cluster.weather.sides = [];
+  await cluster.pass(30_000);
+  assert.deepEqual(await remaining(cluster, "k0"), [993, 993, 993]);
+  for (let key = 1; key < 200; key += 1)
+    assert.deepEqual(await remaining(cluster, `k${key}`), [998, 998, 998]);
+});
+
 test("if both sides of a partition had to fold, each key gets its higher count, with a warning", async () => {
   const cluster = await createCluster({ nodes: 2, maxBytes: 100_000 });
   cluster.weather.blocks = () => true;

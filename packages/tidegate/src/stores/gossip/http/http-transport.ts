@@ -166,6 +166,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
       else links.send(to, message);
     },
     members: () => known.members(),
+    knowsMembers: () => Array.isArray(members) || known.members().length > 0,
     isRefused: () => known.members().some((member) => links.isUnlistedBy(member)),
     request: (peer, body) => links.request(peer, body),
     serve(given) {

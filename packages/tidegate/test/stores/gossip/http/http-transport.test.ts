@@ -257,6 +257,9 @@ test("`advertise` has the port of `listen` unless it names one", async (context)
 test("members may be the addresses of a DNS name", async (context: TestContext) => {
   const { transport } = await startNode(context, { members: { dns: "localhost:7" } });
   assert.ok(transport.members().some((one) => ["127.0.0.1:7", "[::1]:7"].includes(one)));
+  assert.equal(transport.knowsMembers!(), true);
+  const unknown = await startNode(context, { members: { dns: "no-such-name.invalid:7" } });
+  assert.equal(unknown.transport.knowsMembers!(), false);
 });
 
 test("the error for a wrong option names it, and never shows a key", async (context) => {
