@@ -137,7 +137,7 @@ test("data.counts switches the files off, and data.directory moves them", {
   assert.ok(!existsSync(join(directory, "tidegate.data")));
 });
 
-test("a node with gossip saves only its local policies", { skip: onlyLong }, async (t) => {
+test("a node with gossip saves its local and its shared counts", { skip: onlyLong }, async (t) => {
   const directory = temporaryDirectory(t);
   const port = await freePort();
   const yaml = `${policies(1_000)}  shared:
@@ -149,10 +149,10 @@ peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of th
   for (const left of [990, 980]) {
     const service = await serve(t, directory, yaml);
     assert.equal(await service.take(10), left);
-    await eventually(async () => assert.equal(await service.take(0, { policy: "shared" }), 1_000));
+    await eventually(async () =>
+      assert.equal(await service.take(0, { policy: "shared" }), left + 10),
+    );
     await service.take(10, { policy: "shared" });
     await service.stop("SIGTERM");
   }
-  const [file] = globSync(join(directory, "tidegate.data/port-0/counts/*.rows"));
-  assert.doesNotMatch(readFileSync(file!, "utf8"), /shared/);
 });

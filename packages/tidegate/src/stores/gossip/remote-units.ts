@@ -46,7 +46,9 @@ export function measureAvailability(
     const limit = limits[index]!;
     const state = stateOfLimit(limits, key, index);
     advance(limit, state);
-    const remaining = limit.limit - consumed(limit, state);
+    // A window counts any excess, but a debt is one limit at most.
+    const least = isRepaid(limit) ? Number.NEGATIVE_INFINITY : -limit.limit;
+    const remaining = Math.max(limit.limit - consumed(limit, state), least);
     const refill = refillOf(limit, state, spanUs);
     into.remaining = Math.min(into.remaining, remaining);
     into.refill = Math.min(into.refill, refill);
