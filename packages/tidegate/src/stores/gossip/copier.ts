@@ -75,7 +75,7 @@ export class Copier {
     return this.#copy !== undefined;
   }
 
-  /** Starts a round. Returns the addresses of which one should be asked for a copy. */
+  /** Starts a round. Returns the candidates for a copy, by address. Ask one of them. */
   startRound(now: number): string[] {
     const { replica, peers } = this.#options;
     const silentSince = now - PATIENCE * this.#context.horizonUs;
@@ -189,7 +189,7 @@ export class Copier {
     return registersOf(key).some((one) => one.version > (versions.get(one.node.instance) ?? 0));
   }
 
-  /** Whether a peer with these versions has met all nodes of this one, and their missing writes. It soon will. */
+  /** Whether a peer with these versions lists every node that has registers here, and has the writes folded here. */
   #isKnownTo(versions: ReadonlyMap<string, number>): boolean {
     return this.#options.replica.listed().every(({ instance, loggedAfter, size, isForgotten }) => {
       return (

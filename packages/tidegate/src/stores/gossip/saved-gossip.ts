@@ -33,7 +33,7 @@ export class SavedGossip implements SavedLines {
   /** The versions in the present file, and the highest ones in any file, by instance. */
   #versions = new Map<string, number>();
   #saved = new Map<string, number>();
-  /** `pages` of the copier when the last snapshot began. */
+  /** `pages` of the copier at the last search for misses. */
   #pages = 0;
   /** How often the store was found changed without a saved register, and that number at two moments. */
   #misses = 0;
