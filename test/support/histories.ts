@@ -112,7 +112,7 @@ const calendarStartArbitrary = fc
     fc.constantFrom(
       { per: "week", startsOn: "sunday" },
       { per: "month", startsOn: 15 },
-      { per: "month", startsOn: 31 },
+      { per: "month", startsOn: 31, startsAt: "02:30:05" },
       { per: "year" },
       { per: "year", startsOn: "07-06" },
     ),

@@ -272,10 +272,13 @@ function storeOpener(
   const { timer = systemTimer, scheduler = systemScheduler, random = systemRandom } = options;
   const context = { telemetry, clock, timer, scheduler, random, maxBytes };
   const openShared = store?.open?.({ ...context, expectedNodes });
+  // Only a test has a manual clock. Without this exception, it would need other policies than production.
+  const isTest = !store && !gossip && "advanceMs" in (options.clock ?? {});
+  let memory = openShared === undefined ? store : undefined;
   return (coordination) => {
-    if (coordination === "local") {
-      const isLocal = store !== undefined && openShared === undefined;
-      return isLocal ? store : new InMemory({ clock, random, maxBytes });
+    if (coordination === "local" || isTest) {
+      memory ??= new InMemory({ clock, random, maxBytes });
+      return memory;
     }
     if (coordination !== "gossip") {
       if (openShared === undefined) throw noSharedStore(coordination);
@@ -298,7 +301,8 @@ function noSharedStore(coordination: CoordinationName): TidegateError {
     path: ["coordination"],
     wrong: `"${coordination}" needs a store that nodes share, such as redisStore()`,
     got: "one in memory",
-    remedy: 'pass a redisStore(), or set coordination to "local"',
+    remedy:
+      'pass a redisStore(), or set coordination to "local"; in a test, pass a manualClock() and no store',
   });
 }
 

@@ -88,7 +88,7 @@ export interface IdOptions extends CallOptions {
 export interface CheckOptions extends IdOptions {
   /**
    * For work that is done already: a denied cost is charged too, in the same atomic step. That can put keys in debt,
-   * by at most their limits. Rejected together with an `id`, and by a client of the service.
+   * as `settle` can. Rejected together with an `id`, and by a client of the service.
    */
   readonly chargeDenied?: boolean;
 }
@@ -216,9 +216,9 @@ export interface Limiter<Name extends string = string> {
   ): Promise<Reservation>;
   /**
    * Releases the permits of a reservation, and replaces its estimate by `used`. It gives back the difference, except
-   * for units that the limit has restored by itself since; or it charges the excess, which can put the key in debt, by
-   * at most its limit. Settling again has no effect. A `check` with an `id` can be settled in the same way, within the
-   * policy's `idTtl`.
+   * for units that the limit has restored by itself since; or it charges the excess. A window counts all of it, and a
+   * bucket goes into debt by its capacity at most. Settling again has no effect. A `check` with an `id` can be settled
+   * in the same way, within the policy's `idTtl`.
    */
   settle(reservation: Held, used?: Used, options?: SettleOptions): Promise<Settlement>;
   /** Restarts the ttl of a reservation and of its permits. Returns false if it was no longer held. */

@@ -98,7 +98,7 @@ export function libraryWorld(
   openBackend: (clock: ManualClock) => Promise<Backend>,
 ): WorldKind {
   async function open(...[policies, seed]: Parameters<WorldKind["open"]>) {
-    const clock = manualClock(1_000 * START_MS);
+    const clock = manualClock(START_MS);
     const { store, idle, loseSettlement, countWrites } = await openBackend(clock);
     const timer = createManualTimer(clock, idle);
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);

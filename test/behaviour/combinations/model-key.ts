@@ -44,14 +44,19 @@ export class ModelKey {
     return Math.min(...instants.filter((atMs) => this.left(limit, atMs) >= cost)) - nowMs;
   }
 
-  /** A soft limit gives what it has left. A hard one may go into debt by its size. */
+  /** Only buckets have a floor: a soft one gives what it has left, and a hard one may go into debt by its size. */
   charge(limit: ModelLimit, cost: number, nowMs: number): Charge {
     const room = (limit.isSoft ? 1 : 2) * limit.size - this.used(limit, nowMs);
-    const charge = { limit, units: Math.min(cost, Math.max(room, 0)), endMs: limit.endOf(nowMs) };
-    // A full log keeps its debt in one entry, whose time moves on. The units of one instant share an entry.
-    const entries = this.#live(limit, nowMs).filter(({ units }) => units > 0);
+    const units = limit.isWindow ? cost : Math.min(cost, Math.max(room, 0));
+    const charge = { limit, units, endMs: limit.endOf(nowMs) };
+    // The units of one instant share an entry of a log.
+    const entries = this.#live(limit, nowMs).filter(({ units }) => limit.isLog && units > 0);
     const ends = [...new Set(entries.map(({ endMs }) => endMs))];
-    if (limit.isLog && charge.units > 0 && ends.length > limit.size)
+    const isFull = units > 0 && ends.length > limit.size;
+    // A full soft log counts in hundredths of its window. A hard one keeps its debt in one entry, whose time moves on.
+    const stepMs = isFull && limit.isSoft ? (charge.endMs - nowMs) / 100 : 1;
+    charge.endMs = Math.max(limit.endOf(Math.ceil(nowMs / stepMs) * stepMs), ...ends);
+    if (isFull && !limit.isSoft)
       for (const entry of entries) if (entry.endMs === ends.at(-1)) entry.endMs = charge.endMs;
     this.charges.push(charge);
     return charge;

@@ -13,6 +13,8 @@ export interface ModelLimit {
   readonly isSoft: boolean;
   readonly isPermit: boolean;
   readonly isLog: boolean;
+  /** Whether it is a window or a log. */
+  readonly isWindow: boolean;
   /** Each unit in it delays a request by a day. */
   readonly isQueue: boolean;
   /** Whether all keys of the policy share its count. */
@@ -54,6 +56,7 @@ function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request)
     isSoft: soft === true,
     isPermit: algorithm === "concurrency" || isAdaptive,
     isLog: algorithm === "sliding-log",
+    isWindow: algorithm!.endsWith("-window") || algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
     isCommon,
     endOf(nowMs) {

@@ -74,7 +74,7 @@ function withoutGaps(timer: Timer): Timer {
 
 export function serviceWorld(coordination: CoordinationName): WorldKind {
   async function open(first: Policies): Promise<World> {
-    const clock = manualClock(1_000 * START_MS);
+    const clock = manualClock(START_MS);
     const timer = createManualTimer(clock);
     const store = isShared(coordination) && createSharedStore(clock, { slots: true });
     const ports = {

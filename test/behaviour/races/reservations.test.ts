@@ -135,7 +135,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   });
 
   for (const policy of FLOORED) {
-    test(`concurrent debts stop at the floor, one limit below zero: ${policy}`, async () => {
+    test(`concurrent debts count in full, and stop at the floor of a bucket: ${policy}`, async () => {
       const limit = LIMITS[policy];
       const asks = Array.from({ length: Math.floor(limit / 5) }, (_, index) => {
         return { policy, key: "floor", id: `r${index}`, cost: 5 };
@@ -150,13 +150,15 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       };
       assert.ok((await each("reserve")).every(({ allowed }) => allowed));
       await each("settle");
-      assert.equal(await unitsInRedis(redis.client, policy, "floor"), 2 * limit);
+      const spent = asks.reduce((sum, _, index) => sum + 10 + (index % 11), 0);
+      const counted = /bucket/.test(policy) ? 2 * limit : spent;
+      assert.equal(await unitsInRedis(redis.client, policy, "floor"), counted);
       await checkEntries(redis.client, policy, "floor");
       const { allowed, remaining } = await fleet.call(0, "reserve", { policy, key: "floor" });
       assert.deepEqual({ allowed, remaining }, { allowed: false, remaining: 0 });
       const later = await fleet.call(1, "settle", asks[0]!, 0);
       assert.ok(later.settled, "a second settlement changes nothing");
-      assert.equal(await unitsInRedis(redis.client, policy, "floor"), 2 * limit);
+      assert.equal(await unitsInRedis(redis.client, policy, "floor"), counted);
     });
   }
 

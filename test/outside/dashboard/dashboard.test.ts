@@ -254,6 +254,7 @@ test("the form of a policy keeps every option of every algorithm", async (t) => 
         limit: 9,
         per: "month",
         startsOn: 15,
+        startsAt: "14:30",
         timeZone: "Asia/Tokyo",
       },
       { algorithm: "concurrency", limit: 2, ttl: "30s" },

@@ -80,6 +80,7 @@ const rules: readonly (readonly [Limit, string])[] = [
   ],
   [calendarWindow({ limit: 5, per: "day" }), "5 per day in UTC"],
   [calendarWindow({ limit: 5, per: "month", startsOn: 15 }), "5 per month from day 15 in UTC"],
+  [calendarWindow({ limit: 5, per: "day", startsAt: "06:00:00" }), "5 per day from 06:00 in UTC"],
   [calendarWindow({ limit: 5, per: "week", startsOn: "sunday" }), "5 per week from sunday in UTC"],
   [concurrency({ limit: 3, ttl: "30s" }), "3 at once, each held 30s at most"],
   [tokenBucket({ capacity: 10, refill: "1/s", soft: true }), "10 at once, refilled at 1/s (soft)"],

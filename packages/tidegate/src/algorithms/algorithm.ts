@@ -123,7 +123,10 @@ export const NAME: OptionRule<string | undefined> = {
 
 /** Options of limits that can be soft. */
 export interface SoftOptions extends NamedOptions {
-  /** Never denies. Requests beyond the limit are admitted with `decision.soft` and take the units that are left. */
+  /**
+   * Never denies. Requests beyond the limit are admitted with `decision.soft`. A window or a log counts them in full; a
+   * bucket only gives the units that it has left.
+   */
   readonly soft?: boolean | undefined;
 }
 

@@ -41,7 +41,8 @@ export function carryOver(
     const { name } = limit;
     const own = counts.find(({ id }) => id === ids[state.index]);
     const placed = present[continued[state.index]!];
-    const copied = isRenamed(limit, placed, own) ? placed : own;
+    const named = counts.find((count) => name !== undefined && count.limit.name === name);
+    const copied = [placed, named].find((count) => isCopied(limit, count, own)) ?? own;
     if (copied !== undefined) {
       state.numbers.set(copied.numbers, state.at);
       const entries = copied.entries?.[0];
@@ -49,7 +50,6 @@ export function carryOver(
         state.entries![state.index] = isLook || copied !== own ? entries.copy() : entries;
     }
     if (own !== undefined && present.includes(own)) return;
-    const named = counts.find((count) => name !== undefined && count.limit.name === name);
     const others = [placed, named].map((count) => {
       return count === undefined || count === copied ? 0 : usedOf(count, now);
     });
@@ -78,14 +78,18 @@ export function carryReceipt(
   };
 }
 
-/** Whether a limit has only got or lost its name. It then continues with a copy, so that it keeps its permits. */
-function isRenamed(
-  { rule, algorithm }: CompiledLimit,
-  placed?: LimitCount,
-  own?: LimitCount,
-): boolean {
-  if (placed?.limit.rule !== rule) return false;
-  return own === undefined || (isPermits({ algorithm }) && placed.numbers[0]! > own.numbers[0]!);
+/**
+ * Whether a limit continues with a copy of another count. One that has only got or lost its name so keeps its permits,
+ * and a calendar window that has only moved keeps the end of its running period.
+ */
+function isCopied(limit: CompiledLimit, other?: LimitCount, own?: LimitCount): boolean {
+  if (other === undefined || withoutStart(other.limit) !== withoutStart(limit)) return false;
+  return own === undefined || (isPermits(limit) && other.numbers[0]! > own.numbers[0]!);
+}
+
+/** Returns a rule without the time zone and the start of a calendar window. */
+function withoutStart({ rule }: CompiledLimit): string {
+  return rule.replace(/^(cw,\w+),[^,]*/, "$1");
 }
 
 function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {

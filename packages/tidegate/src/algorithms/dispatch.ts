@@ -63,7 +63,7 @@ import {
   takeTokenBucket,
   waitTokenBucket,
 } from "./token-bucket/arithmetic.ts";
-import { countOf, giveCount, takeCount, waitCount } from "./window-count.ts";
+import { countOf, giveCount, MAX_COUNT, takeCount, waitCount } from "./window-count.ts";
 
 /** A limit with the numbers that its arithmetic needs. */
 export type CompiledLimit =
@@ -177,7 +177,8 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
 }
 
 /**
- * Takes `units` even if they are not available, until twice the limit is in use. Concurrency limits are not charged.
+ * Takes `units` even if they are not available. Windows and logs count all of them, buckets until twice their capacity
+ * is in use. Concurrency limits are not charged.
  */
 export function charge(limit: CompiledLimit, state: State, units: number): void {
   switch (limit.algorithm) {
@@ -188,7 +189,7 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
     case "fixed-window":
     case "calendar-window":
     case "sliding-window":
-      takeCount(state, Math.max(Math.min(units, 2 * limit.limit - consumed(limit, state)), 0));
+      takeCount(state, Math.max(Math.min(units, MAX_COUNT - consumed(limit, state)), 0));
       break;
     case "fair-share":
       chargeFairShare(limit, state, units);
@@ -340,6 +341,7 @@ export function followDate(limit: CompiledLimit, state: State, step: DateStep): 
       break;
     case "calendar-window":
       if (undoneTo <= from || numbers[at]! > from || numbers[at + 2]! <= from) break;
+      if (numbers[at + 2]! > undoneTo) break;
       numbers[at] = limit.calendar.boundariesAround(undoneTo)[1]!;
       numbers[at + 2] = limit.calendar.boundariesAround(undoneTo)[2]!;
       break;

@@ -54,14 +54,14 @@ export function viewOf(limits: readonly CompiledLimit[], key: State): State {
 /** The units that a request took from each limit, so that exactly these can be given back. */
 export interface Receipt {
   readonly cost: number;
-  /** By limit: the cost, or fewer units if a soft limit had no more. */
+  /** By limit: the cost, or fewer units if a soft bucket had no more. */
   readonly units: readonly number[];
   /** By limit: the mark that identifies its units. See markOf(). */
   readonly marks: readonly number[];
 }
 
 /**
- * Takes `cost` units after a `peek` that admitted them. A soft limit gives as many as it has.
+ * Takes `cost` units after a `peek` that admitted them.
  * @param refunds by limit, recorded by giveBack() so far.
  */
 export function takeFrom(
@@ -75,13 +75,19 @@ export function takeFrom(
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
     const state = stateOfLimit(limits, key, index);
-    units[index] = limit.soft ? Math.min(cost, remainingOf(limit, state)) : cost;
-    if (units[index]! > 0) take(limit, state, units[index]!, permit);
+    units[index] = ownUnits(limit, state, cost);
+    if (limit.soft) charge(limit, state, units[index]!);
+    else if (cost > 0) take(limit, state, units[index]!, permit);
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     const mark = markOf(limit, state);
     marks[index] = given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
   }
   return { cost, units, marks };
+}
+
+/** Returns the units to take from a limit: a soft bucket gives no more than it has left. */
+function ownUnits(limit: CompiledLimit, state: State, units: number): number {
+  return limit.soft && "periodUs" in limit ? Math.min(units, remainingOf(limit, state)) : units;
 }
 
 /** Returns how far the entries of a log have moved with the date; 0 for other limits. */
@@ -106,7 +112,7 @@ export function giveBack(
 ): void {
   mapLimits(limits, key, (limit, state) => {
     const { index, now } = state;
-    // `cost` - `units` stay taken, also from a soft limit that had fewer than `cost` units.
+    // `cost` - `units` stay taken, also from a soft bucket that had fewer than `cost` units.
     const own = receipt === undefined ? units : receipt.units[index]! - receipt.cost + units;
     const mark = receipt?.marks[index];
     advance(limit, state);
@@ -127,11 +133,11 @@ export function giveBack(
   });
 }
 
-/** Takes `units` even if they are not available, down to a debt of the limit. A soft limit gives as many as it has. */
+/** Takes `units` even if they are not available. See charge(). */
 export function chargeTo(limits: readonly CompiledLimit[], key: State, units: number): void {
   mapLimits(limits, key, (limit, state) => {
     advance(limit, state);
-    charge(limit, state, limit.soft ? Math.min(units, remainingOf(limit, state)) : units);
+    charge(limit, state, ownUnits(limit, state, units));
   });
 }
 

@@ -2,9 +2,10 @@
 
 local max, min = ...
 
-local function chargeCount(limit, s, at, units)
-  s[at + 1] = max(s[at + 1], min(s[at + 1] + units, 2 * limit.capacity))
-end
+-- The most units that a window or a log counts.
+local MAX_COUNT = 4e15
+
+local function chargeCount(_, s, at, units) s[at + 1] = max(s[at + 1], min(s[at + 1] + units, MAX_COUNT)) end
 
 local function giveCount(_, s, at, units, takenAt)
   if takenAt >= s[at] then s[at + 1] = max(s[at + 1] - units, 0) end
@@ -13,4 +14,4 @@ end
 local function takeCount(_, s, at, units) s[at + 1] = s[at + 1] + units end
 local function countOf(_, s, at) return s[at + 1] end
 
-return chargeCount, giveCount, takeCount, countOf
+return MAX_COUNT, chargeCount, giveCount, takeCount, countOf

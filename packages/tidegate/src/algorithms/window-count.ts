@@ -1,8 +1,11 @@
 // The counter that fixed, calendar and sliding windows share: numbers[at] is the start of the window, numbers[at + 1]
-// the units taken in it. Lua twin: algorithms.lua.
+// the units taken in it. Lua twin: window-count.lua.
 
 import type { LimitBase } from "./limit-base.ts";
 import type { State } from "./state.ts";
+
+/** The most units that a window or a log counts: four times the largest limit. Beyond it, sums would not be exact. */
+export const MAX_COUNT = 4e15;
 
 /** Returns the microseconds until a window that ends at `end` has `cost` units: 0 for now, Infinity for never. */
 export function waitCount({ limit }: LimitBase, state: State, cost: number, end: number): number {

@@ -1,3 +1,4 @@
+import { optionError } from "../options/options.ts";
 import type { Clock } from "../ports/clock.ts";
 
 /** A clock for tests. It stands still until it is moved. */
@@ -9,11 +10,15 @@ export interface ManualClock extends Clock {
 }
 
 /**
- * Creates a clock for tests, for the option `clock` of createLimiter(). By default, it starts at a whole day of 2026,
- * so that windows begin at once.
+ * Creates a clock for tests, for the option `clock` of createLimiter(). A limiter with it needs no store: policies with
+ * the coordination "central", "hybrid" or "gossip" then count in its memory.
+ * @param start a date, or milliseconds since 1970. Default: a whole day of 2026, so that windows begin at once.
+ * @throws TidegateError INVALID_OPTION if `start` is no date from 1970 to 2255.
  */
-export function manualClock(startUs = Date.UTC(2026, 0, 1) * 1_000): ManualClock {
-  let nowUs = startUs;
+export function manualClock(start: Date | number = Date.UTC(2026, 0, 1)): ManualClock {
+  let nowUs = Math.round(1_000 * Number(start));
+  if (!Number.isSafeInteger(nowUs) || nowUs < 0)
+    throw optionError("start", "a Date, or milliseconds since 1970 such as Date.now()", start);
   return {
     now: () => nowUs,
     advanceMs(milliseconds) {

@@ -348,3 +348,11 @@ test("sliding log: in debt after several charges, it still returns unused reserv
     remaining.push(await settle(all[index]!, actual));
   assert.deepEqual(remaining, [0, 0, 0, 0, 1]);
 });
+
+test("sliding log: beyond a soft limit, it has one entry for each hundredth of its window", () => {
+  const key = createOpenKey(slidingLog({ limit: 3, window: "1s", soft: true }));
+  for (let ms = 1; ms <= 3_000; ms += 1) {
+    key.charge(START_US + 1_000 * ms, 1);
+    assert.ok(key.log.size <= 3 + 102, `${key.log.size} entries`);
+  }
+});

@@ -15,7 +15,7 @@ import { createTestLimiter } from "../support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };
 
-test("a soft limit takes its remaining units, flags the excess, and never denies", async () => {
+test("a soft limit flags the excess, and never denies", async () => {
   const soft: Limit[] = [
     fixedWindow({ limit: 5, window: "1h", soft: true }),
     slidingWindow({ limit: 5, window: "1h", soft: true }),
@@ -57,9 +57,9 @@ test("if a hard limit denies, the soft limits beside it take and flag nothing", 
   assert.deepEqual(await check(1), [true, true, "plan", 0]);
 });
 
-test("an excess over a soft limit is not refunded to it", async () => {
+test("an excess over a soft bucket is not refunded to it", async () => {
   const limits = [
-    fixedWindow({ limit: 10, window: "1h", soft: true, name: "plan" }),
+    tokenBucket({ capacity: 10, refill: "10/h", soft: true, name: "plan" }),
     fixedWindow({ limit: 1_000, window: "1h", name: "hard" }),
   ];
   const { limiter } = createTestLimiter({ api: { limits } });
@@ -76,7 +76,7 @@ test("an excess over a soft limit is not refunded to it", async () => {
   const settlement = await limiter.settle(short, 900);
   assert.deepEqual([settlement.limitName, settlement.remaining], ["plan", 0]);
   await limiter.settle(await limiter.reserve({ ...a, cost: 0 }), 0);
-  limiter.setPolicy("api", { limits: [fixedWindow({ limit: 12, window: "1h" }), limits[1]!] });
+  limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 12, refill: "10/h" }), limits[1]!] });
   assert.equal(await left(), 2, "it is in no debt");
 });
 

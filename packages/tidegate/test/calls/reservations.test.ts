@@ -178,7 +178,7 @@ test("a bucket accounts for earlier refunds, after which other units return earl
   assert.equal(await left(), 0, "the 10 in use are somebody else's");
 });
 
-test("settling at a higher cost can put the key in debt, by at most its limit", async () => {
+test("settling at a higher cost can put the key in debt, a bucket by at most its capacity", async () => {
   for (const limit of HUNDREDS) {
     const { limiter, left } = create(limit);
     const reservation = await limiter.reserve({ ...a, cost: 50 });
@@ -190,8 +190,9 @@ test("settling at a higher cost can put the key in debt, by at most its limit", 
     await limiter.refund({ ...a, cost: 1 });
     assert.equal(await left(), 1);
     await limiter.settle(await limiter.reserve(a), 1_000_000_000);
-    await limiter.refund({ ...a, cost: 100 });
-    assert.equal(await left(), 0, `${numbersOf(limit).rule}: the debt is 100, not a billion`);
+    const debt = limit.algorithm === "token-bucket" ? 100 : 1_000_000_000 - 1;
+    await limiter.refund({ ...a, cost: debt });
+    assert.equal(await left(), 0, `${numbersOf(limit).rule}: the debt is ${debt}`);
     await limiter.refund({ ...a, cost: 40 });
     assert.equal(await left(), 40);
   }

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
+  createLimiter,
   fixedWindow,
   type Limit,
   leakyBucket,
@@ -120,7 +121,9 @@ test("a policy can be added at run time, and its coordination can change", async
 });
 
 test("invalid options change nothing", async () => {
-  const { limiter, left } = create();
+  // A manual clock would stand in for a missing store.
+  const clock = { now: createManualClock().now };
+  const limiter = createLimiter<string>({ clock, policies: { api: { limits: hour(10) } } });
   await limiter.check(a);
   const table: [name: string, options: unknown, field: string][] = [
     ["api", undefined, "policies.api"],
@@ -144,7 +147,7 @@ test("invalid options change nothing", async () => {
       JSON.stringify([name, options]),
     );
   }
-  assert.equal(await left(), 9);
+  assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 9);
   assert.equal(limiter.describe("api").limits[0]!.limit, 10);
   assert.throws(() => limiter.describe("new"), { code: "UNKNOWN_POLICY" });
 });

@@ -122,7 +122,12 @@ const table: Rejected[] = [
   [
     "start of a day",
     () => calendarWindow({ limit: 1, per: "day", startsOn: 6 }),
-    "startsOn must be left out for days, which start at midnight, got 6",
+    "startsOn must be left out for days, got 6",
+  ],
+  [
+    "a time of day that does not exist",
+    () => calendarWindow({ limit: 1, per: "day", startsAt: "24:00" }),
+    'startsAt must be a time of day such as "14:30" or "14:30:05", got "24:00"',
   ],
   [
     "start of a week",
@@ -267,7 +272,7 @@ const table: Rejected[] = [
     "central in memory",
     () => createLimiter({ policies: { api }, coordination: "central" }),
     'coordination "central" needs a store that nodes share, such as redisStore(), got one in memory; ' +
-      'pass a redisStore(), or set coordination to "local"',
+      'pass a redisStore(), or set coordination to "local"; in a test, pass a manualClock() and no store',
   ],
   [
     "store not made",

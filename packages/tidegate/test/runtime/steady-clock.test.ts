@@ -70,6 +70,6 @@ test("a clock in another unit is refused", () => {
     }
   }
   for (const startUs of [0, 1, Date.now() * 1_000, Date.UTC(2100, 0, 1) * 1_000]) {
-    memoryStore({ clock: manualClock(startUs) });
+    memoryStore({ clock: manualClock(startUs / 1_000) });
   }
 });

@@ -70,7 +70,7 @@ export async function replayLadder(
   const hit = new Set<LoggedCaller>();
   for (const units of [...new Set(steps)].sort((a, b) => b - a)) {
     const limit = limitOf(units);
-    const clock = manualClock(Math.round(log.startMs * 1_000));
+    const clock = manualClock(log.startMs);
     const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
     const refusals = new Map<LoggedCaller, number>();
     let refusedRequests = 0;

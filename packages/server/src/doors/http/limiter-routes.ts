@@ -70,7 +70,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   settle: route(CALLS.settle, toJson, results.settlement, {
     summary: "Release the permits of a reservation, and replace its estimate with the true cost",
     description:
-      "Gives back the unused units, or charges the excess. The excess can put the key into debt, up to its limit. " +
+      "Gives back the unused units, or charges the excess. A window counts all of it, a bucket up to twice its size. " +
       "Settling again changes nothing. Returns the current state of the keys.",
     maxBytes: MAX_CALL_BYTES,
   }),

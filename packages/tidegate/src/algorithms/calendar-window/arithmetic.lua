@@ -14,11 +14,9 @@ local function calendarWindow()
       return { kind = 'cw', capacity = capacity, start = start, finish = finish }
     end,
     advance = function(limit, s, at)
-      local start = limit.start
-      if s[at] == start then return end
-      if s[at] == limit.finish and s[at + 1] > 0 then return end
-      if s[at] < start then s[at + 1] = 0 end
-      s[at], s[at + 2] = start, limit.finish
+      if s[at + 2] <= now then s[at + 1] = 0 end
+      if s[at + 1] > 0 and (s[at] <= now or s[at] == limit.finish) then return end
+      s[at], s[at + 2] = limit.start, limit.finish
     end,
     wait = function(limit, s, at, cost)
       if cost > limit.capacity then return NEVER end

@@ -14,26 +14,27 @@ export interface CalendarWindowLimit extends LimitBase {
   readonly timeZone: string;
   /** First day of the windows; undefined for the usual one. */
   readonly startsOn: CalendarStart | undefined;
+  /** Local time at which they start, as "14:30" or "14:30:05"; undefined for midnight. */
+  readonly startsAt: string | undefined;
   readonly calendar: Calendar;
 }
 
 // State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = its end.
 
 /**
- * Brings the state to `now`. If the state is in the next window, it stays there: the clock was stepped back over a
- * boundary. Any other window that starts later, such as one from different time-zone data, becomes the current one and
- * keeps its count.
+ * Brings the state to `now`. A window in use lasts until its own end, even if it comes from another billing day or
+ * other time-zone data. If the state is in the next window, it stays there: the clock was stepped back over a boundary.
+ * Any other window that starts later becomes the current one and keeps its count.
  */
 export function advanceCalendarWindow(
   limit: CalendarWindowLimit,
   { numbers, at, now }: State,
 ): void {
+  if (numbers[at + 2]! <= now) numbers[at + 1] = 0;
+  const isUsed = numbers[at + 1]! > 0;
+  if (isUsed && numbers[at]! <= now) return;
   const boundaries = limit.calendar.boundariesAround(now);
-  const start = boundaries[1]!;
-  // An unused state has no end. Its start is right by chance on the first day of 1970.
-  if (numbers[at] === start && numbers[at + 2] !== 0) return;
-  if (numbers[at] === boundaries[2] && numbers[at + 1]! > 0) return;
-  if (numbers[at]! < start) numbers[at + 1] = 0;
-  numbers[at] = start;
+  if (isUsed && numbers[at] === boundaries[2]) return;
+  numbers[at] = boundaries[1]!;
   numbers[at + 2] = boundaries[2]!;
 }

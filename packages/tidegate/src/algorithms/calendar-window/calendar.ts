@@ -82,15 +82,19 @@ const DAYS_MAX: Readonly<Record<CalendarPeriod, number>> = {
  * belongs to the new window. A date that a zone skipped has no window.
  * @param timeZone a name that isTimeZone() accepts.
  * @param startsOn the first day of each window. A month without that day starts on its last day.
+ * @param startsAt a local time such as "14:30" or "14:30:05", which takes the place of midnight.
  */
 export function createCalendar(
   period: CalendarPeriod,
   timeZone: string,
   startsOn = USUAL_STARTS[period],
+  startsAt = "",
 ): Calendar {
   const offsetAt = createOffsets(timeZone);
   const firstDayOf = createFirstDays(period, startsOn);
-  const startOf = (day: number) => startOfDate(day, offsetAt) * SECOND_US;
+  const [hour = 0, minute = 0, rest = 0] = startsAt.split(":").map(Number);
+  const second = 3_600 * hour + 60 * minute + rest;
+  const startOf = (day: number) => instantOf(day * DAY_SECONDS + second, offsetAt) * SECOND_US;
   const next = (firstDay: number) => firstDayOf(firstDay + DAYS_MAX[period]);
   const previous = (firstDay: number) => firstDayOf(firstDay - 1);
 
@@ -99,7 +103,7 @@ export function createCalendar(
       throw new RangeError(`not an instant in integer microseconds: ${nowUs}`);
     }
     const seconds = Math.floor(nowUs / SECOND_US);
-    // The local date. It may be before the date of the window, if clocks have gone back over midnight.
+    // The local date. Its window may not have begun yet, or have ended if clocks have gone back over midnight.
     let day = firstDayOf(Math.floor((seconds + offsetAt(seconds)) / DAY_SECONDS));
     let start = startOf(day);
     while (start > nowUs) {
@@ -177,21 +181,19 @@ function createOffsets(timeZone: string): OffsetAt {
 }
 
 /**
- * Returns the second since the epoch at which `day` (counted from 1970-01-01) starts. Every offset is under 24 hours,
- * so this is at most a day from midnight in UTC. Within these two days, the offset changes at most once: no zone has
- * changed it twice within three days since 1900.
+ * Returns the second since the epoch at which the zone's clocks first show `local` (seconds from 1970-01-01 00:00).
+ * Every offset is under 24 hours, so this is at most a day from that time in UTC. Within these two days, the offset
+ * changes at most once: no zone has changed it twice within three days since 1900.
  */
-function startOfDate(day: number, offsetAt: OffsetAt): number {
-  const midnight = day * DAY_SECONDS;
-  const from = midnight - DAY_SECONDS;
-  const to = midnight + DAY_SECONDS;
+function instantOf(local: number, offsetAt: OffsetAt): number {
+  const from = local - DAY_SECONDS;
+  const to = local + DAY_SECONDS;
   const before = offsetAt(from);
   const after = offsetAt(to);
-  if (before === after) return midnight - before;
+  if (before === after) return local - before;
   const change = changeBetween(from, to, before, offsetAt);
-  // If midnight comes before the change, it has the old offset. Otherwise it has the new one; if the change skips
-  // midnight, the date starts at the change.
-  return midnight - before < change ? midnight - before : Math.max(midnight - after, change);
+  // A time before the change has the old offset, and a later one the new. If the change skips the time, it stands in.
+  return local - before < change ? local - before : Math.max(local - after, change);
 }
 
 /** Returns the first second at which the offset is no longer `before`, which it is at `from` but not at `to`. */

@@ -32,6 +32,8 @@ export interface CalendarWindowOptions extends SoftOptions {
    * that day starts on its last day. For years: month and day, default "01-01".
    */
   readonly startsOn?: CalendarStart | undefined;
+  /** Local time of day at which each window starts, such as "14:30" or "14:30:05"; default "00:00". */
+  readonly startsAt?: string | undefined;
   /** IANA time zone such as "Europe/Berlin", or a fixed offset such as "UTC+05:30"; default "UTC". */
   readonly timeZone?: string | undefined;
 }
@@ -55,6 +57,16 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       // The valid values depend on `per`.
       read: (_field, value) => value,
     },
+    startsAt: {
+      kind: "text",
+      required: false,
+      read(field, value = "00:00") {
+        if (typeof value !== "string" || !/^([01]\d|2[0-3])(:[0-5]\d){1,2}$/.test(value))
+          throw optionError(field, 'a time of day such as "14:30" or "14:30:05"', value);
+        // Each time has one spelling, because it is part of the rule.
+        return /[1-9]/.test(value) ? value.replace(/(:..):00/, "$1") : undefined;
+      },
+    },
     timeZone: {
       kind: "text",
       required: false,
@@ -68,20 +80,22 @@ export const CALENDAR_WINDOW = defineAlgorithm({
     unit: NAME,
     soft: SOFT,
   },
-  compile({ limit, per: period, startsOn: start, timeZone, name, soft }): CalendarWindowLimit {
-    const startsOn = readStart(period, start);
-    const suffix = startsOn === undefined ? "" : `/${startsOn}`;
+  compile(values): CalendarWindowLimit {
+    const { limit, per: period, startsAt, timeZone, name, soft } = values;
+    const startsOn = readStart(period, values.startsOn);
+    const anchor = [timeZone, startsOn, startsAt && `T${startsAt}`].filter(Boolean).join("/");
     return {
       algorithm: "calendar-window",
       limit,
       period,
       startsOn,
+      startsAt,
       timeZone,
-      calendar: createCalendar(period, timeZone, startsOn),
+      calendar: createCalendar(period, timeZone, startsOn, startsAt),
       soft,
       name,
       windowUs: DAYS[period] * 86_400_000_000,
-      rule: `cw,${period},${timeZone.replace(":", "")}${suffix}`,
+      rule: `cw,${period},${anchor.replaceAll(":", "")}`,
       width: 3,
     };
   },
@@ -96,14 +110,16 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
         "it is shorter. Of a year: month and day, as in 04-01",
       15,
     ],
+    startsAt: ["Local time of day at which each window starts; midnight by default", "14:30"],
     timeZone: [
       "Time zone of the days: a name, or an offset as in UTC+05:30; UTC by default",
       "Europe/Berlin",
     ],
   },
-  describe({ limit, per, timeZone }, { startsOn }) {
+  describe({ limit, per, timeZone }, { startsOn, startsAt }) {
     const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;
-    return `${limit} per ${per}${day ? ` from ${day}` : ""} in ${timeZone}`;
+    const start = [day, startsAt].filter(Boolean).join(" at ");
+    return `${limit} per ${per}${start && ` from ${start}`} in ${timeZone}`;
   },
 };
 
@@ -124,7 +140,7 @@ function readStart(period: CalendarPeriod, value: unknown): CalendarStart | unde
   if (value === undefined || value === USUAL_STARTS[period]) return undefined;
   switch (period) {
     case "day":
-      throw optionError("startsOn", "left out for days, which start at midnight", value);
+      throw optionError("startsOn", "left out for days", value);
     case "week":
       return validateWord("startsOn", value, WEEKDAYS);
     case "month":

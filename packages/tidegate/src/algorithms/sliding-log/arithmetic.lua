@@ -1,9 +1,11 @@
 -- The sliding log in Redis: a list of entries, oldest first, each of two little-endian doubles (instant, units). Twin
 -- of arithmetic.ts.
 
-local max, min, pack, unpackNumbers, call, now, NEVER, drop, CHUNK, SKIP_ALL = ...
+local ceil, max, min, pack, unpackNumbers, call, now, NEVER, drop, CHUNK, SKIP_ALL, MAX_COUNT = ...
 
 local ENTRY = '<dd'
+-- Beyond its limit, a soft log divides its window into this many steps.
+local SOFT_STEPS = 100
 
 -- Calls work(instant, units) for each entry, from the oldest on, until it returns true.
 local function eachOldest(limit, work)
@@ -31,8 +33,8 @@ local function clearLog(limit, s, at, instant, units)
   limit.renewed = true
 end
 
-local function pushEntry(limit, s, at, units)
-  local instant, key = max(now, s[at + 1]), limit.entries
+local function pushEntry(limit, s, at, units, from)
+  local instant, key = max(from, s[at + 1]), limit.entries
   local newest = s[at] > 0 and s[at + 1] == instant and call('LINDEX', key, -1)
   if s[at] == 0 then s[at + 2] = instant end
   s[at], s[at + 1] = s[at] + units, instant
@@ -94,18 +96,20 @@ local function slidingLog()
       end
       return free + limit.window - now
     end,
-    take = pushEntry,
+    take = function(limit, s, at, units) pushEntry(limit, s, at, units, now) end,
     charge = function(limit, s, at, units)
-      local charged = min(units, 2 * limit.capacity - s[at])
+      local charged = min(units, MAX_COUNT - s[at])
       if charged <= 0 then return end
       local key = limit.entries
-      if call('LLEN', key) > limit.capacity then
+      local isFull = s[at] > limit.capacity and call('LLEN', key) > limit.capacity
+      if isFull and not limit.soft then
         local instant, there = unpackNumbers(ENTRY, call('LINDEX', key, -1))
         local later = max(now, instant)
         call('LSET', key, -1, pack(ENTRY, later, there))
         s[at + 1] = later
       end
-      pushEntry(limit, s, at, charged)
+      local step = isFull and limit.soft and limit.window / SOFT_STEPS or 1
+      pushEntry(limit, s, at, charged, ceil(now / step) * step)
     end,
     give = function(limit, s, at, units, takenAt)
       local key, left, index = limit.entries, units, -1

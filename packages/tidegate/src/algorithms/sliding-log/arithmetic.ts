@@ -1,13 +1,17 @@
 // Sliding window log: at most `limit` units in any span [t, t + window), exactly. It denies no request that would keep
 // to this. Lua twin: arithmetic.lua.
 //
-// Units taken at the same instant are one entry, so a key has at most `limit` entries, plus one if it is in debt. After
-// the limit is lowered, older entries remain until they expire. If the clock is stepped back, no units become free, and
-// no key is locked out for more than one extra window.
+// Units taken at the same instant are one entry, so a key has at most `limit` entries, plus one if it is in debt, or
+// SOFT_STEPS + 2 under a soft limit. After the limit is lowered, older entries remain until they expire. If the clock
+// is stepped back, no units become free, and no key is locked out for more than one extra window.
 
 import type { EntryLog } from "../entry-log.ts";
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
+import { MAX_COUNT } from "../window-count.ts";
+
+/** Beyond its limit, a soft log divides its window into this many steps. */
+const SOFT_STEPS = 100;
 
 /** At most `limit` units in any span of `windowUs` microseconds. */
 export interface SlidingLogLimit extends LimitBase {
@@ -58,12 +62,12 @@ export function waitSlidingLog(limit: SlidingLogLimit, state: State, cost: numbe
   return log.timeAt(index) + limit.windowUs - now;
 }
 
-/** Takes `cost` units. Call it only if waitSlidingLog() returned 0. */
-export function takeSlidingLog(state: State, cost: number): void {
-  const { numbers, at, now } = state;
+/** Takes `cost` units, in an entry at `from`. Call it only if waitSlidingLog() returned 0. */
+export function takeSlidingLog(state: State, cost: number, from = state.now): void {
+  const { numbers, at } = state;
   const log = logOf(state);
   // After a small step back of the clock, new units join the newest entry until the clock has caught up.
-  const time = Math.max(now, numbers[at + 1]!);
+  const time = Math.max(from, numbers[at + 1]!);
   const newest = log.size - 1;
   if (newest >= 0 && log.timeAt(newest) === time) log.setUnits(newest, log.unitsAt(newest) + cost);
   else log.push(time, cost);
@@ -72,18 +76,19 @@ export function takeSlidingLog(state: State, cost: number): void {
 }
 
 /**
- * Takes `units` even if they are not available, until the log holds twice the limit. In a full log, they share one
- * extra entry, whose time moves on with every charge. The entries of admitted requests stay, because refunds find them
- * by time.
+ * Takes `units` even if they are not available. In a full log, they share one extra entry, whose time moves on with
+ * every charge. The entries of admitted requests stay, because refunds find them by time. A full soft log goes on
+ * admitting, so it moves no entry: the units of each step share one at its end.
  */
 export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
   const { numbers, at, now } = state;
   const log = logOf(state);
-  const charged = Math.min(units, 2 * limit.limit - numbers[at]!);
+  const charged = Math.min(units, MAX_COUNT - numbers[at]!);
   if (charged <= 0) return;
-  if (log.size > limit.limit) log.setTime(log.size - 1, Math.max(now, numbers[at + 1]!));
-  numbers[at + 1] = log.size > 0 ? log.timeAt(log.size - 1) : 0;
-  takeSlidingLog(state, charged);
+  const isFull = log.size > limit.limit;
+  if (isFull && !limit.soft) log.setTime(log.size - 1, Math.max(now, numbers[at + 1]!));
+  const stepUs = isFull && limit.soft ? limit.windowUs / SOFT_STEPS : 1;
+  takeSlidingLog(state, charged, Math.ceil(now / stepUs) * stepUs);
 }
 
 /** Gives back `units` of the entry at `takenAt`, if it still exists; for Infinity, the units taken last. */

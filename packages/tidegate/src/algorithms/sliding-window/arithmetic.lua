@@ -1,6 +1,6 @@
 -- The sliding window counter in Redis. Twin of arithmetic.ts.
 
-local ceil, max, min, now, NEVER, takeCount = ...
+local ceil, max, min, now, NEVER, MAX_COUNT, takeCount = ...
 
 -- Returns the units of this window, and those of the window before that still count.
 local function consumedOfWindow(limit, s, at)
@@ -43,7 +43,7 @@ local function slidingWindow()
     end,
     take = takeCount,
     charge = function(limit, s, at, units)
-      local most = 2 * limit.capacity - consumedOfWindow(limit, s, at)
+      local most = MAX_COUNT - consumedOfWindow(limit, s, at)
       s[at + 1] = s[at + 1] + max(min(units, most), 0)
     end,
     give = function(limit, s, at, units, takenAt)

@@ -1,6 +1,6 @@
-// Counts units that other nodes admitted and reported later. They count even if they are not available, down to a debt
-// of the limit, and in the window in which they were taken. Callers reuse the objects and arrays that they pass: with
-// new ones, a node with 20,000 keys took a quarter more time.
+// Counts units that other nodes admitted and reported later. They count even if they are not available: in the window
+// in which they were taken, or in a bucket down to a debt of its capacity. Callers reuse the objects and arrays that
+// they pass: with new ones, a node with 20,000 keys took a quarter more time.
 
 import {
   advance,
@@ -9,11 +9,10 @@ import {
   consumed,
   give,
   raise,
-  take,
   windowEnd,
 } from "../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../algorithms/state.ts";
-import { MAX_SENT_UNITS } from "./bytes.ts";
+import { MAX_COUNT } from "../../algorithms/window-count.ts";
 import type { WindowCount } from "./register.ts";
 
 /** The units of a key that a node may spend a share of. */
@@ -47,7 +46,7 @@ export function measureAvailability(
     const state = stateOfLimit(limits, key, index);
     advance(limit, state);
     // A window counts any excess, but a debt is one limit at most.
-    const least = isRepaid(limit) ? Number.NEGATIVE_INFINITY : -limit.limit;
+    const least = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
     const remaining = Math.max(limit.limit - consumed(limit, state), least);
     const refill = refillOf(limit, state, spanUs);
     into.remaining = Math.min(into.remaining, remaining);
@@ -127,7 +126,7 @@ export function assignToWindows(
  * Returns the distance from the present window here to another node's window: 0 for the same, -1 for the one before.
  * Rounded, since the nodes' clocks differ.
  */
-export function windowDistance(
+function windowDistance(
   limit: CompiledLimit,
   remote: WindowCount,
   { now, steadyNow }: Moment,
@@ -138,7 +137,7 @@ export function windowDistance(
 
 /**
  * Counts units that other nodes admitted.
- * @returns how many of them exceed the debt that can be repaid, which ends at the limit.
+ * @returns how many of them are never repaid.
  */
 export function addRemoteUnits(
   limits: readonly CompiledLimit[],
@@ -153,32 +152,27 @@ export function addRemoteUnits(
     const present = units.present[index]!;
     if (present < 0) give(limit, state, -present, Number.POSITIVE_INFINITY);
     if (present > 0) {
-      // Buckets and sliding windows repay an overshoot. Other windows start at 0 again, so they take no debt.
-      const most = isRepaid(limit) ? 2 * limit.limit : limit.limit;
-      const beyond = consumed(limit, state) + present - most;
+      const beyond = consumed(limit, state) + present - mostRepaid(limit);
       forgiven = Math.max(forgiven, Math.min(beyond, present));
-      // They count in full, though: the limit may be raised, or be higher on the other nodes.
-      if (isRepaid(limit)) charge(limit, state, present);
-      else take(limit, state, Math.min(present, MAX_SENT_UNITS - consumed(limit, state)));
+      charge(limit, state, present);
     }
     const before = units.before[index]!;
     if (before > 0 && limit.algorithm === "sliding-window") {
-      state.numbers[state.at + 2] = Math.min(
-        state.numbers[state.at + 2]! + before,
-        2 * limit.limit,
-      );
+      state.numbers[state.at + 2] = Math.min(state.numbers[state.at + 2]! + before, MAX_COUNT);
     }
   }
   return forgiven;
 }
 
-export function isRepaid({ algorithm }: CompiledLimit): boolean {
-  return algorithm === "token-bucket" || algorithm === "sliding-window";
+/** Returns the count up to which a limit repays an overshoot. Fixed and calendar windows start at 0 again. */
+function mostRepaid({ algorithm, limit }: CompiledLimit): number {
+  if (algorithm === "sliding-window") return MAX_COUNT;
+  return algorithm === "token-bucket" ? 2 * limit : limit;
 }
 
 /** The units in use on another node. */
 export interface SeenUsage {
-  /** By limit; 0 for a window that has ended here. */
+  /** By limit. */
   readonly used: Float64Array;
   /** Microseconds since the other node counted them. */
   readonly ageUs: number;
@@ -186,7 +180,7 @@ export interface SeenUsage {
   readonly most: number;
 }
 
-/** Raises the units in use of buckets and sliding windows to at least those of another node, less the refill since. */
+/** Raises the units in use of buckets to at least those of another node, less the refill since. */
 export function raiseUsage(
   limits: readonly CompiledLimit[],
   key: State,
@@ -195,9 +189,9 @@ export function raiseUsage(
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
     const state = stateOfLimit(limits, key, index);
-    if (!isRepaid(limit)) continue;
+    if (limit.algorithm !== "token-bucket") continue;
     advance(limit, state);
-    const back = limit.algorithm === "token-bucket" ? (ageUs * limit.units) / limit.periodUs : 0;
+    const back = (ageUs * limit.units) / limit.periodUs;
     const present = consumed(limit, state);
     const units = Math.min(Math.ceil(used[index]! - back), 2 * limit.limit, present + most);
     if (units > present) raise(limit, state, units);

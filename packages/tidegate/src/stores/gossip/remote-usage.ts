@@ -4,13 +4,7 @@ import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { ActiveKey, Register } from "./register.ts";
-import {
-  assignToWindows,
-  createRemoteUnits,
-  isRepaid,
-  isWindow,
-  windowDistance,
-} from "./remote-units.ts";
+import { assignToWindows, createRemoteUnits, isWindow } from "./remote-units.ts";
 import type { PreviousCount } from "./replica.ts";
 
 /** Adds the units of other nodes to the store of this one. */
@@ -66,12 +60,8 @@ export class RemoteUsage {
     key.forgiven = 0;
     key.forgivenOf = undefined;
     this.startMessage();
-    let window = 0;
     policy.limits.forEach((limit, index) => {
-      const remote = isWindow(limit) ? register.windows[window++] : undefined;
-      const isCurrent =
-        !isWindow(limit) || (remote && windowDistance(limit, remote, this.#moment) === 0);
-      this.#used[index] = isCurrent ? (register.levelOf(index) * limit.limit) / 100 : 0;
+      this.#used[index] = (register.levelOf(index) * limit.limit) / 100;
     });
     const ageUs = Math.max(this.#moment.steadyNow - register.updatedAt, 0);
     this.#context.store.raiseUsage(policy, counted, { used: this.#used, ageUs, most });
@@ -99,7 +89,7 @@ export class RemoteUsage {
     if (units > 0 && (isInitial || isLate)) this.#leaveOutRefilled(register, policy, isInitial);
     const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
     this.forgivenUnits += forgiven;
-    const isLost = forgiven > 0 && policy.limits.some(isRepaid);
+    const isLost = forgiven > 0 && !policy.limits.every(isWindow);
     if (isLost) active = keys.activate(key);
     if (active === undefined) return;
     active.forgiven = isLost ? active.forgiven + forgiven : 0;

@@ -27,7 +27,7 @@ function wordsOf(own: CompiledLimit): unknown[] {
   const words = [own.algorithm, own.rule, own.limit, own.name, own.soft ? "soft" : ""];
   switch (own.algorithm) {
     case "calendar-window":
-      return [...words, own.timeZone, own.startsOn];
+      return [...words, own.timeZone, own.startsOn, own.startsAt];
     case "concurrency":
       return [...words, own.windowUs];
     case "adaptive":
@@ -60,8 +60,10 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
       const window = compile({ window: Number(first) });
       return second ? Object.assign(window, { rule, gridUs: Number(second) }) : window;
     }
-    case "calendar-window":
-      return compile({ per: first, timeZone: more[0], startsOn: numbers[1] || more[1] });
+    case "calendar-window": {
+      const startsOn = numbers[1] || more[1] || undefined;
+      return compile({ per: first, timeZone: more[0], startsOn, startsAt: more[2] });
+    }
     case "concurrency":
       return compile({ ttl: numbers[0] });
     case "adaptive":

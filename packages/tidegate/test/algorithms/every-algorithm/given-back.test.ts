@@ -134,7 +134,7 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
     assert.ok(enough && (algorithm === "token-bucket" || seen.nothing > 50), JSON.stringify(seen));
   });
 
-  test(`${algorithm}: a higher cost causes a debt of at most the limit, which ends`, () => {
+  test(`${algorithm}: a higher cost causes a debt, which ends; only a bucket has a floor`, () => {
     fc.assert(
       fc.property(keptArbitrary, fc.nat(12), (create, taken) => {
         const { limit } = create();
@@ -145,7 +145,11 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
         assert.equal(key.used(START_US), first + 1);
         for (let time = 0; time < 2; time += 1) {
           key.charge(START_US, 1_000_000_000);
-          assert.equal(key.used(START_US), 2 * numbersOf(limit).limit);
+          const whole = first + 1 + (time + 1) * 1_000_000_000;
+          assert.equal(
+            key.used(START_US),
+            /bucket/.test(algorithm) ? 2 * numbersOf(limit).limit : whole,
+          );
         }
         assert.equal(key.take(START_US, 1), false);
         const wait = key.waitUs(START_US, numbersOf(limit).limit);

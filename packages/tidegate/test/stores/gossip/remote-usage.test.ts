@@ -96,6 +96,14 @@ test("a window carries no debt into the next: all excess is dropped", () => {
   assert.equal(remaining(), 100);
 });
 
+test("a sliding window counts all units of this window and the one before", () => {
+  const { add, usage, other, clock, remaining, steady } = createUsage([sliding]);
+  add(other(1, { units: 1_000, windows: windowOf(steady(), 0, 600, 400) }), from(0));
+  assert.equal(usage.forgivenUnits, 0);
+  clock.advanceMs(114_000);
+  assert.equal(remaining(), 40, "a tenth of 600 still counts");
+});
+
 test("before a copy, the total of a new register counts in a bucket only as far as it is in use", () => {
   const { add, other, remaining, steady } = createUsage([bucket]);
   const register = other(1, { units: 1_000_000, levels: new Uint8Array([60]) });

@@ -63,6 +63,14 @@ local function continuedCounts(present, limits)
   return from
 end
 
+local function withoutStart(limit) return (string.gsub(limit.rule, '^(cw,%l+),[^,]*', '%1')) end
+
+-- Whether a limit continues with a copy of another count.
+local function isCopied(limit, other, own)
+  if not other or withoutStart(other.limit) ~= withoutStart(limit) then return false end
+  return not own or (limit.kind == 'cc' and other.s[1] > own.s[1])
+end
+
 -- Gives a limit a copy of the log or the permits in the Redis key `from`, or else none: its own Redis key may still
 -- hold those of a count that was reset or merged.
 local function copyEntries(limit, from)
@@ -116,10 +124,8 @@ local function carryOver(state, position)
       if count.id == id then own, isPresent = count, n <= present end
       if not named and limit.name and count.limit.name == limit.name then named = count end
     end
-    -- A limit that has only got or lost its name continues with a copy, so that it keeps its permits.
-    local isRenamed = placed and placed.limit.rule == limit.rule
-      and (not own or (limit.kind == 'cc' and placed.s[1] > own.s[1]))
-    local copied, used = isRenamed and placed or own, own and 0 or mergedUnits(merged)
+    local copied = isCopied(limit, placed, own) and placed or isCopied(limit, named, own) and named or own
+    local used = own and 0 or mergedUnits(merged)
     for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
     if limit.entries then copyEntries(limit, copied and copied.limit.entries) end
     if placed and placed ~= copied then used = max(used, usedOf(placed)) end

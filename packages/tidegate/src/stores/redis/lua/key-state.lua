@@ -24,9 +24,9 @@ local function peek(state, cost)
   return longest, waits
 end
 
--- Returns the units to take from a limit: a soft limit gives no more than it has left.
+-- Returns the units to take from a limit: a soft bucket gives no more than it has left.
 local function ownUnits(limit, kind, s, at, units)
-  if not limit.soft then return units end
+  if not (limit.soft and limit.isBucket) then return units end
   return min(units, max(limit.capacity - kind.consumed(limit, s, at), 0))
 end
 
@@ -37,7 +37,7 @@ local function takeFrom(state, cost, permit, taken)
   for i = 1, #limits do
     local limit = limits[i]
     local units = limit.soft and ownUnits(limit, kinds[i], s, ats[i], cost) or cost
-    if units > 0 then kinds[i].take(limit, s, ats[i], units, permit) end
+    if units > 0 then (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit) end
     if taken then taken[i] = units end
   end
   if policy.common and cost > 0 then publish(policy.common, s) end
