@@ -200,7 +200,9 @@ func (r *remote) call(one call, granter *address) (answer, *address, error) {
 // send posts the calls to the first address that is available. Only a settlement has a granter, which it tries first.
 func (r *remote) send(calls []call, granter *address) (reply, error) {
 	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
-	body, err := json.Marshal(map[string]any{"ready": true, "catalogVersion": version, "calls": calls})
+	body, err := json.Marshal(map[string]any{
+		"ready": true, "deadlineMs": r.Deadline.Milliseconds(), "catalogVersion": version, "calls": calls,
+	})
 	if err != nil || len(body) > maxCallBytes {
 		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
 	}

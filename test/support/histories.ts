@@ -55,6 +55,7 @@ export type Act =
   | "acquire"
   | "release"
   | "hold"
+  | "wait"
   | "end"
   | "prolong"
   | "debt"

@@ -201,13 +201,23 @@ export function listCommand(side: Side, step: Step, index: number): Command {
   const unit = { ...side.other, name: "api/tokens", identity, shadow, blockUs, plain, leasable };
   const parts = [...partsOf(side, step), { policy: unit, key, cost: others.length }];
   if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
-  if (act === "hold") {
+  if (act === "hold" || act === "wait") {
     const few = parts.map((part, at) => ({
       ...part,
       cost: at === 0 ? Math.min(cost, 2) : 2 - (at % 3),
     }));
     const record = { id, ttlUs: 10_000_000 };
-    return { kind: "take", parts: few, record, permit: id, receiptUs: record.ttlUs };
+    const take = { kind: "take", parts: few, record, permit: id, receiptUs: record.ttlUs } as const;
+    if (act === "hold") return take;
+    // Waiters of three limiters. Most have new records, so that no old answer is repeated.
+    const keepUs = (at: number) => [10_000_000, 20_000, 0, undefined][(step.id + at) % 4];
+    const waiter = { id: `w${index % 3}`, waitedUs: [0, 250_000, 5_000_000][others.length]! };
+    const waiting = few.map((part, at) => ({
+      ...part,
+      keepUs: part.policy.shadow ? undefined : keepUs(at),
+    }));
+    const own = index % 4 === 1 ? take : { ...take, record: { ...record, id: `w${index}` } };
+    return { ...own, parts: waiting, waiter };
   }
   if (index % 3 === 0) parts.reverse();
   if (act === "prolong") return { kind: "extend", parts, id };

@@ -36,3 +36,14 @@ export function withLists(histories: fc.Arbitrary<History>): fc.Arbitrary<Histor
   }));
   return fc.oneof(histories, lists);
 }
+
+/** Returns the histories with lists, and with the takes of waiters in place of most others. */
+export function withWaiters(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
+  return histories.map((history) => ({
+    ...history,
+    steps: history.steps.map((step, index) => {
+      const act = FOR_LISTS[step.act] ?? step.act;
+      return { ...step, act: index % 5 < 4 && (act === "hold" || act === "check") ? "wait" : act };
+    }),
+  }));
+}

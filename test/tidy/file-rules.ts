@@ -77,8 +77,8 @@ function opensFunction(code: string, brace: number): boolean {
 }
 
 const CLOCKS_AND_CHANCE: readonly (readonly [RegExp, string])[] = [
-  // Date.UTC() and a Date of a given instant read no clock.
-  [/\bDate\b(?!\.UTC\(|(?<=new Date)\(\w)/, "Date"],
+  // Date.UTC(), Date.parse() and a Date of a given instant read no clock.
+  [/\bDate\b(?!\.(?:UTC|parse)\(|(?<=new Date)\(\w)/, "Date"],
   [/\b(setTimeout|setInterval|setImmediate|queueMicrotask)\b/, "a timer"],
   [/\bprocess\s*\.\s*nextTick\b/, "process.nextTick"],
   [/\bMath\s*\.\s*random\b/, "Math.random"],

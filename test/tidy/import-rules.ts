@@ -28,7 +28,7 @@ const CORE = [
   "decisions/",
 ];
 const DOWN = [...CORE, "ports/"];
-const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/"];
+const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/", "calls/permit-wait.ts"];
 
 /** Only the files of a framework may import its packages. */
 function framework(name: string, packages: readonly string[]): Layer {
@@ -223,6 +223,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
   const entryPoints = [
     "tidegate",
     "tidegate/gossip",
+    "tidegate/internal",
     "tidegate/internal/saved-store",
     "tidegate-quota",
     "tidegate/redis",

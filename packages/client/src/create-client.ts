@@ -1,7 +1,7 @@
 // createClient(): a Limiter whose decisions come from a Tidegate service.
 
 import { type Limiter, TidegateError } from "tidegate";
-import { abortable, createSystemClock, systemTimer, Turns } from "tidegate/internal";
+import { abortable, createSystemClock, readBlockMs, systemTimer, Turns } from "tidegate/internal";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
 import { Remote } from "./remote.ts";
@@ -25,7 +25,8 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const waiting: Turns = new Turns(calls, { timer, clock: createSystemClock() });
+  const clock = createSystemClock();
+  const waiting: Turns = new Turns(calls, { timer, clock });
   return {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
@@ -40,10 +41,11 @@ export function createClient<Name extends string = string>(options: ClientOption
       }),
     block: (request, duration, options) =>
       abortable(options?.signal, async () => {
-        const body = { ...keyBody(request), duration: durationBody(duration) };
+        const ms = readBlockMs(duration, clock);
+        const body = { ...keyBody(request), duration: ms === 0 ? "0" : durationBody(ms) };
         await remote
           .call({ method: "block", body })
-          .finally(() => inMirror(() => mirror.limiter.block(request, duration)));
+          .finally(() => inMirror(() => mirror.limiter.block(request, ms)));
       }),
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,

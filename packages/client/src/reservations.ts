@@ -20,7 +20,7 @@ export function createReservations(
 ) {
   const { mirror } = remote;
   const calls: Reservations = {
-    reserve: (requests, options = {}, { willRetry } = {}) =>
+    reserve: (requests, options = {}, hints = {}) =>
       abortable(options.signal, async () => {
         validateCallOptions("reserve", options);
         const { id, ttl, signal } = options;
@@ -30,7 +30,7 @@ export function createReservations(
           ttlMs: 0,
           permitTtlMs: 0,
           ...(await remote.decideAlone(asked, denials, (known) =>
-            (mirror.limiter as Reservations).reserve(known, { id, ttl }, { willRetry }),
+            (mirror.limiter as Reservations).reserve(known, { id, ttl }, hints),
           )),
           requests: listIn(asked),
         });
@@ -40,7 +40,7 @@ export function createReservations(
           if (id === undefined && held.ttlMs !== 0)
             calls.settle(held, used, { outcome: "other", latencyMs: 0 }).catch(() => undefined);
         };
-        const body = { ...withId(asked, id), ttl: durationBody(ttl), willRetry, newId };
+        const body = { ...withId(asked, id), ttl: durationBody(ttl), ...hints, newId };
         const late = async (granted: Reservation | undefined) => {
           const isUsed = (await answer.catch(() => undefined))?.allowed;
           end(granted ?? { ...asked, id: newId!, ttlMs: MAX_RECORD_MS }, isUsed ? undefined : 0);
@@ -51,7 +51,10 @@ export function createReservations(
         );
         const reservation = await answer;
         if (signal?.aborted) end(reservation, 0);
-        return remote.reported(reservation, asked);
+        const isRepeated = hints.waiter?.wasDenied && !reservation.allowed;
+        return isRepeated || "provisional" in reservation
+          ? reservation
+          : remote.reported(reservation, asked);
       }),
     settle: (held, used, options) =>
       settling(

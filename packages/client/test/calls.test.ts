@@ -64,7 +64,14 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.check({ ...AI, key: "vip", plan: "pro" }),
   (limiter) => ["vip", "ada"].map((key) => limiter.describe("ai", key, { plan: "pro" })),
   (limiter) => limiter.check({ ...API, key: "own", limits: upTo(2) }),
+  (limiter) => limiter.block(API, 0),
+  (limiter) => limiter.block(API, new Date(0).toUTCString()),
+  (limiter) => limiter.peek(API),
+  (limiter) => limiter.block(API, 1_000 * 2.007),
+  (limiter) => limiter.check(API),
   (limiter) => limiter.block(API, 4_000),
+  (limiter) => limiter.check(API),
+  (limiter) => limiter.block(API, "172800"),
   (limiter) => limiter.check(API),
 ];
 const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
@@ -76,7 +83,7 @@ const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
   (limiter) => limiter.check({ ...API, limits: [{ algorithm: "fixed-window" }] as never }),
   (limiter) => limiter.check({ ...API, id: "inside" } as never),
   (limiter) => limiter.check([]),
-  (limiter) => limiter.block(API, "2d"),
+  (limiter) => limiter.block(API, "soon"),
   (limiter) => limiter.checkAll([API, { ...API, key: "" }]),
   (limiter) => limiter.settle({ ...API, id: "a" }, -1),
   (limiter) => limiter.check(API, { signal: AbortSignal.abort() }),

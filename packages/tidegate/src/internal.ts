@@ -4,6 +4,7 @@
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { validateSettleOptions } from "./calls/adapting.ts";
 export { abortable } from "./calls/call-context.ts";
+export { awaitPermit } from "./calls/permit-wait.ts";
 export { Resender } from "./calls/resender.ts";
 export type { Reservations } from "./calls/reservations.ts";
 export { Turns } from "./calls/schedule.ts";
@@ -16,6 +17,7 @@ export { costOf, unitsOf } from "./policy/limit-set.ts";
 export {
   fieldsOf,
   listOf,
+  readBlockMs,
   refuseOtherFields,
   requestsOf,
   validateCallOptions,

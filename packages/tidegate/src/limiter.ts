@@ -245,9 +245,9 @@ export interface Limiter<Name extends string = string> {
     options?: CallOptions,
   ): Promise<void>;
   /**
-   * Denies a key on all nodes for a duration, e.g. "4s" or milliseconds, at most a day. Requests that wait in
-   * `schedule` wait that long too. A block that ends later stays as it is. A key that an override makes unlimited is
-   * still admitted.
+   * Denies a key on all nodes for a duration, e.g. "4s" or milliseconds. It also takes the text of a
+   * `Retry-After`: seconds, or a date. A time of 0 or in the past blocks nothing. Requests that wait in `schedule` wait
+   * that long too. A block that ends later stays as it is. A key that an override makes unlimited is still admitted.
    */
   block<Given extends string>(
     request: KeyRequest<PolicyName<Name, Given>>,

@@ -75,6 +75,7 @@ export {
   MAX_LIST_REQUESTS,
   type ReserveHints,
   requestError,
+  type WaiterHint,
 } from "./policy/request.ts";
 export { type CountedFeature, type CounterName, listCounters } from "./ports/counters.ts";
 export { DEGRADED_MODES, REMAINING_BOUNDS } from "./ports/telemetry.ts";

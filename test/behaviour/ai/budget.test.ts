@@ -205,6 +205,13 @@ it("the provider's 429 pauses other processes too", async (t) => {
   assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
 });
 
+it("the provider's 429 may state a date", async (t) => {
+  const { call } = setUp(t, { budgets: [], provider: USER });
+  const date = new Date(Date.now() + 3_600_000).toUTCString();
+  await call(() => new Response("", { status: 429, headers: { "retry-after": date } }));
+  assert.ok(Number((await call(assert.fail)).headers.get("retry-after-ms")) > 3_000_000);
+});
+
 it("a failed or lost settlement is reported, and the call succeeds", async (t) => {
   const { call, limiter, reports } = setUp(t);
   const { settle } = limiter;

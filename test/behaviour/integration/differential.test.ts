@@ -15,7 +15,7 @@ import {
   historyArbitrary,
 } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
-import { withLists, withPlainLists } from "../../support/list-histories.ts";
+import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong, sized } from "../../support/size.ts";
 
@@ -61,6 +61,12 @@ test("memory and Redis keep the same counts, blocks and choices while limits cha
   await holdEqual(await startOwnRedis(context), withSomeEdges(withLists(CHANGING_LIMITS)), {
     numRuns: sized(500, 20),
   });
+});
+
+test("memory and Redis give waiters the same turns", { skip: withoutRedis }, async (context) => {
+  const server = await startOwnRedis(context);
+  for (const histories of [CHANGING_LIMITS, FAIR_SHARES, historyArbitrary("concurrency", true)])
+    await holdEqual(server, withSomeEdges(withWaiters(histories)), { numRuns: sized(200, 10) });
 });
 
 test("memory and Redis divide a fair share alike", { skip: withoutRedis }, async (context) => {

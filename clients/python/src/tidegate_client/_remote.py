@@ -91,7 +91,9 @@ class Remote:
         """`first` is for a settlement: the address that granted the reservation."""
         started, idle = monotonic(), Selector.idle
         version = self.catalog["version"] if self.catalog else ""
-        data = json.dumps({"ready": True, "catalogVersion": version, "calls": calls})
+        data = json.dumps(
+            {"ready": True, "deadlineMs": round(self._deadline * 1000), "catalogVersion": version, "calls": calls}
+        )
         if len(data) > MAX_BYTES:
             raise TidegateError(f"a call must have at most {MAX_BYTES} bytes in JSON, got {len(data)}")
         if os.getpid() not in self.pools:

@@ -10,6 +10,7 @@ import type {
   Requests,
   Reservation,
 } from "tidegate";
+import { awaitPermit } from "tidegate/internal";
 import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
@@ -54,11 +55,11 @@ export const CALLS = {
   peek: call("check", plainRequest, async (limiter, request, caller) =>
     visibleTo(caller, await limiter.peek(request)),
   ),
-  reserve: call("hold", reserveRequest, (limiter, { ttl, willRetry, newId, ...input }) =>
+  reserve: call("hold", reserveRequest, (limiter, { ttl, waiter, awaitsPermit, newId, ...input }) =>
     (limiter.reserve as HintedReserve)(
       oneOrList(input),
       { id: input.id, ttl },
-      { willRetry, newId },
+      { waiter, awaitsPermit, newId },
     ),
   ),
   settle: call("hold", settleRequest, (limiter, input) =>
@@ -90,6 +91,13 @@ export const CHECK_SOON = call(
   checkRequest,
   (limiter, input, caller) =>
     CHECK_NOW.run(limiter, input, caller) ?? CALLS.check.run(limiter, input, caller),
+);
+
+/** The reservation of a middleware: it waits up to 50 ms for a permit. */
+export const RESERVE_SOON = call(CALLS.reserve.right, reserveRequest, (limiter, input, caller) =>
+  awaitPermit(limiter, oneOrList(input), (hints) =>
+    CALLS.reserve.run(limiter, { ...input, awaitsPermit: hints?.awaitsPermit }, caller),
+  ),
 );
 
 /** The parts of the service that a call needs. */

@@ -130,6 +130,20 @@ export const checkRequest = resource(
   ONE_OR_LIST,
 );
 
+const waiter = resource(
+  "Waiter",
+  {
+    id: about(id, "Names the process, which keeps the order of its own requests"),
+    waitedMs: about(v.number("a number"), "How long the request has waited"),
+    keepMs: about(
+      boundedList(v.number("a number"), MAX_LIST_REQUESTS, "numbers"),
+      "By request: if the call is denied, the time until the next one, at most 10,000. With 0, it keeps no place",
+    ),
+    wasDenied: v.optional(flag("It was denied before, so a further denial is not reported")),
+  },
+  "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other processes",
+);
+
 export const reserveRequest = resource(
   "ReserveRequest",
   {
@@ -139,7 +153,8 @@ export const reserveRequest = resource(
         "Time to settle the reservation; by default the ttl of its concurrency limits, or else 1m",
       ),
     ),
-    willRetry: v.optional(flag("The caller waits after a denial, which then starts no `blockFor`")),
+    waiter: v.optional(waiter),
+    awaitsPermit: v.optional(flag("The caller asks again if only permits are lacking")),
     newId: optionalOf(id, "Without `id`: a random id, to settle a call whose answer is lost"),
   },
   ONE_OR_LIST,
@@ -147,7 +162,7 @@ export const reserveRequest = resource(
 
 export const blockRequest = resource("BlockRequest", {
   ...keyRequest.entries,
-  duration: duration("How long the key is denied, at most 1d"),
+  duration: duration("How long the key is denied: such as 4s, or the text of a Retry-After"),
 });
 
 const isTtl = (value: unknown) => isNumber(value) && value >= 0 && value <= MAX_RECORD_MS;

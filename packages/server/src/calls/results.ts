@@ -118,6 +118,9 @@ export const reservation = resource(
     ...decision.entries,
     id: text(),
     requests,
+    provisional: v.optional(
+      flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
+    ),
     ttlMs,
     permitTtlMs: count(
       "Milliseconds until its first permit expires unless it is extended; 0 if it holds none. " +

@@ -8,6 +8,8 @@ export interface PermitHeld {
   readonly expiresAt: number;
   /** When its work begins, if an adaptive limit measures that; otherwise 0. */
   startsAt: number;
+  /** If an adaptive limit fell during its work: the end of that decrease; otherwise 0. */
+  lowest: number;
 }
 
 export interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
@@ -31,7 +33,7 @@ export class Permits {
 
   /** Adds a permit, which must not be held yet. */
   add(id: string, units: number, expiresAt: number, startsAt = 0): void {
-    const held = { id, units, expiresAt, startsAt, before: undefined, after: undefined };
+    const held = { id, units, expiresAt, startsAt, lowest: 0, before: undefined, after: undefined };
     this.held.set(id, held);
     this.#link(held);
   }

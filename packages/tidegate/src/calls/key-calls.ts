@@ -4,12 +4,11 @@ import type { Decision, LimitStatus } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
-import { refuseList, requestError, validateId } from "../policy/request.ts";
+import { readBlockMs, refuseList, validateId } from "../policy/request.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
 import { abortable, type CallContext } from "./call-context.ts";
 import { decisionOf } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
-import { readTtl } from "./reservations.ts";
 import type { CallPart, Resolved } from "./resolve.ts";
 
 export function createKeyCalls(
@@ -25,13 +24,9 @@ export function createKeyCalls(
       ),
     block: (request, duration, options) =>
       abortable(options?.signal, () => {
-        const forUs = readTtl(duration, 0, "duration");
-        if (forUs === 0) throw requestError("duration", 'a duration such as "4s"', duration);
-        return changeKey(listOfOne(context, request, true), (part) => ({
-          kind: "block",
-          part,
-          forUs,
-        }));
+        const forUs = 1_000 * readBlockMs(duration, context.entries.clock);
+        const list = listOfOne(context, request, true);
+        return forUs > 0 ? changeKey(list, (part) => ({ kind: "block", part, forUs })) : undefined;
       }),
   };
 }

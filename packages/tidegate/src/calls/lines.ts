@@ -68,6 +68,15 @@ export class WaitingLines {
     return lines.find((line) => line !== undefined && line.waiters.first!.arrival < arrival);
   }
 
+  /** By key of the first of a line: how much of `ms` it keeps its place there. */
+  keptMs({ names, arrival, line, waitedMs }: Waiter, ms: number): number[] {
+    return names.map((name) => {
+      if (name === line!.name) return ms;
+      const hasPlace = this.#lines.get(name)?.waiters.first?.arrival === arrival;
+      return hasPlace ? Math.min(ms, waitedMs?.get(name) ?? 0) : 0;
+    });
+  }
+
   /** Moves a waiter to its place in a line. */
   join(waiter: Waiter, name: string): Line {
     if (waiter.line?.name === name) return waiter.line;

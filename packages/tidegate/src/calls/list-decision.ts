@@ -1,6 +1,6 @@
 // Combines the decisions of a call's parts into one decision, and reports it.
 
-import type { Decision } from "../decision.ts";
+import { type Decision, isCounted } from "../decision.ts";
 import { combineDecisions } from "../decisions/combine.ts";
 import type { Cost } from "../limiter.ts";
 import { costOf } from "../policy/limit-set.ts";
@@ -117,9 +117,13 @@ function isUsual(decision: Decision | undefined): decision is Decision {
 
 function withRetryHint({ policy, decision }: CallPart): Decision | undefined {
   if (!policy.hasPermits || (decision?.retryAfterMs ?? 0) <= PERMIT_RETRY_MS) return decision;
-  const { limitName, source } = decision!;
-  const isPermit = policy.limits[policy.limitNames.indexOf(limitName)]?.algorithm === "concurrency";
-  return isPermit && source !== "fail-closed"
+  return lacksPermit({ policy, decision })
     ? { ...decision!, retryAfterMs: PERMIT_RETRY_MS }
     : decision;
+}
+
+/** Whether a concurrency limit denies a part until a permit is released. */
+export function lacksPermit({ policy, decision }: Pick<CallPart, "policy" | "decision">): boolean {
+  if (!decision?.retryAfterMs || !isCounted(decision)) return false;
+  return policy.limits[policy.limitNames.indexOf(decision.limitName)]?.algorithm === "concurrency";
 }

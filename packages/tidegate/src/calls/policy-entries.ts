@@ -80,6 +80,11 @@ export class PolicyEntries {
     this.#options = options;
   }
 
+  /** The date. */
+  get clock(): Clock {
+    return this.#options.clock;
+  }
+
   /**
    * Adds or replaces a policy.
    * @throws TidegateError INVALID_OPTION

@@ -3,15 +3,19 @@
 import { isPermits } from "../algorithms/dispatch.ts";
 import type { Decision } from "../decision.ts";
 import type { Limiter, Requests, Reservation, ReserveOptions } from "../limiter.ts";
+import { MAX_WAIT_MS } from "../options/duration.ts";
 import { memoize } from "../policy/memoize.ts";
 import { type Policy, recordUs } from "../policy/policy.ts";
 import {
+  MAX_KEEP_MS,
   type ReserveHints,
   requestError,
   validateCallOptions,
   validateId,
+  type WaiterHint,
 } from "../policy/request.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
+import type { TakeWaiter } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import {
   abortable,
@@ -20,7 +24,7 @@ import {
   onceThere,
   untilAborted,
 } from "./call-context.ts";
-import { reportDecision } from "./list-decision.ts";
+import { decisionOf, lacksPermit, reportDecision } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
 import type { CallPart } from "./resolve.ts";
 import { createSend, extend, holds, reservedLists, settle } from "./settlements.ts";
@@ -75,7 +79,10 @@ function reserve(
   list.joinBlocks();
   // A copy: the settlement adds parts to the list, and a take that has missed its deadline may still be in flight then.
   const parts = list.isBlocked ? [] : list.parts.slice();
-  if (hints?.willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
+  const waiter = hints?.waiter && keepPlaces(list, hints.waiter);
+  const awaitsPermit = hints?.awaitsPermit && parts.some(({ policy }) => policy.hasPermits);
+  const isBlockDue = awaitsPermit && parts.some(({ policy }) => policy.blockUs > 0);
+  if (waiter || isBlockDue) for (const part of parts) part.policy = withoutBlock(part.policy);
   const fresh = options?.id === undefined;
   const given = fresh ? hints?.newId : options?.id;
   validateId(given);
@@ -87,9 +94,26 @@ function reserve(
     ? undefined
     : { id, ttlUs, fresh };
   const permit = permitUs > 0 ? id : undefined;
-  const taken = take(parts, { record, permit, freshPermit: given === undefined, isOnce: fresh });
+  const taken = take(parts, {
+    record,
+    permit,
+    freshPermit: given === undefined,
+    isOnce: fresh,
+    waiter,
+  });
   return onceThere(taken, (outcomes) => {
-    const decision = reportDecision(list);
+    const denied = awaitsPermit ? parts.filter(denies) : [];
+    const requests = list.requests.map(({ request }) => request);
+    if (denied.length > 0 && denied.every(lacksPermit))
+      return { ...decisionOf(list), id, requests, ttlMs: 0, permitTtlMs: 0, provisional: true };
+    // Another limit has denied, so the request is decided again with its `blockFor`.
+    if (denied.length > 0 && isBlockDue)
+      return reserve(
+        createParts(list.context, list.isList ? requests : requests[0]!),
+        options,
+      ) as Reservation;
+    const isRepeated = hints?.waiter?.wasDenied && parts.some(denies);
+    const decision = isRepeated ? decisionOf(list) : reportDecision(list);
     const holding = decision.allowed ? parts.filter(holds) : [];
     // The wait for a turn is no latency of the backend.
     for (const part of decision.delayMs > 0 ? holding : []) {
@@ -102,12 +126,12 @@ function reserve(
     );
     const permitTtlMs = leftUs && Math.max(Math.floor(leftUs / 1_000), 1);
     const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
-    const isTriedNow = decision.allowed || !hints?.willRetry;
+    const isTriedNow = decision.allowed || !waiter;
     const triesPermit = isTriedNow && reserveTried(list, decision, { id, ttl: options?.ttl });
     const reservation = {
       ...decision,
       id,
-      requests: list.requests.map(({ request }) => request),
+      requests,
       ttlMs,
       // The caller must settle a candidate's permit too, but its shorter ttl must not end the caller's work.
       permitTtlMs: permitTtlMs || (triesPermit ? ttlUs / 1_000 : 0),
@@ -115,6 +139,18 @@ function reserve(
     if (decision.allowed) reservedLists.set(reservation, list);
     return reservation;
   });
+}
+
+const denies = ({ decision }: CallPart) => decision?.allowed === false;
+
+/** Lets the parts take turns. The numbers may come from a caller of the service, so they are bounded here. */
+function keepPlaces({ requests }: PartList, { id, waitedMs, keepMs }: WaiterHint): TakeWaiter {
+  validateId(id);
+  const toUs = (ms = 0, mostMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), mostMs));
+  for (const [index, { parts }] of requests.entries())
+    for (const part of parts)
+      if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
+  return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS) };
 }
 
 /** Reserves for the candidates of a list. Returns whether they may hold a permit until the caller settles. */

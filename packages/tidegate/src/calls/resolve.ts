@@ -22,6 +22,7 @@ export interface CallPart extends Part {
   cost: number;
   priority: Part["priority"];
   used: Part["used"];
+  keepUs?: number;
   readonly store: Store;
   decision: Decision | undefined;
 }

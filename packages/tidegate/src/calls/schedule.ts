@@ -5,6 +5,7 @@ import { outcomeOfError, outcomeOfValue } from "../algorithms/adaptive/outcomes.
 import { hasTrait } from "../algorithms/algorithms.ts";
 import { isPermits } from "../algorithms/dispatch.ts";
 import { createBlocked, type Decision } from "../decision.ts";
+import { indexOf } from "../decisions/combine.ts";
 import type {
   CheckRequest,
   Held,
@@ -18,18 +19,22 @@ import type {
 import { countedKey } from "../policy/counted-key.ts";
 import {
   listOf,
+  type ReserveHints,
   requestError,
   requestsOf,
   validateCallOptions,
   validateKey,
   validateRequest,
   validateRequests,
+  type WaiterHint,
 } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timer } from "../ports/timer.ts";
+import { createSystemId } from "../runtime/system.ts";
 import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
+import { Pace } from "./pace.ts";
 import { type Reservations, readTtl } from "./reservations.ts";
 
 type ScheduleCalls = Reservations & Pick<Limiter, "check" | "peek" | "describe">;
@@ -41,17 +46,14 @@ export interface ScheduleTime {
 
 /** Requests that wait in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;
-/** The longest pause of a line: a reset or a raised limit may end the wait early. */
-const MAX_PAUSE_MS = 10_000;
-/** The first pause for a permit, which another node may release at any time. It doubles with each denial. */
-const PERMIT_PAUSE_MS = 20;
 
 /** One call of schedule(). */
 interface Job {
   readonly requests: Requests;
   readonly options: ScheduleOptions;
   readonly waiter: Waiter;
-  /** When `maxWait` ends, in microseconds. */
+  /** When it was called, and when `maxWait` ends, in microseconds. */
+  readonly sinceUs: number;
   readonly untilUs: number;
   /** Aborts if the reservation is lost. */
   readonly lost: AbortController;
@@ -73,7 +75,11 @@ export class Turns {
   readonly #lines = new WaitingLines();
   /** By id. */
   readonly #kept = new Map<string, Kept>();
+  /** By the name of a line: the reservations with permits. */
+  readonly #running = new Map<string, number>();
   #arrivals = 0;
+  /** Names this limiter in the stores. Created on first use, as a Worker has no random numbers while it starts. */
+  #id: string | undefined;
 
   constructor(calls: ScheduleCalls, { timer, clock }: ScheduleTime) {
     this.#calls = calls;
@@ -81,23 +87,30 @@ export class Turns {
     this.#clock = clock;
   }
 
-  /** See Limiter.schedule(). */
-  async schedule(requests: Requests, work?: Work<unknown>, options: ScheduleOptions = {}) {
+  /** See Limiter.schedule(). The hints apply with `retry: false`. */
+  async schedule(
+    requests: Requests,
+    work?: Work<unknown>,
+    options: ScheduleOptions = {},
+    hints?: ReserveHints,
+  ) {
     if (work !== undefined && typeof work !== "function")
       throw requestError("work", "a function, or undefined before the options", work);
     validateCallOptions("schedule", options);
     const { signal, maxWait } = options;
     const waiter = new Waiter(namesOf(requests), this.#arrivals++);
     const waitUs = maxWait === 0 ? 0 : readTtl(maxWait, Number.POSITIVE_INFINITY, "maxWait");
+    const sinceUs = this.#clock.now();
     const job = {
       requests,
       options,
       waiter,
-      untilUs: this.#clock.now() + waitUs,
+      sinceUs,
+      untilUs: sinceUs + waitUs,
       lost: new AbortController(),
     };
     const forget = signal && onAbort(signal, waiter.wake);
-    const decision = await this.#findTurn(job).finally(() => {
+    const decision = await this.#findTurn(job, hints).finally(() => {
       forget?.();
       this.#lines.leave(waiter);
       this.#lines.releasePlaces(waiter);
@@ -105,6 +118,8 @@ export class Turns {
     if (!decision.allowed) return decision;
     const reservation = decision as Reservation;
     let outcome: WorkOutcome = "other";
+    const step = options.retry === false ? 0 : Math.sign(reservation.permitTtlMs);
+    this.#count(waiter, step);
     try {
       const { signal: lost } = job.lost;
       const value = await work?.(
@@ -117,6 +132,7 @@ export class Turns {
       outcome = outcomeOfError(error);
       throw error;
     } finally {
+      this.#count(waiter, -step);
       await this.#end(reservation, outcome);
     }
   }
@@ -146,22 +162,24 @@ export class Turns {
   }
 
   /** Returns a reservation whose delay has passed, or a denial. */
-  async #findTurn(job: Job): Promise<Decision> {
+  async #findTurn(job: Job, hints?: ReserveHints): Promise<Decision> {
     const { waiter, options } = job;
     const lines = this.#lines;
     const isFull = lines.size >= MAX_WAITERS;
     if (isFull && options.retry !== false && lines.ahead(waiter)) return overloaded(job.requests);
-    if (isFull || options.retry === false) return this.#ask(job, false);
-    for (let permitPauseMs = PERMIT_PAUSE_MS, lastName = ""; ; ) {
+    if (isFull || options.retry === false) return this.#ask(job, hints);
+    const [{ cost = 1 }, ...others] = listOf(job.requests) as [CheckRequest];
+    const pace = new Pace(cost !== 1 || others.length > 0);
+    for (let lastName = ""; ; ) {
       if (!(await this.#comeFirst(job))) {
         // If the line waits only for an answer of the store, the limits may have room for this request too.
         const { denial } = waiter.line!;
         lines.leave(waiter);
-        return denial === undefined ? this.#ask(job, false) : denialOf(denial);
+        return denial === undefined ? this.#ask(job) : denialOf(denial);
       }
       waiter.line!.denial = undefined;
       waiter.isWoken = false;
-      const decision = await this.#ask(job, true);
+      const decision = await this.#ask(job, { waiter: this.#hintOf(job, pace, lastName !== "") });
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
       const isPermit = this.#limitsOf(listOf(job.requests)[index]!).some(
@@ -173,15 +191,30 @@ export class Turns {
       lines.join(waiter, name).denial = decision.parts?.[index] ?? decision;
       if (name !== lastName) lines.keepPlaces(waiter, this.#timer);
       lastName = name;
-      const pauseMs = Math.min(
-        decision.retryAfterMs,
-        leftMs,
-        isPermit ? permitPauseMs : MAX_PAUSE_MS,
-      );
-      if (isPermit) permitPauseMs *= 2;
       const sinceUs = this.#clock.now();
-      await waiter.pause(this.#timer, Math.max(Math.ceil(pauseMs), 1));
+      const holdsAll = (this.#running.get(name) ?? 0) >= decision.limit;
+      const pauseMs = isPermit
+        ? pace.poll(decision, (sinceUs - job.sinceUs) / 1_000, holdsAll)
+        : pace.sleep(decision);
+      await waiter.pause(this.#timer, Math.max(Math.ceil(Math.min(pauseMs, leftMs)), 1));
       if (waiter.names.length > 1) waiter.addWait(name, (this.#clock.now() - sinceUs) / 1_000);
+    }
+  }
+
+  #hintOf({ waiter, sinceUs }: Job, { keepMs }: Pace, wasDenied: boolean): WaiterHint {
+    this.#id ??= createSystemId();
+    // Before its first denial, a list does not know which key it waits for.
+    const ms = wasDenied || waiter.names.length === 1 ? keepMs : 0;
+    const waitedMs = (this.#clock.now() - sinceUs) / 1_000;
+    return { id: this.#id, waitedMs, keepMs: this.#lines.keptMs(waiter, ms), wasDenied };
+  }
+
+  /** Counts a reservation with permits as running, or with -1 as ended. */
+  #count({ names }: Waiter, step: number): void {
+    for (const name of names) {
+      const count = (this.#running.get(name) ?? 0) + step;
+      if (count > 0) this.#running.set(name, count);
+      else this.#running.delete(name);
     }
   }
 
@@ -200,14 +233,14 @@ export class Turns {
   }
 
   /** Reserves, and waits for the delay. If the turn cannot be used, gives it back. */
-  async #ask(job: Job, willRetry: boolean): Promise<Decision> {
+  async #ask(job: Job, hints?: ReserveHints): Promise<Decision> {
     const { signal, ttl } = job.options;
     const late = Number.isFinite(job.untilUs) ? await this.#findLate(job) : undefined;
     if (late !== undefined) return late;
     const reservation = await this.#calls.reserve(
       job.requests,
       signal ? { ttl, signal } : { ttl },
-      { willRetry },
+      hints,
     );
     if (!reservation.allowed) return reservation;
     const start = () => keep(this.#calls, this.#timer, reservation, job.lost);
@@ -304,14 +337,6 @@ function namesOf(requests: Requests): string[] {
   if (Array.isArray(requests)) validateRequests(listOf(requests), add);
   else add(requests as CheckRequest);
   return names;
-}
-
-/** Returns the index of the request that a denial describes. */
-function indexOf({ parts = [], policy, key }: Decision): number {
-  return Math.max(
-    parts.findIndex((part) => part?.policy === policy && part.key === key),
-    0,
-  );
 }
 
 /** Returns a denial with the numbers of a decision, and nothing else of it. */

@@ -16,7 +16,7 @@ const RECEIPT_US = 60_000_000;
 
 export type TakeOptions = Pick<
   TakeCommand,
-  "record" | "permit" | "freshPermit" | "isOnce" | "chargeDenied"
+  "record" | "permit" | "freshPermit" | "isOnce" | "chargeDenied" | "waiter"
 >;
 
 /** Takes all parts or none, and writes their decisions into them. Returns the outcome of each group. */

@@ -56,3 +56,11 @@ export function withDegraded(decision: Decision, parts: readonly Decision[]): De
 function waitOf({ retryAfterMs }: Decision): number {
   return retryAfterMs ?? Number.POSITIVE_INFINITY;
 }
+
+/** Returns the index of the request that a denial describes. */
+export function indexOf({ parts = [], policy, key }: Decision): number {
+  return Math.max(
+    parts.findIndex((part) => part?.policy === policy && part.key === key),
+    0,
+  );
+}

@@ -5,6 +5,7 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
 import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
+import { readRetryAfter } from "../options/retry-after.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 
 /**
@@ -59,11 +60,33 @@ export type Held = { readonly id: string; readonly ttlMs?: number | undefined } 
 
 /** A third argument of `reserve`, for schedule() and for the client of the service. */
 export interface ReserveHints {
-  /** The caller waits after a denial, which therefore starts no block. */
-  readonly willRetry?: boolean | undefined;
+  /** The caller waits after a denial, which therefore starts no block. It takes turns with other callers that wait. */
+  readonly waiter?: WaiterHint | undefined;
+  /**
+   * The caller asks again if only permits are lacking. Such a denial is `provisional`: it starts no block, and is
+   * neither reported nor counted by a candidate.
+   */
+  readonly awaitsPermit?: boolean | undefined;
   /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */
   readonly newId?: string | undefined;
 }
+
+/** A request that waits for its turn. Stores note the oldest one of each key, and younger ones yield to it. */
+export interface WaiterHint {
+  /** Names the limiter, which keeps the order of its own requests. */
+  readonly id: string;
+  readonly waitedMs: number;
+  /** By request: if the call is denied, the time until the next one. With 0, it keeps no place at that key. */
+  readonly keepMs: readonly number[];
+  /** Whether it was denied before. A further denial is not reported. */
+  readonly wasDenied?: boolean | undefined;
+}
+
+/** A waiter yields only to one that is older by this much. Strict turns would leave permits idle after each job. */
+export const HEAD_START_MS = 250;
+/** A waiter that asks again later than it has stated keeps its place for this long. */
+export const LATE_MS = 250;
+export const MAX_KEEP_MS = 10_000;
 
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
 export const MAX_LIST_REQUESTS = 256;
@@ -216,6 +239,13 @@ export function validateId(id: unknown): void {
   if (id === undefined) return;
   if (typeof id === "string" && id.length > 0 && id.length <= MAX_ID_LENGTH) return;
   throw textError("id", MAX_ID_LENGTH, id);
+}
+
+/** Reads the duration of `block`, in whole milliseconds. */
+export function readBlockMs(duration: unknown, date: { now(): number }): number {
+  const ms = readRetryAfter(duration, date.now() / 1_000);
+  if (!Number.isNaN(ms)) return ms;
+  throw requestError("duration", 'a duration such as "4s", or the text of a Retry-After', duration);
 }
 
 /** Creates the error for an invalid request: "cost must be a whole number, got 1.5". */

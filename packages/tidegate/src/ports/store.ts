@@ -128,6 +128,18 @@ export interface Part {
   readonly priority?: Priority | undefined;
   /** Only for "settle": the true cost. Without it, the estimate stays. */
   readonly used?: number | undefined;
+  /**
+   * Only for the take of a waiter: how long it keeps its place at this key after a denial, in microseconds. With 0, the
+   * part only yields to an older waiter. Without it, the part takes no turns.
+   */
+  readonly keepUs?: number | undefined;
+}
+
+/** The caller of a take that waits for its turn. */
+export interface TakeWaiter {
+  /** Names its limiter. The waiters of one limiter do not yield to each other. */
+  readonly id: string;
+  readonly waitedUs: number;
 }
 
 /**
@@ -170,6 +182,8 @@ export type Command =
       readonly isOnce?: boolean | undefined;
       /** How long the receipts can be used to settle or to give back, in microseconds. Default: not at all. */
       readonly receiptUs?: number;
+      /** Only with a record or a permit. It is denied briefly if another limiter has an older waiter for a key. */
+      readonly waiter?: TakeWaiter | undefined;
       /** Only without a record and a permit: if the take is denied, all costs are charged as a debt. */
       readonly chargeDenied?: boolean | undefined;
       /**

@@ -76,6 +76,45 @@ for (const [name, ms, options, request, expected] of [
   test(name, async () => assert.equal(await create().answer(ms, options, request), expected));
 }
 
+for (const [name, options, request] of [
+  ["overload", OVERLOAD, normal],
+  ["slow answers with high priority", { latencyMs: 9_000 }, high],
+] as const) {
+  test(`trap 49: the calls in flight share one decrease for ${name}, and a later call causes the next`, async () => {
+    const { limiter, steps, answer } = create();
+    const held = await Promise.all(Array.from({ length: 8 }, () => limiter.reserve(request)));
+    for (const one of held) await limiter.settle(one, undefined, options);
+    assert.equal(steps.at(-1)![request === high ? "high" : "normal"], 6);
+    assert.equal(await answer(1, OVERLOAD, request), 4);
+  });
+}
+
+test("trap 49: a large limit loses a quarter if all its calls fail at once", async () => {
+  const { limiter, steps } = create();
+  const round = async (options: SettleOptions) => {
+    const all = await Promise.all(Array.from({ length: 40 }, () => limiter.reserve(normal)));
+    for (const one of all) if (one.allowed) await limiter.settle(one, undefined, options);
+    return steps.at(-1)!.normal;
+  };
+  let before = 0;
+  while (before < 40) before = await round({});
+  assert.equal(await round(OVERLOAD), 0.75 * before);
+});
+
+test("trap 49: after a series of overloads, fast answers undo all but the first decrease quickly", async () => {
+  const { answer } = create();
+  for (let count = 0; count < 5; count += 1) await answer(1, OVERLOAD);
+  const limits = [];
+  for (let count = 0; count < 7; count += 1) limits.push(await answer(0));
+  assert.deepEqual(limits, [1.5, 2.5, 3.5, 4.5, 5.5, 6, 6 + 1 / 8]);
+});
+
+test("an overload during a recovery ends it", async () => {
+  const { answer } = create();
+  for (let count = 0; count < 3; count += 1) await answer(1, OVERLOAD);
+  assert.deepEqual([await answer(0), await answer(1, OVERLOAD), await answer(0)], [3, 1.5, 1.625]);
+});
+
 test("each priority has its own places, and a request takes one whatever it costs", async () => {
   const { answer, admitted, limiter } = create();
   await answer(1, OVERLOAD);

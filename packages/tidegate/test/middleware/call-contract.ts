@@ -160,6 +160,17 @@ export function testCalls(name: string, serve: ServeCalls): void {
       await store.untilAsked("settle", 2);
     });
 
+    it("admits a call whose permit is on its way back", async (t) => {
+      const gate = createGate();
+      const { call, store, limiter } = await start(t, { policy: "exports" }, gate.answer);
+      const held = await limiter.reserve({ policy: "exports", key: "nobody", cost: 2 });
+      call();
+      await store.untilAsked("take", 2);
+      await limiter.settle(held);
+      await gate.untilBegun(1);
+      gate.open(0);
+    });
+
     it("refunds when the call has ended", async (t) => {
       const gate = createGate();
       const { call, store, limiter } = await start(

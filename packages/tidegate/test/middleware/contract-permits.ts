@@ -53,6 +53,19 @@ export function describePermits(serve: Serve): void {
     assert.equal(await heldBy(limiter), 0);
   });
 
+  it("admits a caller who keeps the limit, although the permit of its last response is not back yet", async () => {
+    const limits = [concurrency({ limit: 1, ttl: "30s" })];
+    const { limiter, store } = createSetup(undefined, { one: { limits, blockFor: "1h" } });
+    const server = await serve({ guards: [{ limiter, policy: "one", key: byUser }] });
+    const release = store.hold("settle");
+    await (await get(server)).text();
+    await store.untilAsked("settle", 1);
+    const next = get(server);
+    await store.untilAsked("take", 2);
+    release();
+    assert.equal((await next).status, 200);
+  });
+
   it("releases the permit once if the client disconnects", async () => {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);

@@ -3,7 +3,7 @@
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
 import type { CheckRequest, Cost, Limit, Priority, WorkOutcome } from "tidegate";
-import { MAX_LIST_REQUESTS } from "tidegate/validation";
+import { MAX_LIST_REQUESTS, type WaiterHint } from "tidegate/validation";
 import {
   type CallInput,
   limits,
@@ -27,12 +27,18 @@ const PLAN = bytesTag(7);
 const LIMITS = bytesTag(8);
 const REQUESTS = bytesTag(9);
 const PRIORITY = bytesTag(10);
+const RETRY_AFTER = bytesTag(14);
+const WAITER = bytesTag(15);
 // CheckLimitsRequest, SettleRequest and ExtendRequest, and the entries of a map
 const FIRST = bytesTag(1);
 const USED = bytesTag(2);
 const OUTCOME = bytesTag(3);
 const LATENCY_US = varintTag(4);
 const AMOUNT = varintTag(2);
+// Waiter
+const KEEP_MS = varintTag(3);
+const REQUEST_INDEX = varintTag(4);
+const WAS_DENIED = varintTag(5);
 
 /** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
 interface RequestFields {
@@ -61,7 +67,26 @@ export function decodeStatusRequest(bytes: Buffer): CheckRequest {
 
 export function decodeReserveRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
-  return { ...inputOf(fields), ttl: fields.milliseconds };
+  const reader = new WireReader(bytes);
+  let waiter: WaiterHint | undefined;
+  reader.readFields((field) => {
+    if (field === WAITER) waiter = readWaiter(reader, fields.requests?.length ?? 1);
+  });
+  return { ...inputOf(fields), ttl: fields.milliseconds, waiter };
+}
+
+function readWaiter(reader: WireReader, requests: number): WaiterHint {
+  const waiter = { id: "", waitedMs: 0, keepMs: [0], wasDenied: false };
+  let [keepMs, index] = [0, 0];
+  reader.readNested((field) => {
+    if (field === FIRST) waiter.id = reader.string("waiter.id");
+    else if (field === AMOUNT) waiter.waitedMs = reader.int64();
+    else if (field === KEEP_MS) keepMs = reader.int64();
+    else if (field === REQUEST_INDEX) index = reader.int64();
+    else if (field === WAS_DENIED) waiter.wasDenied = reader.int64() !== 0;
+  });
+  waiter.keepMs = Array.from({ length: requests }, (_, at) => (at === index ? keepMs : 0));
+  return waiter;
 }
 
 export function decodeRefundRequest(bytes: Buffer) {
@@ -69,10 +94,17 @@ export function decodeRefundRequest(bytes: Buffer) {
   return { ...singleOf(fields), id: fields.id };
 }
 
-/** Reads a BlockRequest. The limiter rejects a duration of 0. */
+/** Reads a BlockRequest. The limiter rejects an empty duration. */
 export function decodeBlockRequest(bytes: Buffer) {
-  const { policy, key, plan, limits, milliseconds = 0 } = readFields(new WireReader(bytes));
-  return { policy, key, plan, limits, duration: milliseconds };
+  const { policy, key, plan, limits, milliseconds } = readFields(new WireReader(bytes));
+  const reader = new WireReader(bytes);
+  let text = "";
+  reader.readFields((field) => {
+    if (field === RETRY_AFTER) text = reader.string("retry_after");
+  });
+  if (text !== "" && milliseconds !== undefined)
+    throw new WireError("duration_ms must be left out beside retry_after");
+  return { policy, key, plan, limits, duration: milliseconds ?? text };
 }
 
 /** Reads a SettleRequest or ExtendRequest. The limiter rejects an empty id or list. */

@@ -7,7 +7,7 @@ import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
 import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
 import { problemDetails, problemOf } from "../../base/problem.ts";
-import { CALLS, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { CALLS, RESERVE_SOON, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
@@ -16,7 +16,12 @@ import { headersOf, isDecision, type LimiterRoute } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
 
-const METHODS = new Map<string, ServiceCall<CallInput, Promise<unknown>>>(Object.entries(CALLS));
+/** With a shorter deadline, a client would take the wait for a permit for an outage, and might admit the request. */
+const PATIENT_MS = 200;
+
+type AnyCall = ServiceCall<CallInput, Promise<unknown>>;
+
+const METHODS = new Map<string, AnyCall>(Object.entries(CALLS));
 
 const batchItem = v.strictObject({
   method: about(v.string("the name of a method"), {
@@ -32,10 +37,14 @@ const batchItem = v.strictObject({
   ),
 });
 
-const body = resource("BatchRequest", {
+const batchBody = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
   ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
+  deadlineMs: optionalOf(
+    v.number("a number"),
+    `The caller's deadline. From ${PATIENT_MS} on, admit waits up to 50 ms for a permit`,
+  ),
 });
 
 const batchAnswer = v.strictObject({
@@ -62,20 +71,20 @@ export const BATCH_ROUTE: LimiterRoute = {
   description:
     "The route of the clients. The calls begin in order. Each needs the right of its own route, and succeeds or " +
     `fails alone. The body may have ${MAX_CALL_BYTES} bytes and ${MAX_BATCH} requests in total.`,
-  body,
+  body: batchBody,
   maxBytes: MAX_CALL_BYTES,
   response: resource("BatchResponse", {
     answers: listOf(batchAnswer),
     catalog: v.optional(catalog),
   }),
   async answer(input, caller, context) {
-    const { calls, catalogVersion, ready } = readJson(body, input);
+    const { calls, catalogVersion, ...options } = readJson(batchBody, input);
     let total = 0;
     for (const requests of calls.map((call) => call.body?.requests))
       total += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
     if (total > MAX_BATCH)
       throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
-    const answers = await Promise.all(calls.map((call) => run(context, caller, call, ready)));
+    const answers = await Promise.all(calls.map((call) => run(context, caller, call, options)));
     const current = catalogOf(context.node.control.policies.inForce, caller);
     if (current.version === catalogVersion)
       return { status: 200, body: JSON.stringify({ answers }) };
@@ -88,11 +97,11 @@ async function run(
   context: DoorContext,
   caller: Caller,
   { method, body }: v.InferOutput<typeof batchItem>,
-  ready = false,
+  { ready = false, deadlineMs = 0 }: Omit<v.InferOutput<typeof batchBody>, "calls">,
 ): Promise<v.InferOutput<typeof batchAnswer>> {
   const { limiter, unexpected } = context;
   try {
-    const call = METHODS.get(method === "admit" ? admission(limiter, body) : method);
+    const call = method === "admit" ? admission(limiter, body, deadlineMs) : METHODS.get(method);
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
@@ -117,13 +126,14 @@ async function run(
   }
 }
 
-function admission(limiter: Limiter, body: unknown): "check" | "reserve" {
+function admission(limiter: Limiter, body: unknown, deadlineMs: number): AnyCall {
   try {
     const request = body as CheckRequest;
     const { limits } = limiter.describe(request.policy ?? "", request.key, request);
-    return hasTrait(limits, "holdsPermits") ? "reserve" : "check";
+    if (!hasTrait(limits, "holdsPermits")) return CALLS.check;
+    return deadlineMs < PATIENT_MS ? CALLS.reserve : RESERVE_SOON;
   } catch {
     // The check reports the mistake, after it has tested the rights.
-    return "check";
+    return CALLS.check;
   }
 }

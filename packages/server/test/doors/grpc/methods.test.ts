@@ -74,6 +74,20 @@ const CALLS: readonly (readonly [
   ],
   ["Reserve", { requests: [A] }, ["reserve", [A], {}, {}], RESERVED],
   [
+    "Reserve",
+    {
+      requests: [A, A],
+      waiter: { id: "p", waited_ms: 300, keep_ms: 20, request_index: 1, was_denied: true },
+    },
+    [
+      "reserve",
+      [A, A],
+      {},
+      { waiter: { id: "p", waitedMs: 300, keepMs: [0, 20], wasDenied: true } },
+    ],
+    RESERVED,
+  ],
+  [
     "Settle",
     { reservation, used: [{ cost: 0 }] },
     ["settle", { ...HELD, ttlMs: 30_000 }, 0, {}],
@@ -106,6 +120,8 @@ const CALLS: readonly (readonly [
     { decision: DECISION },
   ],
   ["Block", { ...A, duration_ms: 4_000 }, ["block", A, 4_000], {}],
+  ["Block", { ...A, duration_ms: 0 }, ["block", A, 0], {}],
+  ["Block", { ...A, retry_after: "2.007" }, ["block", A, "2.007"], {}],
   ["Reset", A, ["reset", A], {}],
 ];
 

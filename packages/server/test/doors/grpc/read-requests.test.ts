@@ -119,8 +119,11 @@ const CODECS: readonly Codec[] = [
   {
     messages: ["BlockRequest"],
     decode: caught(decoders.decodeBlockRequest),
-    given: both(keyed, record({ duration_ms: int64 })),
-    expected: ({ duration_ms = 0, ...message }) => asked({ ...message, duration: duration_ms }),
+    given: both(keyed, fc.oneof(record({ duration_ms: int64 }), record({ retry_after: text(30) }))),
+    expected({ duration_ms, retry_after = "", ...message }) {
+      if (retry_after && duration_ms !== undefined) throw new RangeError("the message is rejected");
+      return asked({ ...message, duration: duration_ms ?? retry_after });
+    },
   },
   {
     messages: ["ReserveRequest"],

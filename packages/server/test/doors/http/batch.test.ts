@@ -99,3 +99,15 @@ test("a thin client gets headers, denials and plain limits, and admit holds only
   assert.equal(answers[3].problem.status, 400);
   assert.deepEqual([catalog.limits.ai[""][0].limit, catalog.limits.ai.pro[0].limit], [100, 1_000]);
 });
+
+test("admit waits for a permit, unless the deadline of the client is too short for that", async (t) => {
+  const { http } = await serve(t);
+  const admit = { method: "admit", body: JOB };
+  const run = async (deadlineMs: number, calls: object[]) =>
+    JSON.parse((await http("POST", "/v1/batch", { calls, deadlineMs })).text).answers[0].result;
+  for (const deadlineMs of [50, 250]) {
+    const held = await run(deadlineMs, [admit]);
+    const next = await run(deadlineMs, [admit, { method: "settle", body: held }]);
+    assert.equal(next.allowed, deadlineMs === 250);
+  }
+});

@@ -15,6 +15,7 @@ const CHOSEN = {
   cost: { tokens: 5 },
   limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }],
 };
+const WAITER = { id: "p", waitedMs: 300, keepMs: [20] };
 const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000 };
 const RESERVED = `{${FIELDS},${JSON.stringify({ ...HELD, permitTtlMs: 10_000 }).slice(1)}`;
 const SETTLED = `{${FIELDS},"settled":true,"pending":false}`;
@@ -44,8 +45,8 @@ const CALLS: readonly (readonly [
   ],
   [
     "reserve",
-    { requests: [{ ...A, plan: "pro" }], willRetry: true, newId: "n" },
-    ["reserve", [{ ...A, plan: "pro" }], {}, { willRetry: true, newId: "n" }],
+    { requests: [{ ...A, plan: "pro" }], waiter: WAITER, newId: "n" },
+    ["reserve", [{ ...A, plan: "pro" }], {}, { waiter: WAITER, newId: "n" }],
     RESERVED,
   ],
   [

@@ -54,7 +54,10 @@ const PAUSED_UNTIL = 9;
 const RAISED_UNTIL = 10;
 const HIGH_UNTIL = 11;
 const KEPT_UNTIL = 12;
-export const ADAPTIVE_WIDTH = 13;
+/** The limit for normal priority after the first of a series of overloads, and 1 until a later request succeeds. */
+const RECOVERED = 13;
+const IS_FAILING = 14;
+export const ADAPTIVE_WIDTH = 15;
 
 const FIRST_LIMIT = 8;
 /** Normal priority yields to high priority, because its target is lower. */
@@ -131,11 +134,16 @@ export function adapt(
   const targetUs = Math.max(limit.targetUs, raisedUs);
   const { place, factor, gain } = ruleOf(units);
   const before = learned(limit, state, units);
-  const step =
-    outcome === "overload" ? -2 : gain * Math.max(1 - latencyUs / (factor * targetUs), -2);
+  let step = outcome === "overload" ? -2 : gain * Math.max(1 - latencyUs / (factor * targetUs), -2);
+  if (units < HIGH && permit.lowest === 0) step = recover(state, outcome, before, step);
   // A limit that is hardly used does not grow.
   if (step < 0 || (outcome === "success" && before < 2 * inFlight(state, units) + FIRST_LIMIT)) {
-    numbers[at + place] = Math.max(before + step, before / 2);
+    if (step < 0) beginDecrease(state, units, before);
+    numbers[at + place] = Math.max(
+      before + step,
+      Math.min(permit.lowest, before),
+      lowestOf(before),
+    );
     const pauseUs = Math.round(limit.targetUs * (1 / learned(limit, state, units) - 1));
     if (units < HIGH) numbers[at + PAUSED_UNTIL] = pauseUs > 0 ? now + pauseUs : 0;
   }
@@ -151,6 +159,34 @@ export function adapt(
     unloadedMs: isRaised ? numbers[at + UNLOADED]! / 1_000 : undefined,
     isStarved,
   };
+}
+
+/**
+ * Returns the step for normal priority. Callers who retry at once make a series of overloads out of a short
+ * outage. If the backend is fast again afterwards, the limit undoes all but the first decrease at eight times its gain,
+ * like TCP's slow start (RFC 5681).
+ */
+function recover({ numbers, at }: State, outcome: WorkOutcome, current: number, step: number) {
+  if (outcome === "other") return step;
+  if (step < 0 && numbers[at + IS_FAILING] === 0)
+    numbers[at + RECOVERED] = outcome === "overload" ? lowestOf(current) : 0;
+  numbers[at + IS_FAILING] = outcome === "overload" ? 1 : 0;
+  return step > 0 ? Math.max(Math.min(8 * step, numbers[at + RECOVERED]! - current), step) : step;
+}
+
+/** Returns the end of one decrease: a quarter below the limit, or 2 below it, but at least its half. */
+function lowestOf(current: number): number {
+  return Math.max(Math.min(0.75 * current, current - 2), current / 2);
+}
+
+/**
+ * Lets the requests in flight with the priority of `cost` share one decrease, unless they are part of an earlier one.
+ * They began under the old limit, so together they show one failure.
+ */
+function beginDecrease(state: State, cost: number, current: number): void {
+  for (const permit of permitsOf(state).held.values())
+    if (permit.startsAt <= state.now && ruleOf(permit.units) === ruleOf(cost))
+      permit.lowest ||= lowestOf(current);
 }
 
 /**

@@ -1,5 +1,6 @@
 // The core of all adapters: estimates a call, holds its reservation through schedule(), and settles it once.
 
+import { scheduleSoon } from "../../calls/permit-wait.ts";
 import type { Decision } from "../../decision.ts";
 import type { LimitDescription, PolicyDescription, Reservation } from "../../limiter.ts";
 import { validateDuration } from "../../options/duration.ts";
@@ -119,11 +120,14 @@ export class Budget {
           if (!settled && !pending && reservation.ttlMs > 0) this.#report(new Error(LOST));
         }, this.#report);
     };
-    const options = { ...(maxWait ? { maxWait } : { retry: false }), ...(signal && { signal }) };
+    const options = signal ? { signal } : {};
     const schedule = async (estimate: CallCost): Promise<Decision> => {
       const costs = fit(estimate, describe());
       const requests = keys.map((one, index) => ({ ...one, cost: costs[index]! }));
-      const decision = await limiter.schedule(requests, (held) => work(held, costs), options);
+      const run = (held: Reservation) => work(held, costs);
+      const decision = await (maxWait
+        ? limiter.schedule(requests, run, { ...options, maxWait })
+        : scheduleSoon(limiter, requests, run, options));
       if (decision.allowed) return decision;
       // `describe` may have shown a higher limit: an override was unknown, or a fallback has only a share.
       const lowered = deniedLimits(decision, describe()).reduce(lower, estimate);

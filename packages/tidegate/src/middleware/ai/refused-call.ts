@@ -2,6 +2,8 @@
 
 import type { Decision } from "../../decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
+import { readRetryAfter } from "../../options/retry-after.ts";
+import { dateAfter } from "../../runtime/system-clock.ts";
 import { denialProblem } from "../core/problem-details.ts";
 import { UP_TO_A_DAY } from "./options.ts";
 
@@ -91,7 +93,7 @@ export function isFree(failure: Failure | undefined): boolean {
 export function pauseMsOf(failure: Failure | undefined): number {
   // A refusal of another budget, around the same model, is not the provider's.
   if (failure?.statusCode !== 429 || failure instanceof RefusedCall) return 0;
-  const { "retry-after-ms": ms, "retry-after": seconds } = failure.responseHeaders ?? {};
-  const waitMs = Number(ms) || 1_000 * Number(seconds) || 0;
-  return Math.min(Math.ceil(waitMs), UP_TO_A_DAY.mostMs);
+  const { "retry-after-ms": ms, "retry-after": text } = failure.responseHeaders ?? {};
+  const waitMs = readRetryAfter(Number(ms) || text, dateAfter(0).getTime());
+  return Math.min(waitMs || 0, UP_TO_A_DAY.mostMs);
 }

@@ -2,6 +2,7 @@
 // It is independent of the framework, and leaves the response to its caller.
 
 import { hasTrait } from "../../algorithms/algorithms.ts";
+import { scheduleSoon } from "../../calls/permit-wait.ts";
 import type { Decision } from "../../decision.ts";
 import type {
   CheckRequest,
@@ -113,10 +114,9 @@ export function hold(
       };
       return new Promise((over) => exchange.onceOver(() => over(settle())));
     };
-    limiter
-      .schedule(requestsOf(questions), work, { retry: false, signal: gone.signal })
-      .then(resolve, (error) =>
-        error === gone.signal.reason ? resolve(undefined) : reject(error),
-      );
+    scheduleSoon(limiter, requestsOf(questions), work, { signal: gone.signal }).then(
+      resolve,
+      (error) => (error === gone.signal.reason ? resolve(undefined) : reject(error)),
+    );
   }).finally(forget);
 }

@@ -276,7 +276,8 @@ export class GuardedStore implements Store {
       return outcome;
     },
     arrived: ({ command: take }, { decision, decisions }, startedAt) => {
-      if (decision.allowed || mayBeRecorded(take)) return;
+      // A waiter may only have yielded to another one.
+      if (decision.allowed || mayBeRecorded(take) || take.waiter) return;
       for (const [index, { policy, key, cost }] of take.parts.entries()) {
         this.#denials.add(policy, key, cost, decisions[index]!, startedAt);
       }
@@ -289,10 +290,10 @@ export class GuardedStore implements Store {
     },
   };
 
-  /** Returns a cached denial of any part. Undefined if the store may have a recorded answer, or must charge. */
+  /** Returns a cached denial of any part. Undefined if the store may have a record, or must charge or note a waiter. */
   #denialOf(take: TakeCommand, away: boolean): Outcome | undefined {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
-    if (take.chargeDenied && !away) return undefined;
+    if ((take.chargeDenied || take.waiter) && !away) return undefined;
     const now = this.#clock.now();
     const denials = take.parts.map(({ policy, key, cost }) =>
       this.#denials.find(policy, key, cost, now, away),

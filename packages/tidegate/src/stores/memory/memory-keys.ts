@@ -25,6 +25,7 @@ import type { PartAnswer } from "../part-answer.ts";
 import { CommonBuckets } from "./common-buckets.ts";
 import { KeyHistories, type KeyHistory, refundsOf } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
+import { OldestWaiters } from "./oldest-waiters.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
@@ -45,14 +46,16 @@ export interface Located extends PartAnswer {
 export class MemoryKeys {
   readonly space: KeySpace;
   readonly histories: KeyHistories;
+  readonly waiters: OldestWaiters;
   readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
 
-  /** @param maxBytes maximum size of all histories. */
+  /** @param maxBytes maximum size of all histories and waiters. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
     this.space = keys;
-    this.histories = new KeyHistories(maxBytes, sweeps);
+    this.histories = new KeyHistories((7 * maxBytes) / 8, sweeps);
+    this.waiters = new OldestWaiters(maxBytes / 8, sweeps);
   }
 
   /**

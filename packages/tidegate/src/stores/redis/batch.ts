@@ -182,8 +182,11 @@ export class ScriptBatch {
   /** Returns the list of commands as JSON, and appends the Redis keys of their records to `keys`. */
   #writeList(keys: string[]): string {
     const records = new Map<string, number>();
-    const recordOf = (part: Part, id: string) => {
-      const name = recordKey(this.#ownerOf(part), id);
+    const recordOf = (part: Part, id?: string) => {
+      const name =
+        id === undefined
+          ? `${this.#nameOf(part.policy.name, part.key)}:waiter`
+          : recordKey(this.#ownerOf(part), id);
       if (!records.has(name)) records.set(name, keys.push(name));
       return records.get(name)!;
     };

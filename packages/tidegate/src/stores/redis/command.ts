@@ -5,7 +5,14 @@ import type { Decision } from "../../decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
-import type { Command, LeaseCommand, Outcome, Part, Thenable } from "../../ports/store.ts";
+import type {
+  Command,
+  LeaseCommand,
+  Outcome,
+  Part,
+  TakeCommand,
+  Thenable,
+} from "../../ports/store.ts";
 import { askedOf, listText, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
@@ -46,8 +53,8 @@ export interface ListedCommand {
   readonly keys: readonly { readonly position: number }[];
 }
 
-/** Returns the number of the record that a part has under an id. */
-export type RecordNumbers = (part: Part, id: string) => number;
+/** Returns the number of the record that a part has under an id; without an id, that of its oldest waiter. */
+export type RecordNumbers = (part: Part, id?: string) => number;
 
 /** Appends a command to the list of a call. */
 export function writeCommand(
@@ -91,7 +98,13 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
       if (isPlainTake(command))
         return [command.parts.every(({ policy, cost }) => policy.plain && cost > 0) ? "T" : "t"];
       const record = writeRecord(command, recordOf);
-      return ["t", escapeText(permit), freshPermit, receiptUs > 0 && receiptUs, ...record];
+      const start = ["t", escapeText(permit), freshPermit, receiptUs > 0 && receiptUs];
+      if (command.waiter === undefined) return [...start, ...record];
+      return [
+        ...start,
+        ...(record.length > 0 ? record : NO_RECORD),
+        writeWaiter(command, recordOf),
+      ];
     }
     case "give": {
       const { takenAt, receipt, undoes } = command;
@@ -140,6 +153,17 @@ function writeRecord(
   const limits = parts.map(({ policy }) => hashOfLimits(policy)).join("");
   const hash = parts.length === 1 ? limits : hashOf(limits);
   return [recordOf(parts[0]!, record.id), record.ttlUs, request, hash];
+}
+
+const NO_RECORD = [false, false, false, false];
+
+/** Returns the waiter of a take as lua/oldest-waiters.lua reads it. */
+function writeWaiter({ waiter, parts }: TakeCommand, recordOf: RecordNumbers): unknown[] {
+  const places = parts.flatMap((part) => [
+    part.keepUs !== undefined && recordOf(part),
+    part.keepUs ?? 0,
+  ]);
+  return [escapeText(waiter!.id), waiter!.waitedUs, ...places];
 }
 
 /** In a Cluster, a list of 256 keys becomes as many takes. */

@@ -1,6 +1,6 @@
 -- Runs a call: commands for any number of keys, those of each key in order.
 --
--- KEYS  policy keys in the order of ARGV, then the keys of records, then those of logs and permits; all in one slot.
+-- KEYS  policy keys in the order of ARGV, then records and waiters, then logs and permits; all in one slot.
 --       The common bucket of a fair share is a policy key without commands, see common-buckets.lua.
 -- ARGV  1. The policies, as one JSON array. For each policy:
 --         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
@@ -23,7 +23,8 @@
 --       arguments. A part has the position of its key in KEYS, and its cost. Its third value is true in shadow mode;
 --       for "s" and "e" it is the position of a record to look at. Else it is false. Optional arguments are left out
 --       or false:
---         t  permit id or "", whether it is new, us in which the units may be given back, record       takes units
+--         t  permit id or "", whether it is new, us in which the units may be given back, record,
+--            waiter (see oldest-waiters.lua)                                                          takes units
 --         T                                                      like "t", for plain limits and costs above 0 only
 --         c                                                                 takes units, or charges them if denied
 --         p                                                                                                  looks

@@ -2,7 +2,7 @@
 
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
   policyOf, states, looks, stateOf, TAKEN, HOLDS, peek, takeFrom, charge, keepRefunds, append, commons, publish,
-  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld = ...
+  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, noteWaiter = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
@@ -33,11 +33,12 @@ end
 
 -- Returns the longest wait of the parts that are not in shadow mode. If any part or limit has a wait, also returns
 -- these parts by their index in the list: { wait, waits by limit, blockedUs that the units of its key share }.
-local function peekAll(first, last)
+local function peekAll(first, last, waiter)
   local longest, delays, isJoined = 0, nil, false
   for i = first, last, 3 do
     local state = stateOf(list[i])
     local wait, waits = peek(state, list[i + 1])
+    if waiter and wait == 0 then wait = yieldFor(waiter, (i - first) / 3 + 1) end
     local common = state.policy.common
     if common then
       -- Also for a denial: it may begin the reserve, or follow a step of the clock.
@@ -62,13 +63,14 @@ local function peekAll(first, last)
   return longest, delays
 end
 
--- Takes the costs of all parts, or none. The arguments from `number` on are those of its record. Without a record,
--- returns the longest wait.
-local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
+-- Takes the costs of all parts, or none. The arguments from `number` to `hash` are those of its record. Without a
+-- record, returns the longest wait.
+local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, waiter)
   if number and values[number] and repeatAnswer(number, first, last, permit, asked, hash) then return end
   permit = permit ~= '' and permit
   if permit and not isFresh and answerHeld(first, last, permit) then return end
-  local longest, delays = peekAll(first, last)
+  local longest, delays = peekAll(first, last, waiter)
+  if waiter then noteWaiter(waiter, longest == 0) end
   local count, texts, parts = 0, number and first < last and {}, nil
   push(longest == 0 and 1 or 0)
   for i = first, last, 3 do

@@ -1,0 +1,66 @@
+// Lets a request wait briefly for a permit. A response leaves before its permit is back in the store, so a caller who
+// keeps a concurrency limit would otherwise be denied now and then. Middlewares and the service's `admit` use it.
+
+import type { Decision } from "../decision.ts";
+import { indexOf } from "../decisions/combine.ts";
+import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../limiter.ts";
+import { memoize } from "../policy/memoize.ts";
+import { listOf, type ReserveHints } from "../policy/request.ts";
+import { systemTimer } from "../runtime/system.ts";
+
+/** In real time, whatever the limiter's timer is: the release is on its way through a network. */
+const PAUSES_MS = [3, 12, 30];
+
+/** A decision under the hint `awaitsPermit`. */
+type MaybeProvisional = Decision & { readonly provisional?: true };
+
+/** By key: the number of its requests that wait, and its limit. */
+const waitingOf = memoize((_: Limiter) => new Map<string, { count: number; limit: number }>());
+
+const nameOf = ({ policy, key }: CheckRequest) => `${policy}:${key}`;
+
+/** Reserves by `ask`. If a concurrency limit denies that, asks again for up to 50 ms. */
+export async function awaitPermit<Result extends MaybeProvisional>(
+  limiter: Limiter,
+  requests: Requests,
+  ask: (hints?: ReserveHints) => Promise<Result>,
+): Promise<Result> {
+  const waiting = waitingOf(limiter);
+  // A caller who keeps the limit has no more requests in flight than that. So a flood is denied at once.
+  const isFull = (request: CheckRequest) => {
+    const line = waiting.get(nameOf(request));
+    return line !== undefined && line.count >= line.limit;
+  };
+  if (waiting.size > 0 && listOf(requests).some(isFull)) return ask();
+  let decision = await ask({ awaitsPermit: true });
+  if (!decision.provisional) return decision;
+  const request = listOf(requests)[indexOf(decision)]!;
+  if (isFull(request)) return ask();
+  const line = waiting.get(nameOf(request)) ?? { count: 0, limit: decision.limit };
+  waiting.set(nameOf(request), line);
+  line.count += 1;
+  try {
+    for (let index = 0; decision.provisional; index += 1) {
+      await new Promise<void>((resolve) => systemTimer.after(PAUSES_MS[index]!, resolve));
+      decision = await ask({ awaitsPermit: index + 1 < PAUSES_MS.length });
+    }
+    return decision;
+  } finally {
+    line.count -= 1;
+    if (line.count === 0) waiting.delete(nameOf(request));
+  }
+}
+
+/** Like `schedule` with `retry: false`, but it waits briefly for a permit. */
+export function scheduleSoon(
+  limiter: Limiter,
+  requests: Requests,
+  work: Work<unknown>,
+  { signal }: Pick<ScheduleOptions, "signal">,
+): Promise<Decision> {
+  const schedule: (...all: [Requests, Work<unknown>, object, unknown]) => Promise<Decision> =
+    limiter.schedule.bind(limiter);
+  return awaitPermit(limiter, requests, (hints) =>
+    schedule(requests, work, { retry: false, signal }, hints),
+  );
+}

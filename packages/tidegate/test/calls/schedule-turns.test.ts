@@ -1,0 +1,144 @@
+// Trap 48: limiters that share a store take turns in schedule. Each stands for a process.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  concurrency,
+  type Limit,
+  leakyBucket,
+  type Requests,
+  type ScheduleOptions,
+  tokenBucket,
+} from "tidegate";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createManualTimer } from "../support/manual-timer.ts";
+import { createSharedStore } from "../support/shared-store.ts";
+import { createTestLimiter } from "../support/test-limiter.ts";
+
+const request = { policy: "api", key: "k" };
+const slots = (limit: number) => concurrency({ limit, ttl: "30s" });
+const BUCKET = tokenBucket({ capacity: 5, refill: "10/s" });
+
+/** Creates four limiters. `starts` has the limiter of each job that has begun. */
+function create(limits: Limit[], workMs: number) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const store = createSharedStore(clock);
+  const nodes = [0, 1, 2, 3].map(() =>
+    createTestLimiter({ api: { limits } }, { clock, store, timer }),
+  );
+  const starts: number[] = [];
+  const run = (node: number, requests: Requests = request, options?: ScheduleOptions) => {
+    const work = () => {
+      starts.push(node);
+      return new Promise<void>((resolve) => timer.after(workMs, resolve));
+    };
+    return nodes[node]!.limiter.schedule(requests, work, options);
+  };
+  /** Starts workers that schedule their next job as soon as the last one has ended. */
+  const keepBusy = (node: number, workers: number, requests: Requests = request) => {
+    const loop = (): unknown => run(node, requests).then(loop);
+    for (let count = 0; count < workers; count += 1) loop();
+  };
+  return { timer, store, nodes, starts, run, keepBusy };
+}
+
+for (const [name, limits, workMs, cost, ahead] of [
+  ["a queue with permits", [leakyBucket({ rate: "10/s", queue: 100 }), slots(5)], 1_000, 1, 8],
+  ["one permit", [slots(1)], 100, 1, 12],
+  ["a rate", [BUCKET], 1, 1, 14],
+  ["a rate, with a cost of 5", [BUCKET], 1, 5, 14],
+  ["permits, with a cost of 5", [slots(5)], 500, 5, 10],
+] as const) {
+  test(`a single job waits only for the older jobs of a busy process, under ${name}`, async () => {
+    const { timer, starts, run, keepBusy } = create([...limits], workMs);
+    keepBusy(0, 10);
+    await timer.advanceMs(3_033);
+    starts.length = 0;
+    run(1, { ...request, cost });
+    await timer.advanceMs(4_000);
+    const place = starts.indexOf(1);
+    assert.ok(place >= 0 && place <= ahead, starts.join(""));
+  });
+}
+
+for (const [limit, workMs] of [
+  [1, 10],
+  [1, 300],
+  [5, 100],
+] as const) {
+  test(`four busy processes share ${limit} permits for jobs of ${workMs} ms, and use them`, async () => {
+    const { timer, starts, keepBusy } = create([slots(limit)], workMs);
+    for (const node of [0, 1, 2, 3]) keepBusy(node, 2 * limit);
+    await timer.advanceMs(10_000);
+    assert.ok(starts.length >= (0.9 * limit * 10_000) / workMs, `${starts.length} jobs`);
+    for (const node of [0, 1, 2, 3])
+      assert.ok(starts.filter((one) => one === node).length >= starts.length / 12, starts.join(""));
+  });
+}
+
+test("a list gets its turn although other processes keep both of its keys busy", async () => {
+  const { timer, starts, run, keepBusy } = create([slots(1)], 1_000);
+  const other = { ...request, key: "other" };
+  keepBusy(0, 2);
+  await timer.advanceMs(500);
+  keepBusy(1, 2, other);
+  run(2, [request, other]);
+  await timer.advanceMs(8_000);
+  assert.ok(starts.includes(2), starts.join(""));
+});
+
+test("a list that waits for an exhausted key holds up no other process at its other key", async () => {
+  const { timer, nodes, starts, run } = create([BUCKET], 1);
+  const user = { ...request, key: "user" };
+  await nodes[0]!.limiter.block(user, "1h");
+  run(0, [request, user]);
+  for (let count = 0; count < 20; count += 1) {
+    await timer.advanceMs(130);
+    run(1, request, { maxWait: 0 });
+  }
+  await timer.advanceMs(0);
+  assert.equal(starts.length, 20);
+});
+
+test("a waiter that is gone holds up other processes briefly, and its own not at all", async () => {
+  const { timer, nodes, starts, run } = create([tokenBucket({ capacity: 50, refill: "1/s" })], 1);
+  await nodes[0]!.limiter.check({ ...request, cost: 50 });
+  const gone = new AbortController();
+  run(0, { ...request, cost: 50 }, { signal: gone.signal }).catch(() => undefined);
+  await timer.advanceMs(5_300);
+  gone.abort();
+  run(1);
+  await timer.advanceMs(1_250);
+  assert.deepEqual(starts, [1]);
+  const late = new AbortController();
+  run(0, { ...request, cost: 50 }, { signal: late.signal }).catch(() => undefined);
+  await timer.advanceMs(500);
+  late.abort();
+  run(0);
+  await timer.advanceMs(0);
+  assert.deepEqual(starts, [1, 0]);
+});
+
+test("a check does not yield to a waiter, also after a younger waiter has", async () => {
+  const { timer, nodes, starts, run } = create([tokenBucket({ capacity: 5, refill: "1/s" })], 1);
+  await nodes[0]!.limiter.check({ ...request, cost: 5 });
+  run(0, { ...request, cost: 5 });
+  await timer.advanceMs(2_000);
+  run(1);
+  await timer.advanceMs(1);
+  assert.deepEqual(starts, []);
+  assert.equal((await nodes[1]!.limiter.check(request)).allowed, true);
+});
+
+test("a waiter is reported once as denied, and asks rarely if its own process holds the permits", async () => {
+  const { timer, store, nodes, run } = create([slots(1)], 5_000);
+  run(0);
+  run(0);
+  await timer.advanceMs(5_000);
+  assert.deepEqual(
+    nodes[0]!.told.map(({ allowed }) => allowed),
+    [true, false, true],
+  );
+  assert.ok(store.works.length <= 15, `${store.works.length} calls`);
+});

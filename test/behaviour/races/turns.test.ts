@@ -1,0 +1,84 @@
+// Trap 48: processes that wait in schedule take turns, although the one that releases a permit asks for it first.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { type Fleet, useFleet } from "../../support/fleet.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
+import { nowMs } from "../../support/units-in-redis.ts";
+import { LIMITS } from "./policies.ts";
+
+/** Later jobs of the busy process. On a busy machine, a waiter may lose its place to some of them. */
+const LATER = 10;
+
+describe("turns of four processes", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  let fleet: Fleet;
+  useFleet((started) => ({ redis, fleet } = started));
+
+  function useKey(key: string, costOfOthers: number) {
+    const open = new Map<string, number>();
+    const begin = (place: number, name: string, cost: number) => {
+      open.set(`${key} ${name}`, place);
+      const job = fleet.call(
+        place,
+        "beginWork",
+        { policy: "guarded", key, cost },
+        `${key} ${name}`,
+      );
+      job.catch(() => undefined);
+    };
+    const untilRunning = () =>
+      eventually(async () => {
+        for (const [name, place] of open)
+          if (await fleet.call(place, "isWorking", name)) return name;
+        throw new Error("no job runs");
+      });
+    /** Resolves when Redis has noted a waiter that came more than a second ago. */
+    const untilOld = () =>
+      eventually(async () => {
+        const entry = await redis.client.getBuffer(`tidegate:v2:{guarded:${key}}:waiter`);
+        assert.ok(entry!.readDoubleLE(0) / 1_000 < (await nowMs(redis.client)) - 1_000);
+      });
+    return {
+      open,
+      /** Process 0 holds all permits. The others then wait, and after them its later jobs. */
+      async fill(places: number[]) {
+        begin(0, "first", LIMITS.guarded);
+        await untilRunning();
+        for (const place of places) begin(place, `other ${place}`, LIMITS.guarded);
+        await untilOld();
+        for (let count = 0; count < LATER; count += 1) begin(0, `later ${count}`, costOfOthers);
+      },
+      /** Ends one job after the other. Returns their processes. */
+      async drain() {
+        const order: number[] = [];
+        while (open.size > 0) {
+          const name = await untilRunning();
+          const place = open.get(name)!;
+          order.push(place);
+          open.delete(name);
+          await fleet.call(place, "endWork", name);
+        }
+        return order;
+      },
+    };
+  }
+
+  for (const cost of [LIMITS.guarded, 1]) {
+    test(`three jobs for all permits go before later ones with a cost of ${cost}`, async () => {
+      const { fill, drain } = useKey(`cost ${cost}`, cost);
+      await fill([1, 2, 3]);
+      const order = await drain();
+      assert.equal(order.at(-1), 0, order.join());
+    });
+  }
+
+  test("the jobs behind a waiter that was killed get their turns", async () => {
+    const { open, fill, drain } = useKey("killed", LIMITS.guarded);
+    await fill([1]);
+    await fleet.kill(1);
+    open.delete("killed other 1");
+    assert.deepEqual(await drain(), Array(1 + LATER).fill(0));
+  });
+});
