@@ -211,7 +211,8 @@ export function listCommand(side: Side, step: Step, index: number): Command {
     if (act === "hold") return take;
     // Waiters of three limiters. Most have new records, so that no old answer is repeated.
     const keepUs = (at: number) => [10_000_000, 20_000, 0, undefined][(step.id + at) % 4];
-    const waiter = { id: `w${index % 3}`, waitedUs: [0, 250_000, 5_000_000][others.length]! };
+    const waitedUs = [0, 250_000, 5_000_000][others.length]!;
+    const waiter = { id: `w${index % 3}`, waitedUs, headStartUs: index % 2 === 0 ? 250_000 : 0 };
     const waiting = few.map((part, at) => ({
       ...part,
       keepUs: part.policy.shadow ? undefined : keepUs(at),

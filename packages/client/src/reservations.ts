@@ -51,7 +51,7 @@ export function createReservations(
         );
         const reservation = await answer;
         if (signal?.aborted) end(reservation, 0);
-        const isRepeated = hints.waiter?.wasDenied && !reservation.allowed;
+        const isRepeated = hints.waiter?.deniedMs !== undefined && !reservation.allowed;
         return isRepeated || "provisional" in reservation
           ? reservation
           : remote.reported(reservation, asked);

@@ -82,6 +82,7 @@ export type {
   RecordOptions,
   Store,
   StoreContext,
+  TakeWaiter,
   Thenable,
   Undone,
 } from "./ports/store.ts";

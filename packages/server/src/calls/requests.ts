@@ -139,7 +139,10 @@ const waiter = resource(
       boundedList(v.number("a number"), MAX_LIST_REQUESTS, "numbers"),
       "By request: if the call is denied, the time until the next one, at most 10,000. With 0, it keeps no place",
     ),
-    wasDenied: v.optional(flag("It was denied before, so a further denial is not reported")),
+    deniedMs: optionalOf(
+      v.number("a number"),
+      "The time since its first denial. Further denials are not reported",
+    ),
   },
   "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other processes",
 );

@@ -1,7 +1,7 @@
 // Decides when the first of a line asks the limiter again, and for how long the store keeps its place meanwhile.
 
 import type { Decision } from "../decision.ts";
-import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS } from "../policy/request.ts";
+import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS, type WaiterHint } from "../policy/request.ts";
 
 /** The pauses for units that may come back at any time, as permits do. */
 const LEAST_POLL_MS = 5;
@@ -14,8 +14,6 @@ export class Pace {
   keepMs = LEAST_POLL_MS;
   /** Also bounded because a reset or a raised limit may end the wait early. */
   readonly #mostMs: number;
-  /** How long it had waited at its first denial. */
-  #firstMs: number | undefined;
 
   /** @param isLarge whether the request is a list, or has another cost than 1. */
   constructor(isLarge: boolean) {
@@ -31,16 +29,17 @@ export class Pace {
 
   /**
    * Returns the pause for a wait that is only a hint. Once others yield to the waiter, a free permit is idle until it
-   * asks. So the pause is then a small part of its wait.
+   * asks. So the pause then grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
    * @param isWoken whether this limiter holds all permits, so that each release ends the pause.
    */
-  poll({ retryAfterMs }: Decision, waitedMs: number, isWoken: boolean): number {
-    this.#firstMs ??= waitedMs;
-    const polledMs = waitedMs - this.#firstMs;
-    const aheadMs = Math.min(polledMs, waitedMs - HEAD_START_MS);
-    let pauseMs = Math.max(aheadMs / 32, LEAST_POLL_MS);
-    if (aheadMs < 0) pauseMs = FIRST_POLL_MS;
-    if (isWoken) pauseMs = polledMs + FIRST_POLL_MS;
+  poll(
+    { retryAfterMs }: Decision,
+    { waitedMs, deniedMs = 0 }: WaiterHint,
+    isWoken: boolean,
+  ): number {
+    const aheadMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
+    let pauseMs = aheadMs < 0 ? FIRST_POLL_MS : Math.max(Math.sqrt(aheadMs) / 2, LEAST_POLL_MS);
+    if (isWoken) pauseMs = deniedMs + FIRST_POLL_MS;
     this.keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
     return this.keepMs;
   }

@@ -7,6 +7,7 @@ import { MAX_WAIT_MS } from "../options/duration.ts";
 import { memoize } from "../policy/memoize.ts";
 import { type Policy, recordUs } from "../policy/policy.ts";
 import {
+  HEAD_START_MS,
   MAX_KEEP_MS,
   type ReserveHints,
   requestError,
@@ -112,7 +113,7 @@ function reserve(
         createParts(list.context, list.isList ? requests : requests[0]!),
         options,
       ) as Reservation;
-    const isRepeated = hints?.waiter?.wasDenied && parts.some(denies);
+    const isRepeated = hints?.waiter?.deniedMs !== undefined && parts.some(denies);
     const decision = isRepeated ? decisionOf(list) : reportDecision(list);
     const holding = decision.allowed ? parts.filter(holds) : [];
     // The wait for a turn is no latency of the backend.
@@ -144,13 +145,15 @@ function reserve(
 const denies = ({ decision }: CallPart) => decision?.allowed === false;
 
 /** Lets the parts take turns. The numbers may come from a caller of the service, so they are bounded here. */
-function keepPlaces({ requests }: PartList, { id, waitedMs, keepMs }: WaiterHint): TakeWaiter {
+function keepPlaces({ requests }: PartList, hint: WaiterHint): TakeWaiter {
+  const { id, waitedMs, keepMs, deniedMs = 0 } = hint;
   validateId(id);
   const toUs = (ms = 0, mostMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), mostMs));
   for (const [index, { parts }] of requests.entries())
     for (const part of parts)
       if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
-  return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS) };
+  const headStartUs = deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0;
+  return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
 }
 
 /** Reserves for the candidates of a list. Returns whether they may hold a permit until the caller settles. */

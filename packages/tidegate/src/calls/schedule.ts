@@ -170,6 +170,7 @@ export class Turns {
     if (isFull || options.retry === false) return this.#ask(job, hints);
     const [{ cost = 1 }, ...others] = listOf(job.requests) as [CheckRequest];
     const pace = new Pace(cost !== 1 || others.length > 0);
+    let deniedUs: number | undefined;
     for (let lastName = ""; ; ) {
       if (!(await this.#comeFirst(job))) {
         // If the line waits only for an answer of the store, the limits may have room for this request too.
@@ -179,7 +180,8 @@ export class Turns {
       }
       waiter.line!.denial = undefined;
       waiter.isWoken = false;
-      const decision = await this.#ask(job, { waiter: this.#hintOf(job, pace, lastName !== "") });
+      const hint = this.#hintOf(job, pace, deniedUs);
+      const decision = await this.#ask(job, { waiter: hint });
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
       const isPermit = this.#limitsOf(listOf(job.requests)[index]!).some(
@@ -192,21 +194,23 @@ export class Turns {
       if (name !== lastName) lines.keepPlaces(waiter, this.#timer);
       lastName = name;
       const sinceUs = this.#clock.now();
+      deniedUs ??= sinceUs;
       const holdsAll = (this.#running.get(name) ?? 0) >= decision.limit;
-      const pauseMs = isPermit
-        ? pace.poll(decision, (sinceUs - job.sinceUs) / 1_000, holdsAll)
-        : pace.sleep(decision);
+      const pauseMs = isPermit ? pace.poll(decision, hint, holdsAll) : pace.sleep(decision);
       await waiter.pause(this.#timer, Math.max(Math.ceil(Math.min(pauseMs, leftMs)), 1));
       if (waiter.names.length > 1) waiter.addWait(name, (this.#clock.now() - sinceUs) / 1_000);
     }
   }
 
-  #hintOf({ waiter, sinceUs }: Job, { keepMs }: Pace, wasDenied: boolean): WaiterHint {
+  /** @param deniedUs the instant of its first denial. */
+  #hintOf({ waiter, sinceUs }: Job, { keepMs }: Pace, deniedUs: number | undefined): WaiterHint {
     this.#id ??= createSystemId();
+    const nowUs = this.#clock.now();
+    const deniedMs = deniedUs === undefined ? undefined : (nowUs - deniedUs) / 1_000;
     // Before its first denial, a list does not know which key it waits for.
-    const ms = wasDenied || waiter.names.length === 1 ? keepMs : 0;
-    const waitedMs = (this.#clock.now() - sinceUs) / 1_000;
-    return { id: this.#id, waitedMs, keepMs: this.#lines.keptMs(waiter, ms), wasDenied };
+    const ms = deniedMs !== undefined || waiter.names.length === 1 ? keepMs : 0;
+    const waitedMs = (nowUs - sinceUs) / 1_000;
+    return { id: this.#id, waitedMs, keepMs: this.#lines.keptMs(waiter, ms), deniedMs };
   }
 
   /** Counts a reservation with permits as running, or with -1 as ended. */

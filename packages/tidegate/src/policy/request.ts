@@ -78,11 +78,14 @@ export interface WaiterHint {
   readonly waitedMs: number;
   /** By request: if the call is denied, the time until the next one. With 0, it keeps no place at that key. */
   readonly keepMs: readonly number[];
-  /** Whether it was denied before. A further denial is not reported. */
-  readonly wasDenied?: boolean | undefined;
+  /** The time since its first denial, if it had one. Further denials are not reported. */
+  readonly deniedMs?: number | undefined;
 }
 
-/** A waiter yields only to one that is older by this much. Strict turns would leave permits idle after each job. */
+/**
+ * A waiter yields to an older one only if that is older by this much, or has been denied for this long. Strict turns
+ * would leave permits idle after each job.
+ */
 export const HEAD_START_MS = 250;
 /** A waiter that asks again later than it has stated keeps its place for this long. */
 export const LATE_MS = 250;

@@ -140,6 +140,8 @@ export interface TakeWaiter {
   /** Names its limiter. The waiters of one limiter do not yield to each other. */
   readonly id: string;
   readonly waitedUs: number;
+  /** Only waiters that are younger by more than this yield to it. */
+  readonly headStartUs: number;
 }
 
 /**

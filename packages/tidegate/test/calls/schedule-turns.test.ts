@@ -77,6 +77,16 @@ for (const [limit, workMs] of [
   });
 }
 
+test("a waiter goes before a large burst that another process gets just after it", async () => {
+  const { timer, starts, run } = create([slots(1)], 100);
+  run(0);
+  run(1);
+  await timer.advanceMs(10);
+  for (let count = 0; count < 50; count += 1) run(0);
+  await timer.advanceMs(1_000);
+  assert.equal(starts.slice(0, 4).join(""), "0001");
+});
+
 test("a list gets its turn although other processes keep both of its keys busy", async () => {
   const { timer, starts, run, keepBusy } = create([slots(1)], 1_000);
   const other = { ...request, key: "other" };

@@ -38,7 +38,7 @@ const AMOUNT = varintTag(2);
 // Waiter
 const KEEP_MS = varintTag(3);
 const REQUEST_INDEX = varintTag(4);
-const WAS_DENIED = varintTag(5);
+const DENIED_MS = varintTag(5);
 
 /** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
 interface RequestFields {
@@ -76,17 +76,17 @@ export function decodeReserveRequest(bytes: Buffer) {
 }
 
 function readWaiter(reader: WireReader, requests: number): WaiterHint {
-  const waiter = { id: "", waitedMs: 0, keepMs: [0], wasDenied: false };
-  let [keepMs, index] = [0, 0];
+  let [id, waitedMs, keepMs, index] = ["", 0, 0, 0];
+  let deniedMs: number | undefined;
   reader.readNested((field) => {
-    if (field === FIRST) waiter.id = reader.string("waiter.id");
-    else if (field === AMOUNT) waiter.waitedMs = reader.int64();
+    if (field === FIRST) id = reader.string("waiter.id");
+    else if (field === AMOUNT) waitedMs = reader.int64();
     else if (field === KEEP_MS) keepMs = reader.int64();
     else if (field === REQUEST_INDEX) index = reader.int64();
-    else if (field === WAS_DENIED) waiter.wasDenied = reader.int64() !== 0;
+    else if (field === DENIED_MS) deniedMs = reader.int64();
   });
-  waiter.keepMs = Array.from({ length: requests }, (_, at) => (at === index ? keepMs : 0));
-  return waiter;
+  const byRequest = Array.from({ length: requests }, (_, at) => (at === index ? keepMs : 0));
+  return { id, waitedMs, keepMs: byRequest, deniedMs };
 }
 
 export function decodeRefundRequest(bytes: Buffer) {

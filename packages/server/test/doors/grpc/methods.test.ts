@@ -77,14 +77,9 @@ const CALLS: readonly (readonly [
     "Reserve",
     {
       requests: [A, A],
-      waiter: { id: "p", waited_ms: 300, keep_ms: 20, request_index: 1, was_denied: true },
+      waiter: { id: "p", waited_ms: 300, keep_ms: 20, request_index: 1, denied_ms: 9 },
     },
-    [
-      "reserve",
-      [A, A],
-      {},
-      { waiter: { id: "p", waitedMs: 300, keepMs: [0, 20], wasDenied: true } },
-    ],
+    ["reserve", [A, A], {}, { waiter: { id: "p", waitedMs: 300, keepMs: [0, 20], deniedMs: 9 } }],
     RESERVED,
   ],
   [

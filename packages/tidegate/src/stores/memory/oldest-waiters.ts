@@ -2,7 +2,7 @@
 // See docs/decisions/0081-turns-across-processes.md.
 
 import { ownCopy } from "../../policy/counted-key.ts";
-import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS } from "../../policy/request.ts";
+import { LATE_MS, MAX_KEEP_MS } from "../../policy/request.ts";
 import type { Part, TakeWaiter } from "../../ports/store.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
@@ -14,6 +14,7 @@ interface OldestWaiter extends Remembered<OldestWaiter> {
   readonly id: string;
   /** When it began to wait, in microseconds. */
   readonly since: number;
+  readonly headStartUs: number;
 }
 
 export class OldestWaiters {
@@ -27,13 +28,18 @@ export class OldestWaiters {
   yieldFor({ id, waitedUs }: TakeWaiter, part: Part, now: number): number {
     const oldest = part.keepUs === undefined ? undefined : this.#find(nameOf(part), now);
     if (oldest === undefined || oldest.id === id) return 0;
-    if (oldest.since + 1_000 * HEAD_START_MS >= now - waitedUs) return 0;
+    if (oldest.since + oldest.headStartUs >= now - waitedUs) return 0;
     const backUs = oldest.expiresAt - 1_000 * LATE_MS - now;
     return Math.min(Math.max(backUs, LEAST_YIELD_US), MOST_YIELD_US);
   }
 
   /** Notes a denied waiter, unless an older one is noted. Removes an admitted one. */
-  note({ id, waitedUs }: TakeWaiter, part: Part, isAdmitted: boolean, now: number): void {
+  note(
+    { id, waitedUs, headStartUs }: TakeWaiter,
+    part: Part,
+    isAdmitted: boolean,
+    now: number,
+  ): void {
     if (part.keepUs === undefined) return;
     const [name, since] = [nameOf(part), now - waitedUs];
     const oldest = this.#find(name, now);
@@ -41,7 +47,7 @@ export class OldestWaiters {
     if (isAdmitted ? oldest?.id !== id : !isOldest || part.keepUs === 0) return;
     const expiresAt = isAdmitted ? now : now + part.keepUs + 1_000 * LATE_MS;
     const bytes = 240 + 2 * (name.length + id.length);
-    const waiter = { name, id: ownCopy(id), since, expiresAt, bytes };
+    const waiter = { name, id: ownCopy(id), since, headStartUs, expiresAt, bytes };
     this.#records.set({ ...waiter, before: undefined, after: undefined }, now);
   }
 

@@ -163,7 +163,7 @@ function writeWaiter({ waiter, parts }: TakeCommand, recordOf: RecordNumbers): u
     part.keepUs !== undefined && recordOf(part),
     part.keepUs ?? 0,
   ]);
-  return [escapeText(waiter!.id), waiter!.waitedUs, ...places];
+  return [escapeText(waiter!.id), waiter!.waitedUs, waiter!.headStartUs, ...places];
 }
 
 /** In a Cluster, a list of 256 keys becomes as many takes. */

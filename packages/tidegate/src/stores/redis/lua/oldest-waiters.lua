@@ -1,41 +1,40 @@
 -- The oldest waiter of each key, so that limiters take turns. Twin of memory/oldest-waiters.ts.
 --
--- Format: as doubles the instant at which it began to wait, and the end of the entry. Then the id of its limiter.
--- The `waiter` of a take is a list: the id, the us that it has waited, and for each part the position of its entry in
--- KEYS, or false, and the us for which it keeps its place.
+-- Format: as doubles the instant at which it began to wait, its head start in us, and the end of the entry. Then the
+-- id of its limiter. The `waiter` of a take is a list: the id, the us that it has waited, its head start, and for each
+-- part the position of its entry in KEYS, or false, and the us for which it keeps its place.
 
 local now, max, min, pack, unpackNumbers, sub, call, values, EXPIRY_SLACK_MS = ...
 
 -- In microseconds. Twins of those in policy/request.ts, which says what they are.
-local HEAD_START_US = 250000
 local LATE_US = 250000
 local MAX_KEEP_US = 10000000
 
--- Returns the id, the beginning and the end of an entry; nil if there is none.
+-- Returns the id and the three numbers of an entry; nil if there is none.
 local function readOldest(number)
   local value = number and values[number]
-  if not value or #value < 16 then return nil end
-  local since, ends = unpackNumbers('<dd', value)
-  if ends > now and ends <= now + MAX_KEEP_US + LATE_US then return sub(value, 17), since, ends end
+  if not value or #value < 24 then return nil end
+  local since, headStart, ends = unpackNumbers('<ddd', value)
+  if ends > now and ends <= now + MAX_KEEP_US + LATE_US then return sub(value, 25), since, headStart, ends end
 end
 
 -- Returns the us for which a part yields to an older waiter of another limiter; 0 if there is none. Parts count from 1.
 local function yieldFor(waiter, part)
-  local id, since, ends = readOldest(waiter[2 * part + 1])
-  if not id or id == waiter[1] or since + HEAD_START_US >= now - waiter[2] then return 0 end
+  local id, since, headStart, ends = readOldest(waiter[2 * part + 2])
+  if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
   return min(max(ends - LATE_US - now, 5000), 100000)
 end
 
 -- Notes a denied waiter, unless an older one is noted. Removes an admitted one.
 local function noteWaiter(waiter, isAdmitted)
-  for at = 3, #waiter, 2 do
+  for at = 4, #waiter, 2 do
     local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
     local id, since = readOldest(number)
     if isAdmitted and id == waiter[1] then
       values[number] = false
       call('DEL', KEYS[number])
     elseif not isAdmitted and keepUs > 0 and (not id or id == waiter[1] or own < since) then
-      values[number] = pack('<dd', own, now + keepUs + LATE_US) .. waiter[1]
+      values[number] = pack('<ddd', own, waiter[3], now + keepUs + LATE_US) .. waiter[1]
       call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + LATE_US) / 1000 + EXPIRY_SLACK_MS))
     end
   end
