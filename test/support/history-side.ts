@@ -177,12 +177,8 @@ function openNode(history: History, store: Store): Node {
 /** Wraps a store so that no two keys can be taken in one step, as in a Cluster. */
 function splitByKey(store: Store): Store {
   return {
-    decide: (...args) => store.decide(...args),
-    run: (work) => store.run(work),
+    ...bareStore(store),
     split: (parts) => [...Map.groupBy(parts, ({ key }) => key).values()],
-    ping: () => store.ping(),
-    attach: (telemetry) => store.attach(telemetry),
-    detach: (telemetry) => store.detach(telemetry),
   };
 }
 

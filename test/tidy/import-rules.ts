@@ -45,9 +45,10 @@ export const LAYERS: readonly Layer[] = [
   { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/"], packages: [] },
   { files: ["decisions/"], may: ["algorithms/", "policy/", "decision.ts"], packages: [] },
   { files: ["limiter.ts"], may: CORE, packages: [] },
-  { files: ["ports/"], may: CORE, packages: [] },
+  { files: ["ports/"], may: [...CORE, "limiter.ts"], packages: [] },
   { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },
   { files: ["stores/request-identity.ts", "stores/part-answer.ts"], may: DOWN, packages: [] },
+  { files: ["stores/shared-calls/"], may: [...DOWN, "limiter.ts"], packages: [] },
   {
     files: ["stores/memory/"],
     may: [...DOWN, "runtime/", "stores/request-identity.ts", "stores/part-answer.ts"],
@@ -81,13 +82,18 @@ export const LAYERS: readonly Layer[] = [
       ...DOWN,
       "runtime/",
       "stores/memory/memory-store.ts",
+      "stores/shared-calls/",
       "stores/guarded/",
       "stores/leasing/",
     ],
     packages: [],
   },
-  { files: ["stores/guarded/"], may: DOWN, packages: [] },
-  { files: ["stores/leasing/"], may: [...DOWN, "stores/guarded/"], packages: [] },
+  { files: ["stores/guarded/"], may: [...DOWN, "stores/shared-calls/"], packages: [] },
+  {
+    files: ["stores/leasing/"],
+    may: [...DOWN, "stores/shared-calls/", "stores/guarded/"],
+    packages: [],
+  },
   {
     files: ["stores/gossip/index.ts", "stores/gossip/counting-store.ts"],
     may: [
@@ -115,6 +121,7 @@ export const LAYERS: readonly Layer[] = [
     files: ["stores/gossip/"],
     may: [
       ...DOWN,
+      "stores/shared-calls/",
       "stores/gossip/counting-store.ts",
       "stores/gossip/signed-transport.ts",
       "stores/gossip/state-page.ts",

@@ -3,7 +3,6 @@
 import type { CallContext } from "./calls/call-context.ts";
 import { createCalls } from "./calls/create-calls.ts";
 import { PolicyEntries, validateCoordination } from "./calls/policy-entries.ts";
-import { Resender } from "./calls/resender.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
 import {
@@ -137,11 +136,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     decided: telemetry?.decided?.bind(telemetry),
     telemetry,
     warn,
-    resender: new Resender({
-      ...time,
-      warn,
-      maxBytes: options.store?.isServerless ? 0 : undefined,
-    }),
+    resender: options.store?.createResender?.({ ...time, warn }),
   };
   const calls = createCalls(context, time);
   return {

@@ -1,9 +1,9 @@
 // Shared by all calls of one limiter: its policies and its telemetry.
 
+import type { SettlementSender } from "../ports/resending.ts";
 import type { Thenable } from "../ports/store.ts";
 import type { Telemetry, Warning } from "../ports/telemetry.ts";
 import type { LimiterPolicy, PolicyEntries } from "./policy-entries.ts";
-import type { Resender } from "./resender.ts";
 
 export interface CallContext {
   readonly entries: PolicyEntries;
@@ -18,7 +18,8 @@ export interface CallContext {
   readonly telemetry: Telemetry | undefined;
   /** Reports each message once; or, if it has a topic, that topic once in ten minutes. */
   readonly warn: (warning: Warning, topic?: string) => void;
-  readonly resender: Resender;
+  /** Undefined without a shared store. */
+  readonly resender: SettlementSender | undefined;
 }
 
 /** A value, or the promise of it if a server must be asked. */

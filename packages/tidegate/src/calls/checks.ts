@@ -20,13 +20,12 @@ import {
   validateUnits,
   withoutId,
 } from "../policy/request.ts";
-import { hasOnlyPermits } from "../ports/parts.ts";
+import { hasOnlyPermits, noteDecisions } from "../ports/parts.ts";
+import type { CallPart } from "../ports/store.ts";
 import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
-import { noteDecisions } from "./groups.ts";
 import { reportDecision } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
 import type { LimiterPolicy } from "./policy-entries.ts";
-import type { CallPart } from "./resolve.ts";
 import { take } from "./take.ts";
 
 export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll">;

@@ -28,9 +28,9 @@ export function createCalls(
   return {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
-    close() {
+    async close() {
       waiting.close();
-      return context.resender.close();
+      await context.resender?.close();
     },
   };
 }

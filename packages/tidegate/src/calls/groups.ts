@@ -1,11 +1,9 @@
 // Runs commands for the parts of a call. A store changes a group of parts atomically; a call has several groups if its
 // parts are in several stores, or in several slots of a Cluster.
 
-import { type Command, type Outcome, SPLIT_AGAIN } from "../ports/store.ts";
+import { noteDecisions } from "../ports/parts.ts";
+import { type Command, type Group, type Outcome, SPLIT_AGAIN } from "../ports/store.ts";
 import { type Eventual, onceThere } from "./call-context.ts";
-import type { CallPart } from "./resolve.ts";
-
-export type Group = readonly CallPart[];
 
 /**
  * Divides parts into groups, and calls `run` with them. Repeats that if a store finds its shards only then.
@@ -45,10 +43,4 @@ export function runAll(
 
 export function runOne(parts: Group, command: Command): Eventual<Outcome[]> {
   return onceThere(parts[0]!.store.run(command), (outcome) => [noteDecisions(parts, outcome)]);
-}
-
-export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
-  for (let index = 0; index < parts.length; index += 1)
-    parts[index]!.decision = outcome.decisions[index];
-  return outcome;
 }

@@ -5,11 +5,11 @@ import { TidegateError } from "../errors.ts";
 import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
 import { readBlockMs, refuseList, validateId } from "../policy/request.ts";
-import type { Command, Look, Part } from "../ports/store.ts";
+import type { CallPart, Command, Look, Part } from "../ports/store.ts";
 import { abortable, type CallContext } from "./call-context.ts";
 import { decisionOf } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
-import type { CallPart, Resolved } from "./resolve.ts";
+import type { Resolved } from "./resolve.ts";
 
 export function createKeyCalls(
   context: CallContext,

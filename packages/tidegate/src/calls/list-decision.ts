@@ -6,9 +6,10 @@ import type { Cost } from "../limiter.ts";
 import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
 import { withoutUnit } from "../ports/parts.ts";
+import type { CallPart } from "../ports/store.ts";
 import type { PartList } from "./parts.ts";
 import { isShadow } from "./policy-entries.ts";
-import type { CallPart, Resolved } from "./resolve.ts";
+import type { Resolved } from "./resolve.ts";
 
 /** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
 const PERMIT_RETRY_MS = 1_000;

@@ -7,8 +7,9 @@ import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
 import { listOf, requestError, validateRequests, validateUnits } from "../policy/request.ts";
 import { nameOfPart } from "../ports/parts.ts";
+import type { CallPart } from "../ports/store.ts";
 import type { CallContext } from "./call-context.ts";
-import { type CallPart, type Resolved, refuseMisspelt, resolve, warnIfUnused } from "./resolve.ts";
+import { type Resolved, refuseMisspelt, resolve, warnIfUnused } from "./resolve.ts";
 
 /** Up to this length of a list, a search for a part is faster than a map. */
 const SEARCHED_REQUESTS = 8;

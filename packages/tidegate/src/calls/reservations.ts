@@ -16,7 +16,7 @@ import {
   type WaiterHint,
 } from "../policy/request.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
-import type { TakeWaiter } from "../ports/store.ts";
+import type { CallPart, TakeWaiter } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import {
   abortable,
@@ -27,7 +27,6 @@ import {
 } from "./call-context.ts";
 import { decisionOf, lacksPermit, reportDecision } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
-import type { CallPart } from "./resolve.ts";
 import { createSend, extend, holds, reservedLists, settle } from "./settlements.ts";
 import { take } from "./take.ts";
 

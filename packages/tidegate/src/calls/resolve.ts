@@ -1,6 +1,5 @@
 // Validates a request, and finds its policy and its limits. Also reports the fields of a request that no limit uses.
 
-import type { Decision } from "../decision.ts";
 import type { CheckRequest, Cost } from "../limiter.ts";
 import { didYouMean, joinWords } from "../options/options.ts";
 import type { Policy } from "../policy/policy.ts";
@@ -12,20 +11,9 @@ import {
   validatePriority,
   validateRequest,
 } from "../policy/request.ts";
-import type { Part, Store } from "../ports/store.ts";
+import type { CallPart } from "../ports/store.ts";
 import type { CallContext } from "./call-context.ts";
 import type { LimiterPolicy, Target } from "./policy-entries.ts";
-
-/** A part with its store and, later, its decision. Requests for the same policy and key share it. */
-export interface CallPart extends Part {
-  policy: Policy;
-  cost: number;
-  priority: Part["priority"];
-  used: Part["used"];
-  keepUs?: number;
-  readonly store: Store;
-  decision: Decision | undefined;
-}
 
 /** A valid request with its limits. */
 export interface Resolved {

@@ -19,13 +19,13 @@ import {
   validateId,
   validateUnits,
 } from "../policy/request.ts";
-import type { HeldCommand, Outcome } from "../ports/store.ts";
+import type { CallPart, HeldCommand, Outcome } from "../ports/store.ts";
 import { createAnswer, validateSettleOptions } from "./adapting.ts";
 import { type CallContext, type Eventual, onceThere } from "./call-context.ts";
 import { groupsOf, inGroups, runAll } from "./groups.ts";
 import { decisionOf } from "./list-decision.ts";
 import { createParts, type PartList } from "./parts.ts";
-import { type CallPart, type Resolved, refuseMisspelt } from "./resolve.ts";
+import { type Resolved, refuseMisspelt } from "./resolve.ts";
 
 /** The fields of a reservation that stores need besides its parts. */
 type HeldId = Pick<Held, "id" | "ttlMs"> & { readonly permitTtlMs?: number };
@@ -42,7 +42,9 @@ export function settle(
   validateSettleOptions(options);
   const list = takeReserved(context, held) ?? heldList(context, held);
   validateUsed(list, used);
-  return context.resender.settle(held, createSend(list, held, used, options), () => {
+  const send = createSend(list, held, used, options);
+  if (context.resender === undefined) return send();
+  return context.resender.settle(held, send, () => {
     for (const part of list.parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
     return decisionOf(list);
   });
@@ -54,7 +56,7 @@ export function createSend(
   held: HeldId,
   used: Used,
   options: SettleOptions | undefined,
-): () => Eventual<Settlement> {
+): () => Settlement | Promise<Settlement> {
   const { parts, requests } = list;
   // A permit may be held under a unit that is no longer in force.
   if (held.ttlMs !== 0) for (const one of requests) list.addOtherUnits(one);

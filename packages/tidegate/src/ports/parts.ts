@@ -2,7 +2,7 @@
 
 import { isPermits } from "../algorithms/dispatch.ts";
 import type { Policy } from "../policy/policy.ts";
-import type { Command, Part, TakeCommand } from "./store.ts";
+import type { Command, Group, Outcome, Part, TakeCommand } from "./store.ts";
 
 /** Returns the name of a policy without its unit: "api" for "api/tokens". */
 export function withoutUnit(name: string): string {
@@ -42,4 +42,11 @@ export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
 /** Whether the store may have recorded an answer under this command's id. */
 export function mayBeRecorded({ record }: TakeCommand): boolean {
   return record !== undefined && record.fresh !== true;
+}
+
+/** Writes the decisions of an outcome into its parts. */
+export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
+  for (let index = 0; index < parts.length; index += 1)
+    parts[index]!.decision = outcome.decisions[index];
+  return outcome;
 }

@@ -8,6 +8,7 @@ import type { Policy } from "../policy/policy.ts";
 import type { Priority } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
 import type { Random } from "./random.ts";
+import type { ResenderOptions, SettlementSender } from "./resending.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Telemetry } from "./telemetry.ts";
 import type { Timer } from "./timer.ts";
@@ -22,6 +23,8 @@ export interface Store {
   open?(context: StoreContext): (coordination: "central" | "hybrid") => Store;
   /** Returns the telemetry of a limiter that has none. `shareStore()` adds it: process warnings about outages. */
   defaultTelemetry?(clock: SteadyClock): Telemetry;
+  /** Returns the sender of a limiter's settlements. `shareStore()` adds it: memory never has to repeat one. */
+  createResender?(options: ResenderOptions): SettlementSender;
   /** Whether it counts adaptive limits too, although it has `open`. It must then count in this process. */
   readonly adapts?: boolean;
   /**
@@ -62,6 +65,15 @@ export interface Store {
    * @param isPlain whether they are for a take without options. Leases can decide that across slots.
    */
   split(parts: readonly Part[], isPlain?: boolean): readonly (readonly Part[])[];
+  /**
+   * Takes several groups as one, and writes the decisions into their parts. The stores that `open` returns have it, and
+   * that of gossip: a limiter in memory has only one group.
+   */
+  takeGroups?(
+    whole: Group,
+    groups: readonly Group[],
+    options: TakeOptions,
+  ): Outcome[] | Promise<Outcome[]>;
   /**
    * Names the server that holds a key. Optional, for stores with several servers: each gets its own circuit breaker.
    */
@@ -143,6 +155,20 @@ export interface TakeWaiter {
   /** Only waiters that are younger by more than this yield to it. */
   readonly headStartUs: number;
 }
+
+/** A part with its store and, later, its decision. Requests for the same policy and key share it. */
+export interface CallPart extends Part {
+  policy: Policy;
+  cost: number;
+  priority: Part["priority"];
+  used: Part["used"];
+  keepUs?: number;
+  readonly store: Store;
+  decision: Decision | undefined;
+}
+
+/** Parts that one store changes atomically. */
+export type Group = readonly CallPart[];
 
 /**
  * Records an answer, so that a retry with the same id gets it again. The record belongs to the first part's key,
@@ -283,6 +309,11 @@ export interface LeaseGrant {
 
 /** Units of one or more keys, taken all or nothing. */
 export type TakeCommand = Extract<Command, { kind: "take" }>;
+
+export type TakeOptions = Pick<
+  TakeCommand,
+  "record" | "permit" | "freshPermit" | "isOnce" | "chargeDenied" | "waiter"
+>;
 
 /** Result of `run`. */
 export interface Outcome {

@@ -1,12 +1,14 @@
 // Lets limiters use a store that nodes share: each call ends by its deadline, and nodes can lease units.
 
 import { invalid } from "../options/problem.ts";
+import type { ResenderOptions } from "../ports/resending.ts";
 import type { Store, StoreContext } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { createWarningTelemetry } from "../runtime/warnings.ts";
 import { GuardedStore } from "./guarded/guarded-store.ts";
 import { LeasingStore } from "./leasing/leasing-store.ts";
 import { memoryStore } from "./memory/memory-store.ts";
+import { Resender } from "./shared-calls/resender.ts";
 
 /**
  * Adds `open` to a store that nodes share, for the option `store` of createLimiter(). Returns the same object.
@@ -19,6 +21,8 @@ export function shareStore<T extends Store>(
   return Object.assign(store, {
     open: (context: StoreContext) => openStore(current(), context),
     defaultTelemetry: createWarningTelemetry,
+    createResender: (options: ResenderOptions) =>
+      new Resender({ ...options, maxBytes: store.isServerless ? 0 : undefined }),
   });
 }
 

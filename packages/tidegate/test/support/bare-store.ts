@@ -1,6 +1,8 @@
 // A store without a failure policy: its errors reach the caller.
 
 import type { Store } from "tidegate";
+import { Resender } from "../../src/stores/shared-calls/resender.ts";
+import { takeGroups } from "../../src/stores/shared-calls/take-groups.ts";
 
 /** Wraps a store so that a limiter does not guard it. */
 export function bareStore(store: Store): Store {
@@ -8,6 +10,8 @@ export function bareStore(store: Store): Store {
     decide: (policy, key, cost, consume) => store.decide(policy, key, cost, consume),
     run: (work) => store.run(work),
     split: (parts) => store.split(parts),
+    takeGroups,
+    createResender: (options) => new Resender(options),
     ping: () => store.ping(),
     attach: (telemetry) => store.attach(telemetry),
     detach: (telemetry) => store.detach(telemetry),

@@ -1,13 +1,11 @@
 // Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
 
-import type { Decision } from "../decision.ts";
-import { isUnavailable } from "../errors.ts";
-import type { CheckRequest, Held, Settlement } from "../limiter.ts";
-import { listOf, requestsOf } from "../policy/request.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Thenable } from "../ports/store.ts";
-import type { Warning } from "../ports/telemetry.ts";
-import type { Timer } from "../ports/timer.ts";
+import type { Decision } from "../../decision.ts";
+import { isUnavailable } from "../../errors.ts";
+import type { CheckRequest, Held, Settlement } from "../../limiter.ts";
+import { listOf, requestsOf } from "../../policy/request.ts";
+import type { ResenderOptions, SettlementSender } from "../../ports/resending.ts";
+import type { Warning } from "../../ports/telemetry.ts";
 
 const PAUSE_MS = 500;
 /** Settlements that are sent at once. If all of them fail, the others wait for the next round. */
@@ -26,20 +24,13 @@ const LOST: Warning = {
     "The estimate stays charged. Give reservations a longer ttl.",
 };
 
-export interface ResenderOptions {
-  readonly timer: Timer;
-  readonly clock: Clock;
-  readonly warn: (warning: Warning) => void;
-  readonly maxBytes?: number | undefined;
-}
-
 interface Unsent {
   readonly send: () => Promise<Settlement>;
   readonly untilUs: number;
   readonly bytes: number;
 }
 
-export class Resender {
+export class Resender implements SettlementSender {
   readonly #options: ResenderOptions;
   readonly #unsent = new Map<string, Unsent>();
   #bytes = 0;
@@ -51,14 +42,9 @@ export class Resender {
     this.#options = options;
   }
 
-  /**
-   * Sends a settlement; or the one of this reservation that waits, because the first one counts. If that fails with
-   * STORE_UNAVAILABLE, it is repeated in the background, and `unanswered` gives the decision.
-   * @throws TidegateError STORE_UNAVAILABLE if there is no room to keep it.
-   */
   settle(
     held: Held,
-    send: () => Settlement | Thenable<Settlement>,
+    send: () => Settlement | Promise<Settlement>,
     unanswered: () => Decision,
   ): Settlement | Promise<Settlement> {
     const waiting = this.#unsent.size === 0 ? undefined : this.#unsent.get(nameOf(held));
@@ -68,7 +54,7 @@ export class Resender {
         return settlement;
       }) ?? send();
     if (!("then" in sent)) return sent;
-    return Promise.resolve(sent).catch((error) => {
+    return sent.catch((error) => {
       const pending = held.ttlMs !== 0;
       if (!isUnavailable(error) || (pending && !this.#add(held, async () => send()))) throw error;
       return { ...unanswered(), settled: false, pending };
@@ -88,7 +74,6 @@ export class Resender {
     return true;
   }
 
-  /** Tries a last time. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancel?.();

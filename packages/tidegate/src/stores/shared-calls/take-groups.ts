@@ -1,0 +1,141 @@
+// Takes the parts of a call that are in several stores or Cluster slots, all or nothing. If one group denies, the units
+// taken in the others are given back. No limit is ever exceeded, but other requests may be denied meanwhile.
+
+import { type Decision, denialTtlUs, isCounted } from "../../decision.ts";
+import { TidegateError } from "../../errors.ts";
+import { MAX_ID_LENGTH } from "../../policy/request.ts";
+import { noteDecisions } from "../../ports/parts.ts";
+import type {
+  CallPart,
+  Command,
+  Group,
+  Outcome,
+  Part,
+  RecordOptions,
+  TakeOptions,
+} from "../../ports/store.ts";
+
+/** How long receipts are kept: longer than all groups take to answer. */
+const RECEIPT_US = 60_000_000;
+
+/** See Store.takeGroups(). */
+export function takeGroups(
+  whole: Group,
+  groups: readonly Group[],
+  options: TakeOptions,
+): Outcome[] | Promise<Outcome[]> {
+  return shedEarly(whole, options) ?? takeAll(whole, groups, options);
+}
+
+/** Returns the denial of an adaptive limit, so that shed load costs no other store a take and its return. */
+function shedEarly(parts: Group, { record, chargeDenied }: TakeOptions): Outcome[] | undefined {
+  // A repeated call must get its recorded answer.
+  if (chargeDenied || record?.fresh === false) return undefined;
+  for (const part of parts) {
+    if (!part.policy.isAdaptive) continue;
+    // It is counted in memory. Without a permit, it takes nothing.
+    const outcome = part.store.run({ kind: "take", parts: [part] }) as Outcome;
+    if (!outcome.decision.allowed) return [noteDecisions([part], outcome)];
+  }
+  return undefined;
+}
+
+/** Takes all groups at once. If one denies or fails, the others give their units back. */
+async function takeAll(
+  whole: Group,
+  groups: readonly Group[],
+  options: TakeOptions,
+): Promise<Outcome[]> {
+  const { record, chargeDenied } = options;
+  // A repeated call may get the recorded answer until the record ends, and needs the receipts after that.
+  const receiptUs = (record?.ttlUs ?? 0) + RECEIPT_US;
+  const errors: unknown[] = [];
+  const takeGroup = async (parts: Group) => {
+    const command = { kind: "take", parts, whole, receiptUs, ...options } as const;
+    return noteDecisions(parts, await parts[0]!.store.run(command));
+  };
+  const outcomes = await Promise.all(
+    groups.map((parts) => takeGroup(parts).catch((error) => void errors.push(error))),
+  );
+  const isDenied = whole.some(denies);
+  const refusal = errors.find(isReusedId);
+  // After a failure, the caller may repeat the call under its id. The repetition then finds the units already taken.
+  const mayBeRepeated = record?.fresh === false && refusal === undefined;
+  const isUndone = !chargeDenied && (isDenied || (errors.length > 0 && !mayBeRepeated));
+  if (isUndone) {
+    const deniedUs = Math.max(
+      ...whole.map(({ decision }) => denialTtlUs(decision?.retryAfterMs ?? null)),
+    );
+    const returns = groups.flatMap((parts, index) =>
+      giveBack(parts, outcomes[index], options, deniedUs),
+    );
+    // If this fails, the units stay taken, so no limit is exceeded.
+    await Promise.allSettled(returns);
+  }
+  if (errors.length > 0) throw refusal ?? errors[0];
+  if (isUndone) dropUndone(groups, outcomes as Outcome[]);
+  return outcomes as Outcome[];
+}
+
+function denies({ decision }: CallPart): boolean {
+  return decision?.allowed === false;
+}
+
+/**
+ * Keeps only the decisions of the groups that denied, and degraded ones: the numbers of the other groups are out of
+ * date. A new denial goes before one that repeats the record of an undone call.
+ */
+function dropUndone(groups: readonly Group[], outcomes: readonly Outcome[]): void {
+  const denying = groups.filter((parts) => parts.some(denies));
+  // A repeated denial has no receipts.
+  const anew = denying.filter((parts) => outcomes[groups.indexOf(parts)]!.receipts.length > 0);
+  const kept = new Set(anew.length > 0 ? anew : denying);
+  for (const part of groups.filter((parts) => !kept.has(parts)).flat())
+    if (!isDegraded(part.decision)) part.decision = undefined;
+}
+
+function isDegraded(decision: Decision | undefined): boolean {
+  return decision !== undefined && (decision.source === "fallback" || !isCounted(decision));
+}
+
+/** Whether a group rejected the id because another request has used it. Repeating the call is then useless. */
+function isReusedId(error: unknown): boolean {
+  return error instanceof TidegateError && error.code === "INVALID_REQUEST";
+}
+
+/** Gives back the units and permits that a group has taken. */
+function giveBack(
+  parts: Group,
+  outcome: Outcome | undefined,
+  { record, permit }: TakeOptions,
+  deniedUs: number,
+): Promise<unknown>[] {
+  if (outcome === undefined) return [];
+  const { receipts, at: takenAt } = outcome;
+  const first = parts[0]!;
+  const commands: Command[] = [];
+  for (const [index, part] of parts.entries()) {
+    const receipt = receipts[index];
+    if (receipt === undefined) continue;
+    const give = { kind: "give", part, takenAt, receipt } as const;
+    if (record === undefined) commands.push(give);
+    else {
+      // The take's id must now answer a denial. Otherwise a repeated call could be admitted without a charge, because
+      // the group that denied may have no record of it.
+      const undoes = { first, id: record.id, deniedUs };
+      commands.push({
+        ...give,
+        undoes,
+        record: { ...record, id: returnId(record, part, takenAt) },
+      });
+    }
+  }
+  const holdsPermit = parts.some(({ policy }, index) => policy.hasPermits && receipts[index]);
+  if (holdsPermit && permit !== undefined) commands.push({ kind: "settle", parts, id: permit });
+  return commands.map(async (command) => first.store.run(command));
+}
+
+/** Returns the id under which a charge is given back only once. It is longer than any id of a caller. */
+function returnId({ id }: RecordOptions, { policy }: Part, takenAt: number): string {
+  return `${"back".padEnd(MAX_ID_LENGTH)}${takenAt} ${policy.name} ${id}`;
+}
