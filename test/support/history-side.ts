@@ -107,6 +107,8 @@ export class Side {
       ask: {
         node: `node-${id % 3}`,
         want,
+        held: id,
+        waiting: index % 4,
         spare: [0, 0.25, 1][others.length]!,
         ...(index % 3 === 0 ? { most: want * 2 } : {}),
         keepUs: 4_000_000,
@@ -202,7 +204,7 @@ export function listCommand(side: Side, step: Step, index: number): Command {
       ...part,
       cost: at === 0 ? Math.min(cost, 2) : 2 - (at % 3),
     }));
-    const record = { id, ttlUs: 10_000_000 };
+    const record = { id, ttlUs: 10_000_000, holds: true };
     const take = { kind: "take", parts: few, record, permit: id, receiptUs: record.ttlUs } as const;
     if (act === "hold") return take;
     // Waiters of three limiters. Most have new records, so that no old answer is repeated.

@@ -91,11 +91,12 @@ export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
     const answer = await ask(side);
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
-    const { decision, done, receipts, held, lease } = answer as Outcome;
+    const { decision, done, receipts, held, lease, usage } = answer as Outcome;
     // A denial was done at no instant.
     const at = done ? (answer as Outcome).at : undefined;
     const decisions = (answer as Outcome).decisions.map(withoutSource);
-    return { ...decision, source: undefined, decisions, done, receipts, held, lease, at };
+    const more = { held, lease, at, usage: usage && { ...usage, source: undefined } };
+    return { ...decision, source: undefined, decisions, done, receipts, ...more };
   } catch (error) {
     return (error as Error).message;
   }
@@ -106,6 +107,8 @@ export function looksAfter({ policy, cost }: Step): Ask[] {
   return ["a", "b"].flatMap((key): Ask[] => [
     async ({ store, policies }) => store.decide(policies[policy]!, key, cost, false),
     async ({ store, other }) => store.decide(other, key, 1, false),
+    async ({ store, policies }) =>
+      store.run({ kind: "usage", part: { policy: policies[policy]!, key, cost: 0 } }),
   ]);
 }
 
@@ -173,7 +176,7 @@ function askOf(step: Step, index: number): Ask {
       return run((part) => ({
         kind: "take",
         parts: [part],
-        record: { id: `r${id}`, ttlUs: 10_000_000 },
+        record: { id: `r${id}`, ttlUs: 10_000_000, holds: true },
         receiptUs: 10_000_000,
       }));
     case "settle":

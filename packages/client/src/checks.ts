@@ -50,11 +50,7 @@ export function createChecks(remote: Remote) {
         const body = checkBody(request);
         const fallback = async (denials: RequestDenials) => {
           const status = await remote.decideAlone(body, denials, () => mirror.limiter.peek(body));
-          const { limitName: name, limit, remaining, resetAfterMs } = status;
-          const limits = mirror.lacks(body.policy)
-            ? []
-            : [{ name, limit, remaining, resetAfterMs }];
-          return { limits, ...status };
+          return { limits: [], ...status };
         };
         return remote.call({ method: "peek", body }, { fallback });
       }),

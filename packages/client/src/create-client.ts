@@ -1,12 +1,21 @@
 // createClient(): a Limiter whose decisions come from a Tidegate service.
 
 import { type Limiter, TidegateError } from "tidegate";
-import { abortable, createSystemClock, readBlockMs, systemTimer, Turns } from "tidegate/internal";
+import {
+  abortable,
+  createSystemClock,
+  PatientReads,
+  readingAll,
+  readBlockMs,
+  systemTimer,
+  Turns,
+} from "tidegate/internal";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
 import { Remote } from "./remote.ts";
 import { checkBody, durationBody, keyBody, withId } from "./request-bodies.ts";
 import { createReservations } from "./reservations.ts";
+import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
 
 /**
  * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service does not
@@ -20,6 +29,7 @@ export function createClient<Name extends string = string>(options: ClientOption
   const { timer = systemTimer } = options ?? {};
   const remote = new Remote(readSettings(options), timer);
   const { mirror } = remote;
+  const reads = new PatientReads();
   const calls = {
     ...createChecks(remote),
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
@@ -30,6 +40,12 @@ export function createClient<Name extends string = string>(options: ClientOption
   return {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
+    usage: readingAll(createTiming().scheduler, (request) => {
+      const body = keyBody(request);
+      const read = () => remote.call({ method: "usage", body });
+      // In an edge runtime, no request may wait for the calls of another.
+      return IS_PROCESS ? () => reads.read(read) : read;
+    }) as Limiter["usage"],
     refund: (request, options) =>
       abortable(options?.signal, () =>
         remote.call({ method: "refund", body: withId(checkBody(request), options?.id) }),

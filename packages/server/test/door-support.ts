@@ -85,6 +85,7 @@ export function createFakeLimiter(): FakeLimiter {
       const status = (await peek(...given)) as Decision;
       return { ...status, limits: status.limits ?? limits };
     },
+    usage: unused,
     schedule: unused,
     reserve: method("reserve"),
     settle: method("settle"),

@@ -136,6 +136,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     decided: telemetry?.decided?.bind(telemetry),
     telemetry,
     warn,
+    scheduler: options.scheduler ?? systemScheduler,
     resender: options.store?.createResender?.({ ...time, warn }),
   };
   const calls = createCalls(context, time);

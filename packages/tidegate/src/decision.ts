@@ -1,5 +1,6 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
+import { HELD_RETRY_US, takesBack } from "./algorithms/claims.ts";
 import { consumed, remainingOf, resetAfterUs, sizeOf, waitFor } from "./algorithms/dispatch.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
@@ -56,10 +57,15 @@ export interface Decision {
   readonly remaining: number;
   /**
    * Milliseconds, rounded up, until the same request is admitted if no other request takes units. 0 if it was allowed;
-   * null if no wait helps, because the cost exceeds the limit or the key is blocked for good. For a denied permit it is
-   * only a hint of at most a second, because holders may release theirs at any time.
+   * null if no wait helps, because the cost exceeds the limit or the key is blocked for good. With `onlyHeld`, it is
+   * a hint.
    */
   readonly retryAfterMs: number | null;
+  /**
+   * Only in a denial: the request lacks permits, or units that reservations or leases hold. They may come back at any
+   * time, so `retryAfterMs` is a short hint, about a second.
+   */
+  readonly onlyHeld?: true;
   /** Milliseconds, rounded up, until the limit is unused again. */
   readonly resetAfterMs: number;
   /**
@@ -143,6 +149,34 @@ export function createDecision(
     shadow: false,
     source,
   };
+}
+
+/** Like createDecision(). If the request would fit once `held` units have come back, its wait is a short hint. */
+export function createHinted(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+  held: number,
+): Decision {
+  if (held === 0 || verdict.wait <= HELD_RETRY_US)
+    return createDecision(policy, key, state, verdict);
+  let wait = Math.max(HELD_RETRY_US, verdict.blockedUs ?? 0);
+  let isShortened = false;
+  const waits = mapLimits(policy.limits, state, (limit, own) => {
+    const exact = verdict.waits?.[own.index] ?? waitFor(limit, own, verdict.cost);
+    if (limit.soft || exact <= HELD_RETRY_US) return exact;
+    const spent = Math.max(consumed(limit, own) - held, 0);
+    const fits = takesBack(limit) && Number.isFinite(exact) && spent + verdict.cost <= limit.limit;
+    if (fits) isShortened = true;
+    else wait = Math.max(wait, exact);
+    return fits ? HELD_RETRY_US : exact;
+  });
+  const shortened = isShortened ? { ...verdict, wait, waits } : verdict;
+  const decision = createDecision(policy, key, state, shortened);
+  return shortened.wait > HELD_RETRY_US || decision.allowed
+    ? decision
+    : { ...decision, onlyHeld: true };
 }
 
 function createWhole(policy: Policy, key: string, state: State, verdict: KeyWaits): Decision {

@@ -98,3 +98,5 @@ export function messageOf(error: unknown): string {
 export function isUnavailable(error: unknown): error is TidegateError {
   return error instanceof TidegateError && error.code === "STORE_UNAVAILABLE";
 }
+
+export const MEMORY_FULL = "memory is full of limited keys; raise maxBytes";

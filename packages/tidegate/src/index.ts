@@ -21,6 +21,7 @@ export { slidingWindow } from "./algorithms/sliding-window/definition.ts";
 export { type TokenBucketOptions, tokenBucket } from "./algorithms/token-bucket/definition.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
+export type { LimitUsage } from "./decisions/usage.ts";
 export { type ErrorCode, type FieldPath, type FieldProblem, TidegateError } from "./errors.ts";
 export type {
   CallOptions,
@@ -32,6 +33,7 @@ export type {
   KeyOverride,
   KeyRequest,
   KeyStatus,
+  KeyUsage,
   LimitChoice,
   LimitDescription,
   Limiter,
@@ -69,9 +71,12 @@ export type {
 } from "./policy/policy-options.ts";
 export type { Clock, SteadyClock } from "./ports/clock.ts";
 export type { Random } from "./ports/random.ts";
+export type { ResenderOptions, SettlementSender } from "./ports/resending.ts";
 export type { Scheduler } from "./ports/scheduler.ts";
 export type {
+  CallPart,
   Command,
+  Group,
   HeldCommand,
   LeaseBack,
   LeaseCommand,
@@ -79,9 +84,11 @@ export type {
   LeaseRequest,
   Outcome,
   Part,
+  PartUsage,
   RecordOptions,
   Store,
   StoreContext,
+  TakeOptions,
   TakeWaiter,
   Thenable,
   Undone,

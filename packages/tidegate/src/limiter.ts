@@ -3,6 +3,7 @@
 import type { WorkOutcome } from "./algorithms/adaptive/arithmetic.ts";
 import type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 import type { Decision, LimitStatus } from "./decision.ts";
+import type { LimitUsage } from "./decisions/usage.ts";
 import type { CompiledPolicy } from "./policy/compile-policy.ts";
 import type { OverrideOptions, PolicyOptions } from "./policy/policy-options.ts";
 import type {
@@ -54,8 +55,8 @@ export interface PolicyDescription {
 /** Result of `peek`. */
 export interface KeyStatus extends Decision {
   /**
-   * Every limit of the key; only the one in `limitName` if an override blocks the key or makes it unlimited, or if the
-   * store does not answer.
+   * Every limit of the key; only the one in `limitName` if an override blocks the key or makes it unlimited, or for a
+   * cached denial. Empty if the store did not answer. To show a customer numbers, call `usage`.
    */
   readonly limits: readonly LimitStatus[];
   /** The `key` of the override that applies, as it was written. Absent if there is none. */
@@ -66,6 +67,24 @@ export interface KeyStatus extends Decision {
   readonly ownLimits?: readonly Limit[];
   /** The status under the policy's candidate. Absent if no candidate counts the key. */
   readonly candidate?: KeyStatus;
+}
+
+/** Result of `usage`. */
+export interface KeyUsage {
+  readonly policy: string;
+  /** The key as it is counted. */
+  readonly key: string;
+  /** The plan of these limits. Absent if there is none. */
+  readonly plan?: string;
+  /** Empty if an override makes the key unlimited, because nothing is counted then. */
+  readonly limits: readonly LimitUsage[];
+  /** Whether a block or an override denies the key, whatever it has left. */
+  readonly blocked: boolean;
+  /**
+   * Whose counts these are. "store": those of all nodes. "local": those of this process. "gossip": this node's view,
+   * which lacks the latest units of the others, and has their held units as used.
+   */
+  readonly source: "store" | "local" | "gossip";
 }
 
 /** Options of a single call, such as `peek` or `reserve`. */
@@ -209,6 +228,19 @@ export interface Limiter<Name extends string = string> {
     request: CheckRequest<PolicyName<Name, Given>>,
     options?: CallOptions,
   ): Promise<KeyStatus>;
+  /**
+   * Returns the spent and the held units of each limit of a key, and changes nothing. If the request has no `plan` or
+   * `limits`, the limits of the key's last charge apply. It never guesses: if the store does not answer three tries, it
+   * rejects with STORE_UNAVAILABLE. Any number of keys can be read at once; they wait in batches that yield to checks.
+   */
+  usage<Given extends string>(
+    request: KeyRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<KeyUsage>;
+  usage<Given extends string>(
+    requests: readonly KeyRequest<PolicyName<Name, Given>>[],
+    options?: CallOptions,
+  ): Promise<KeyUsage[]>;
   /** Like `check`, but holds the permits of concurrency limits, and takes the cost as an estimate, until `settle`. */
   reserve<Given extends string>(
     requests: Requests<PolicyName<Name, Given>>,

@@ -8,7 +8,14 @@ export interface Charge {
   endMs: number;
 }
 
+/** The estimates of a reservation. Without a settlement, they count as held for up to one more ttl. */
+export interface ModelReservation {
+  readonly charges: readonly Charge[];
+  readonly hold: { readonly endMs: number; readonly ttlMs: number; readonly isSettled: boolean };
+}
+
 export class ModelKey {
+  reservations: ModelReservation[] = [];
   charges: Charge[] = [];
   blockedUntilMs = 0;
   /** The plan or own limits that the last charge of each unit may have had. */
@@ -34,6 +41,21 @@ export class ModelKey {
 
   left(limit: ModelLimit, nowMs: number): number {
     return Math.max(limit.size - this.used(limit, nowMs), 0);
+  }
+
+  /** Returns the units of a limit that open reservations hold. */
+  held(limit: ModelLimit, nowMs: number): number {
+    const live = this.#live(limit, nowMs);
+    if (limit.isPermit || limit.isQueue) return limit.isPermit ? this.used(limit, nowMs) : 0;
+    return this.reservations
+      .filter(({ hold }) => !hold.isSettled && nowMs < hold.endMs)
+      .flatMap(({ charges }) => charges.filter((charge) => live.includes(charge)))
+      .reduce((sum, { units }) => sum + units, 0);
+  }
+
+  /** Whether a reservation may still count as held. */
+  mayHold(nowMs: number): boolean {
+    return this.reservations.some(({ hold }) => !hold.isSettled && nowMs < hold.endMs + hold.ttlMs);
   }
 
   /** Returns the milliseconds until a limit has room for a cost; Infinity for never. */
@@ -77,6 +99,7 @@ export class ModelKey {
   reset(): void {
     for (const charge of this.charges) if (!charge.limit.isCommon) charge.endMs = 0;
     this.blockedUntilMs = 0;
+    this.reservations = [];
     this.choices.clear();
   }
 }

@@ -39,6 +39,7 @@ export interface Hold {
   isSettled: boolean;
 }
 
+const HINT_MS = 1_000;
 const DAY_MS = 86_400_000;
 
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
@@ -80,16 +81,23 @@ export class Model {
   }
 
   /** Returns the milliseconds until the limits and the block of a key admit its requests. */
-  #wait(target: Target): number {
+  #wait(target: Target, hints = false): number {
     const { key, limits, override } = target;
     if (isFixed(target)) return override?.blocked ? Number.POSITIVE_INFINITY : 0;
     const hard = limits.filter(({ isSoft }) => !isSoft);
-    const waits = hard.map((limit) => key.wait(limit, costIn(target, limit.unit), this.#now()));
+    const waits = hard.map((limit) => {
+      const [cost, nowMs] = [costIn(target, limit.unit), this.#now()];
+      const fits = key.used(limit, nowMs) - key.held(limit, nowMs) + cost <= limit.size;
+      return Math.min(
+        key.wait(limit, cost, nowMs),
+        hints && fits ? HINT_MS : Number.POSITIVE_INFINITY,
+      );
+    });
     return Math.max(0, key.blockedUntilMs - this.#now(), ...waits);
   }
 
-  #waitOfAll(targets: readonly Target[]): number {
-    return Math.max(0, ...targets.map((one) => (one.policy.shadow ? 0 : this.#wait(one))));
+  #waitOfAll(targets: readonly Target[], hints = false): number {
+    return Math.max(0, ...targets.map((one) => (one.policy.shadow ? 0 : this.#wait(one, hints))));
   }
 
   /** Returns the number of units that are ahead of requests in their longest queue. */
@@ -110,6 +118,11 @@ export class Model {
     );
   }
 
+  /** Whether a reservation may hold units that the requests lack. */
+  mayHold(requests: readonly Request[]): boolean {
+    return this.targetsOf(requests).some(({ key }) => key.mayHold(this.#now()));
+  }
+
   #judge(requests: readonly Request[], answer: Answer): void {
     const targets = this.targetsOf(requests);
     const wait = this.#waitOfAll(targets);
@@ -127,6 +140,11 @@ export class Model {
     const { retryAfterMs: told, source } = answer;
     if (told === undefined || source === "cache" || !this.isWaitExact(requests)) return;
     if (wait === Number.POSITIVE_INFINITY) assert.equal(told, null, "no wait helps");
+    else if (this.mayHold(requests))
+      assert.ok(
+        told! <= this.#waitOfAll(targets, true),
+        "a long wait for units that are only held",
+      );
     else if (this.#now() + wait === FAR_MS) assert.ok(told! > 3_600_000, "the wait is hours");
     else assert.equal(told, wait, "the time to retry");
   }
@@ -165,7 +183,10 @@ export class Model {
     const hasOnlyPermits = (one: Target) =>
       isFixed(one) || (one.limits.every(({ isPermit }) => isPermit) && !this.#hasOtherUnits(one));
     const ownMs = holdsPermits && targets.every(hasOnlyPermits) ? 0 : ttlMs;
-    return { requests, taken, ttlMs: ownMs, endMs: this.#now() + ownMs, isSettled: false };
+    const hold = { requests, taken, ttlMs: ownMs, endMs: this.#now() + ownMs, isSettled: false };
+    for (const { key, charges } of holdsPermits ? taken : [])
+      key.reservations.push({ charges, hold });
+    return hold;
   }
 
   /** Under `blockFor`, a call takes all units of the policy. */

@@ -12,6 +12,7 @@ import {
 } from "./draw-history.ts";
 import { type Answer, type Hold, Model } from "./model.ts";
 import { CALLS } from "./model-limits.ts";
+import { judgeUsage } from "./model-usage.ts";
 import type { Door, World, WorldKind } from "./world.ts";
 
 const RESERVE_MS = 20_000;
@@ -185,6 +186,7 @@ class Runner {
       const waitMs = answer.retryAfterMs ?? answer.roundedWaitMs ?? Number.POSITIVE_INFINITY;
       if (answer.allowed) return;
       assert.ok(!isDue, "denied after waiting as told");
+      if (this.#model.mayHold(requests)) return;
       if (!ask.obeys || waitMs > MAX_WAIT_MS || !this.#model.isWaitExact(requests)) return;
       assert.ok(lateMs < MAX_LATE_MS, `denied ${tries} times after waiting as told`);
       // Only short waits are estimates. A long one ends with a window.
@@ -311,7 +313,12 @@ class Runner {
       return;
     }
     const status = await this.#call("peek", call, (peek) => peek(request));
-    const [tried] = this.#tried([this.#model.look(request, status)]);
+    const chosen = this.#model.look(request, status);
+    const { cost: _, ...own } = chosen;
+    const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
+    const judged = { nowMs: this.#world.nowMs(), isExact: this.isExact };
+    judgeUsage(this.#model.targetsOf([chosen])[0]!, usage, judged);
+    const [tried] = this.#tried([chosen]);
     if (tried && status.candidate) this.#candidates.look(tried, status.candidate);
   }
 
@@ -336,6 +343,6 @@ class Runner {
 
 /** The fields of an answer in the report of a fault. */
 const SHOWN =
-  "allowed shadow limitName remaining retryAfterMs delayMs source settled plan limits name candidate parts".split(
+  "allowed shadow limitName remaining retryAfterMs delayMs source settled used held plan limits name candidate parts".split(
     " ",
   );

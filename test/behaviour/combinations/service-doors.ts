@@ -72,6 +72,7 @@ function httpDoor(post: (path: string, body: object) => Promise<never>): Door {
     name: "HTTP",
     check: (requests, options) => post("check", { ...bodyOf(requests), ...options }),
     peek: (request) => post("peek", request),
+    usage: ({ priority: _, ...request }) => post("usage", request).then(({ usages }) => usages[0]),
     reserve: (requests, { id, ttl }) =>
       post("reserve", { ...bodyOf(requests), id, ttl: `${ttl}ms` }),
     settle: (held, used) => post("settle", { ...held, used }),
@@ -97,6 +98,11 @@ function grpcDoor(grpc: GrpcClient, headers: Record<string, string>): Door {
     name: "gRPC",
     check: (requests, { id }) => call("CheckLimit", { ...all(requests), id }).then(readDecision),
     peek: (request) => call("GetStatus", one(request)).then(readDecision),
+    async usage(request) {
+      const { usages } = await call("GetUsage", { requests: [one(request)] });
+      const [{ limits = [] }] = usages as [{ limits?: Fields[] }];
+      return { limits: limits.map((limit) => ({ used: 0, held: 0, ...limit })) } as never;
+    },
     async reserve(requests, { id, ttl }) {
       const { decision, reservation } = await call("Reserve", {
         ...all(requests),

@@ -131,6 +131,7 @@ async function tryCalls(
   const calls = {
     check: () => door.check!(requests, options()),
     peek: () => door.peek!(request),
+    usage: () => door.usage!(key),
     async reserve() {
       const { id } = await door.reserve!(requests, { id: options().id, ttl: 1_000 });
       held = { id, requests: [requests].flat() };

@@ -1,6 +1,6 @@
 // A world runs a history: nodes of the library, or a service with its doors.
 
-import type { CoordinationName, Cost, Held, Limiter, Reservation } from "tidegate";
+import type { CoordinationName, Cost, Held, KeyUsage, Limiter, Reservation } from "tidegate";
 import type { Change, Policies, Request } from "./draw-history.ts";
 import type { Answer } from "./model.ts";
 
@@ -15,6 +15,7 @@ export interface Door extends Partial<Pick<Limiter, "schedule">> {
   /** A check with `chargeDenied`. */
   charge?(requests: Request | Request[]): Promise<Answer>;
   peek?(request: Request): Promise<Answer>;
+  usage?(request: Request): Promise<Pick<KeyUsage, "limits">>;
   reserve?(
     requests: Request | Request[],
     options: { id?: string | undefined; ttl: number },

@@ -257,8 +257,8 @@ describe("foreign values", { skip: withoutRedis }, () => {
         const part = { policy, key: "k", cost: 1 };
         return (await store.run({ kind: "lease", part, ask })).lease!.units;
       };
-      const demand = (at: number, units: number) => {
-        return Buffer.concat([doubles(at, units), Buffer.from("letters!")]);
+      const demand = (at: number, units: number, held = 0, until = SOON) => {
+        return Buffer.concat([doubles(at, units, held, until), Buffer.from("letters!")]);
       };
       const history = (count: number, ...rest: Buffer[]) => {
         return Buffer.concat([doubles(SOON, 0, count), ...rest]);
@@ -270,7 +270,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       assert.equal(state.length, `${policy.rules}|`.length + 8 * policy.width);
       await grant("a");
       const written = (await server.client.getBuffer(name))!.subarray(state.length);
-      assert.equal(written.length, 3 * 8 + 24);
+      assert.equal(written.length, 3 * 8 + 40);
       const id = Buffer.from("rules id");
       const histories = [
         ...FOREIGN,
@@ -285,6 +285,8 @@ describe("foreign values", { skip: withoutRedis }, () => {
         history(1, demand(NOW_US, Number.NaN)),
         history(1, demand(NOW_US, -5)),
         history(1, demand(NOW_US, 1e300)),
+        ...[Number.NaN, -5, 1e300].map((held) => history(1, demand(1, 0, held))),
+        history(1, demand(NOW_US, 5, 5, Number.NaN)),
         // Refunds that no version writes.
         ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, SOON, 5], MANY].map(
           (numbers) => {

@@ -1,7 +1,7 @@
 // A caller and its rights. No right includes another, except that `admin` includes `read`.
 
 /**
- * - `check`: check and peek.
+ * - `check`: check, peek and usage.
  * - `hold`: reserve, settle, extend and refund.
  * - `choose`: `plan`, `limits` and high `priority` in a request, beside the right of its call.
  * - `reset`, `block`: these calls.

@@ -5,6 +5,7 @@ import type {
   Decision,
   Held,
   KeyStatus,
+  KeyUsage,
   Limiter,
   PolicyDescription,
   Requests,
@@ -27,6 +28,7 @@ import {
   reserveRequest,
   settleRequest,
   singleOf,
+  usageRequest,
 } from "./requests.ts";
 
 export interface ServiceCall<Input extends CallInput, Result> {
@@ -54,6 +56,12 @@ export const CALLS = {
   checkAll: call("check", checkAllRequest, (limiter, { requests }) => limiter.checkAll(requests)),
   peek: call("check", plainRequest, async (limiter, request, caller) =>
     visibleTo(caller, await limiter.peek(request)),
+  ),
+  usage: call(
+    "check",
+    usageRequest,
+    (limiter, input): Promise<KeyUsage | KeyUsage[]> =>
+      limiter.usage(oneOrList(input) as CheckRequest),
   ),
   reserve: call("hold", reserveRequest, (limiter, { ttl, waiter, awaitsPermit, newId, ...input }) =>
     (limiter.reserve as HintedReserve)(

@@ -130,6 +130,16 @@ export const checkRequest = resource(
   ONE_OR_LIST,
 );
 
+export const usageRequest = resource(
+  "UsageRequest",
+  {
+    ...keyRequest.entries,
+    key: v.optional(key),
+    requests: v.optional(boundedList(keyRequest, MAX_LIST_REQUESTS, "requests")),
+  },
+  ONE_OR_LIST,
+);
+
 const waiter = resource(
   "Waiter",
   {
@@ -179,7 +189,7 @@ export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${MAX_REC
 /** The other fields of a reservation, so that a caller can send it back as it is. */
 const ECHOED = (
   "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " +
-  "permitTtlMs"
+  "permitTtlMs onlyHeld"
 ).split(" ");
 const ignored = optionalOf(v.unknown(), "Ignored");
 

@@ -1,6 +1,6 @@
 // The results of the calls, as JSON.
 
-import type { Decision, LimitStatus, Source } from "tidegate";
+import type { Decision, KeyUsage, LimitStatus, LimitUsage, Source } from "tidegate";
 import * as v from "valibot";
 import { about, count, flag, listOf, optionalOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
@@ -34,6 +34,13 @@ export const decisionEntries = {
     count(
       "Milliseconds until the same request is allowed, if no other request comes first. 0 if it was allowed; " +
         "null if no wait helps, because the cost is above the limit",
+    ),
+  ),
+  onlyHeld: v.optional(
+    about(
+      v.literal(true),
+      "Only in a denial: the request lacks permits, or units that reservations or leases hold. retryAfterMs is " +
+        "then a short hint",
     ),
   ),
   resetAfterMs: count("Milliseconds until the limit is unused again"),
@@ -93,8 +100,8 @@ const keyStatus = resource("KeyStatus", {
   ...decisionEntries,
   limits: listOf(
     limitStatus,
-    "Every limit of the policy. Only the one in limitName if an override blocks the key or makes it unlimited, or if " +
-      "the store did not answer",
+    "Every limit of the policy. Only the one in limitName if an override blocks the key or makes it unlimited. Empty " +
+      "if the store did not answer",
   ),
 });
 
@@ -111,6 +118,38 @@ export const status = resource(
   },
   "Only callers with the right `read` receive `candidate`, the status under the candidate of the policy.",
 );
+
+const limitUsage = resource("LimitUsage", {
+  name: text(),
+  unit: v.optional(text()),
+  limit,
+  used: count(
+    "Units that checks and settlements have spent. In a window, they may exceed the limit",
+  ),
+  held: count("Units of open reservations and of leases, and permits. They may come back"),
+  remaining,
+  periodStart: v.optional(
+    text("Only for a fixed or calendar window: its start, in ISO 8601 and UTC"),
+  ),
+  periodEnd: v.optional(text()),
+  previous: v.optional(count("Only with keepPrevious: the total of the period before")),
+} satisfies EntriesOf<LimitUsage>);
+
+const keyUsage = resource("KeyUsage", {
+  policy: text(),
+  key: text(),
+  plan: v.optional(text("The plan of these limits")),
+  limits: listOf(limitUsage, "Empty if an override makes the key unlimited"),
+  blocked: flag("Whether a block or an override denies the key, whatever it has left"),
+  source: about(
+    v.picklist(["store", "local", "gossip"]),
+    "store: the counts of all nodes. local: those of this node. gossip: this node's view of all",
+  ),
+} satisfies Record<keyof KeyUsage, unknown>);
+
+export const usages = resource("UsageResponse", {
+  usages: listOf(keyUsage, "One for each request, in their order"),
+});
 
 export const reservation = resource(
   "Reservation",

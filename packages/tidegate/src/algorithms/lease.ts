@@ -1,6 +1,7 @@
 // Computes how many units a node is leased: a share of the available units, in proportion to the demand of all nodes.
 // Lua twin: stores/redis/lua/leases.lua.
 
+import { type Claim, heldOf, MAX_CLAIMS } from "./claims.ts";
 import { type CompiledLimit, consumed, windowEnd } from "./dispatch.ts";
 import { type State, stateOfLimit } from "./state.ts";
 
@@ -8,33 +9,16 @@ import { type State, stateOfLimit } from "./state.ts";
 export const DEMAND_US = 1_000_000;
 
 /**
- * Maximum number of nodes tracked per key. With more, the demand is underestimated, but no more is leased than
- * available.
+ * Sums up the claims on a key besides that of a node. With too many, demand and held units are underestimated, but no
+ * more is leased than available.
  */
-const MAX_DEMANDS = 128;
-
-/** Units that a node requested for a key, and when. */
-export interface NodeDemand {
-  readonly node: string;
-  readonly units: number;
-  readonly at: number;
-}
-
-/** Records the demand of a node. Returns the total demand for the key, and the demands to store. */
-export function noteDemand(
-  known: readonly NodeDemand[],
-  node: string,
-  units: number,
-  now: number,
-): { readonly demand: number; readonly demands: readonly NodeDemand[] } {
-  const demands = known.filter((one) => {
-    const age = now - one.at;
-    return one.node !== node && age >= 0 && age < DEMAND_US;
-  });
-  demands.length = Math.min(demands.length, MAX_DEMANDS - 1);
-  const demand = demands.reduce((sum, one) => sum + one.units, units);
-  if (units > 0) demands.push({ node, units, at: now });
-  return { demand, demands };
+export function otherClaims(claims: readonly Claim[], node: string, now: number) {
+  const kept = claims
+    .filter((one) => one.node !== node && one.until > now)
+    .slice(0, MAX_CLAIMS - 1);
+  const isRecent = ({ at }: Claim) => at <= now && now - at < DEMAND_US;
+  const demand = kept.filter(isRecent).reduce((sum, { want }) => sum + want, 0);
+  return { kept, demand, held: heldOf(kept, now) };
 }
 
 /** Returns the units that all limits of a leasable policy have left; below 0 in debt. */

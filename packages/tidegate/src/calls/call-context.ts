@@ -1,6 +1,7 @@
 // Shared by all calls of one limiter: its policies and its telemetry.
 
 import type { SettlementSender } from "../ports/resending.ts";
+import type { Scheduler } from "../ports/scheduler.ts";
 import type { Thenable } from "../ports/store.ts";
 import type { Telemetry, Warning } from "../ports/telemetry.ts";
 import type { LimiterPolicy, PolicyEntries } from "./policy-entries.ts";
@@ -18,6 +19,7 @@ export interface CallContext {
   readonly telemetry: Telemetry | undefined;
   /** Reports each message once; or, if it has a topic, that topic once in ten minutes. */
   readonly warn: (warning: Warning, topic?: string) => void;
+  readonly scheduler: Scheduler;
   /** Undefined without a shared store. */
   readonly resender: SettlementSender | undefined;
 }

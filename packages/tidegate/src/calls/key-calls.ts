@@ -1,21 +1,26 @@
-// peek, refund, reset and block: the calls for one key that decide no request.
+// peek, usage, refund, reset and block: the calls for one key that decide no request.
 
-import type { Decision, LimitStatus } from "../decision.ts";
-import { TidegateError } from "../errors.ts";
-import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
+import { type Decision, isCounted, type LimitStatus } from "../decision.ts";
+import { MEMORY_FULL, TidegateError } from "../errors.ts";
+import type { CheckRequest, KeyRequest, KeyStatus, KeyUsage, Limiter } from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
 import { readBlockMs, refuseList, validateId } from "../policy/request.ts";
 import type { CallPart, Command, Look, Part } from "../ports/store.ts";
-import { abortable, type CallContext } from "./call-context.ts";
+import { abortable, type CallContext, type Eventual } from "./call-context.ts";
 import { decisionOf } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
+import { readingAll } from "./read-all.ts";
 import type { Resolved } from "./resolve.ts";
 
 export function createKeyCalls(
   context: CallContext,
-): Pick<Limiter, "peek" | "refund" | "reset" | "block"> {
+): Pick<Limiter, "peek" | "usage" | "refund" | "reset" | "block"> {
   return {
     peek: (request, options) => abortable(options?.signal, () => peek(context, request)),
+    usage: readingAll(context.scheduler, (request) => {
+      const list = listOfOne(context, request, true);
+      return () => usageOfKey(list);
+    }) as Limiter["usage"],
     refund: (request, options) =>
       abortable(options?.signal, () => refund(listOfOne(context, request), options?.id)),
     reset: (request, options) =>
@@ -66,24 +71,75 @@ export async function peekEnforced(
   return statusOfKey(listOfOne(context, request));
 }
 
-async function statusOfKey(list: PartList): Promise<KeyStatus> {
-  const { request, target, parts } = list.requests[0]!;
-  const looks = await lookAt(parts);
+/** An answer that changes nothing: the numbers of a part's limits, and the choice of its last charge. */
+interface PartLook {
+  readonly limits?: readonly Pick<LimitStatus, "limit" | "remaining">[];
+  readonly chosen?: string;
+}
+
+type LookAt<Answer> = (part: CallPart) => Eventual<Answer>;
+
+/** Looks at the parts of a key: under the limits of its last charge, unless the request has chosen some. */
+async function lookAtKey<Answer extends PartLook>(
+  list: PartList,
+  look: LookAt<Answer>,
+  withFixed?: boolean,
+): Promise<[PartList, Answer[]]> {
+  const { request, parts } = list.requests[0]!;
+  const looks = (await Promise.all(parts.map(look))) as Answer[];
   const isOpen = parts.length > 0 && request.plan === undefined && request.limits === undefined;
-  const chosen = isOpen ? await findChoice(list, looks) : undefined;
-  if (chosen !== undefined) {
-    // The plan may no longer exist.
-    const status = await peekEnforced(list.context, { ...request, ...readChoice(chosen) }).catch(
-      () => undefined,
-    );
-    if (status !== undefined) return status;
+  const chosen = isOpen ? await findChoice(list, looks, look) : undefined;
+  try {
+    if (chosen === undefined) return [list, looks];
+    const other = listOfOne(list.context, { ...request, ...readChoice(chosen) }, withFixed);
+    // Without `await`, so that a failure of the store is not caught here.
+    return lookAtKey(other, look);
+  } catch {
+    // The plan no longer exists.
+    return [list, looks];
   }
+}
+
+async function usageOfKey(first: PartList): Promise<KeyUsage> {
+  const read = async ({ store, policy, key }: CallPart) => {
+    const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
+    return { ...usage!, isBlocked: !decision.allowed };
+  };
+  const [list, reads] = await lookAtKey(first, read, true);
+  const { entry, key, target } = list.requests[0]!;
+  const { fixed, limits } = target;
+  return {
+    policy: entry.name,
+    key,
+    ...(limits.plan !== undefined && { plan: limits.plan }),
+    limits: fixed?.limit
+      ? []
+      : inOrder(
+          reads.flatMap((one) => one.limits),
+          target,
+        ),
+    blocked: fixed ? !fixed.allowed : reads.some(({ isBlocked }) => isBlocked),
+    // An adaptive limit is always counted in memory.
+    source: reads.find(({ source }) => source !== "local")?.source ?? "local",
+  };
+}
+
+function inOrder<Named extends { name: string }>(limits: Named[], target: Resolved["target"]) {
+  const { names } = target.limits;
+  return limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+}
+
+async function statusOfKey(first: PartList): Promise<KeyStatus> {
+  const [list, looks] = await lookAtKey<Look>(first, ({ store, policy, key, cost, priority }) =>
+    store.decide(policy, key, cost, false, priority),
+  );
+  const { request, target, parts } = list.requests[0]!;
   for (const [index, { chosen: _, ...decision }] of looks.entries())
     parts[index]!.decision = decision;
   const decision = decisionOf(list);
-  const { names, plan } = target.limits;
-  const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
-  limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+  const { plan } = target.limits;
+  const limits =
+    parts.length === 0 ? [statusOf(decision)] : inOrder(parts.flatMap(limitsOf), target);
   const status: { -readonly [Name in keyof KeyStatus]: KeyStatus[Name] } = { ...decision, limits };
   // A look has the time until enough permits expire, where a check has only a hint.
   const bound = looks.find(({ limitName }) => limitName === decision.limitName);
@@ -94,25 +150,21 @@ async function statusOfKey(list: PartList): Promise<KeyStatus> {
   return status;
 }
 
-function lookAt(parts: readonly CallPart[]): Promise<Look[]> {
-  return Promise.all(
-    parts.map(({ store, policy, key, cost, priority }) =>
-      store.decide(policy, key, cost, false, priority),
-    ),
-  );
-}
-
 /** Returns the choice of a key's last charge. If the limits of `looks` are unused, other units may have it. */
-async function findChoice(list: PartList, looks: Look[]): Promise<string | undefined> {
+async function findChoice(
+  list: PartList,
+  looks: PartLook[],
+  look: LookAt<PartLook>,
+): Promise<string | undefined> {
   const request = list.requests[0]!;
-  const shared = (some: Look[]) =>
+  const shared = (some: PartLook[]) =>
     some.filter((_, index) => list.parts[index]!.store === request.entry.store);
-  const choiceIn = (some: Look[]) => some.find(({ chosen }) => chosen !== undefined)?.chosen;
-  const isUsed = ({ limits }: Look) => limits?.some((one) => one.remaining < one.limit);
+  const choiceIn = (some: PartLook[]) => some.find(({ chosen }) => chosen)?.chosen;
+  const isUsed = ({ limits }: PartLook) => limits?.some((one) => one.remaining < one.limit);
   const chosen = choiceIn(shared(looks));
   if (chosen !== undefined || shared(looks).some(isUsed)) return chosen;
   list.addOtherUnits(request);
-  const all = [...looks, ...(await lookAt(list.parts.slice(looks.length)))];
+  const all = [...looks, ...(await Promise.all(list.parts.slice(looks.length).map(look)))];
   // An adaptive limit in the memory of this node misses the charges and resets of other nodes, and keeps the choice of
   // a call that the store denied. So its choice counts only if the store has none of the chosen limits.
   const own = choiceIn(all);
@@ -136,13 +188,14 @@ async function changeKey(list: PartList, commandOf: (part: Part) => Command): Pr
     return isSpared ? { done: true } : store.run(command);
   };
   if (!(await Promise.all(list.parts.map(run))).every(({ done }) => done))
-    throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
+    throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
   // Also during an override: the candidate still has counts from before.
   list.shadow((tried) => changeKey(tried, commandOf));
 }
 
-/** If the store does not answer, a decision has no `limits`. */
+/** A cached denial has the numbers of one limit. Those of a failure or a fallback are no counts of the key. */
 function limitsOf({ policy: { unit }, decision }: CallPart): readonly LimitStatus[] {
+  if (!isCounted(decision!) || decision!.source === "fallback") return [];
   const limits = decision!.limits ?? [statusOf(decision!)];
   return unit === undefined ? limits : limits.map((limit) => ({ ...limit, unit }));
 }

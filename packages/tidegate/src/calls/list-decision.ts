@@ -1,5 +1,6 @@
 // Combines the decisions of a call's parts into one decision, and reports it.
 
+import { HELD_RETRY_US } from "../algorithms/claims.ts";
 import { type Decision, isCounted } from "../decision.ts";
 import { combineDecisions } from "../decisions/combine.ts";
 import type { Cost } from "../limiter.ts";
@@ -10,9 +11,6 @@ import type { CallPart } from "../ports/store.ts";
 import type { PartList } from "./parts.ts";
 import { isShadow } from "./policy-entries.ts";
 import type { Resolved } from "./resolve.ts";
-
-/** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
-const PERMIT_RETRY_MS = 1_000;
 
 /** Returns the decision of a call whose parts have theirs. */
 export function decisionOf(list: PartList): Decision {
@@ -116,11 +114,11 @@ function isUsual(decision: Decision | undefined): decision is Decision {
   return decision !== undefined && decision.source !== "overload";
 }
 
+/** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
 function withRetryHint({ policy, decision }: CallPart): Decision | undefined {
-  if (!policy.hasPermits || (decision?.retryAfterMs ?? 0) <= PERMIT_RETRY_MS) return decision;
-  return lacksPermit({ policy, decision })
-    ? { ...decision!, retryAfterMs: PERMIT_RETRY_MS }
-    : decision;
+  if (!policy.hasPermits || !lacksPermit({ policy, decision })) return decision;
+  const retryAfterMs = Math.min(decision!.retryAfterMs!, HELD_RETRY_US / 1_000);
+  return { ...decision!, retryAfterMs, onlyHeld: true };
 }
 
 /** Whether a concurrency limit denies a part until a permit is released. */

@@ -92,7 +92,7 @@ function reserve(
   // A permit is its own record.
   const record = parts.every(({ policy }) => hasOnlyPermits(policy))
     ? undefined
-    : { id, ttlUs, fresh };
+    : { id, ttlUs, fresh, holds: true };
   const permit = permitUs > 0 ? id : undefined;
   const taken = take(parts, {
     record,

@@ -184,9 +184,11 @@ export class Turns {
       const decision = await this.#ask(job, { waiter: hint });
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
-      const isPermit = this.#limitsOf(listOf(job.requests)[index]!).some(
-        (limit) => limit.name === decision.limitName && isPermits(limit),
-      );
+      const isPermit =
+        decision.onlyHeld ||
+        this.#limitsOf(listOf(job.requests)[index]!).some(
+          (limit) => limit.name === decision.limitName && isPermits(limit),
+        );
       const leftMs = this.#leftMs(job);
       if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
       const name = waiter.names[index]!;
@@ -309,8 +311,7 @@ export class Turns {
     this.#kept.delete(reservation.id);
     const isOpen = !(await kept.isSettled);
     kept.stop();
-    // Without permits, a settlement that keeps the estimate changes nothing.
-    const isHeld = reservation.permitTtlMs > 0 || (used === 0 && reservation.ttlMs > 0);
+    const isHeld = reservation.permitTtlMs > 0 || reservation.ttlMs > 0;
     if (isOpen && isHeld)
       await this.#calls.settle(reservation, used, { outcome }).catch(() => undefined);
   }

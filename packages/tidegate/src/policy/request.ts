@@ -150,13 +150,15 @@ export function validateCallOptions(call: keyof typeof CALL_OPTIONS, options: un
 export function validateRequests<Request>(
   requests: readonly Request[],
   validateOne: (request: Request, index: number) => void,
+  from = 0,
+  to = Number.POSITIVE_INFINITY,
 ): void {
   if (!Array.isArray(requests)) {
     throw requestError("requests", "a list of requests", requests);
   }
-  let index = 0;
+  let index = from;
   try {
-    for (; index < requests.length; index += 1) validateOne(requests[index]!, index);
+    for (; index < Math.min(requests.length, to); index += 1) validateOne(requests[index]!, index);
   } catch (error) {
     throw withPath(error, (path) => ["requests", index, ...(path[0] === "request" ? [] : path)]);
   }

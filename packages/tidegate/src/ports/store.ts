@@ -4,6 +4,8 @@ import type { Adaptation, BackendAnswer } from "../algorithms/adaptive/arithmeti
 import type { Receipt } from "../algorithms/key-state.ts";
 import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
+import type { LimitUsage } from "../decisions/usage.ts";
+import type { KeyUsage } from "../limiter.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Priority } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
@@ -181,6 +183,8 @@ export interface RecordOptions {
   readonly ttlUs: number;
   /** Whether the id is new, so that no record can exist under it. */
   readonly fresh?: boolean;
+  /** Whether the units of a take are held, not spent, until it is settled. */
+  readonly holds?: boolean;
 }
 
 /** A record whose units are given back. Retries under its id are denied for some time. */
@@ -190,6 +194,8 @@ export interface Undone {
   readonly id: string;
   /** How long retries are denied, in microseconds. */
   readonly deniedUs: number;
+  /** The ttl of the record, in microseconds. */
+  readonly ttlUs: number;
 }
 
 /** Everything that a store does besides plain checks. */
@@ -240,7 +246,9 @@ export type Command =
    */
   | { readonly kind: "block"; readonly part: Part; readonly forUs: number }
   /** Clears a key. Its ids and reservations stay, but units taken before the reset can no longer be given back. */
-  | { readonly kind: "reset"; readonly part: Part };
+  | { readonly kind: "reset"; readonly part: Part }
+  /** Reads the `usage` of a key, and changes nothing. No fallback answers it. */
+  | { readonly kind: "usage"; readonly part: Part };
 
 /**
  * Changes the record and the permits of a take under `id`. The parts are matched by name: their order does not matter,
@@ -280,6 +288,9 @@ export interface LeaseRequest extends LeaseSize {
   readonly node: string;
   /** How long the leased units can be given back, in microseconds. */
   readonly keepUs: number;
+  /** Units of earlier leases that the node keeps, and units that its waiting checks will spend. Default: 0. */
+  readonly held?: number;
+  readonly waiting?: number;
   /** Units that the node admitted without a lease. They are charged, even if that puts the key in debt. */
   readonly owed: number;
   /** Unspent units of earlier leases. */
@@ -301,6 +312,8 @@ export interface LeaseGrant {
   readonly windowLeftUs: number;
   /** Microseconds until the key's block ends. A blocked key gets no units. */
   readonly blockedUs: number;
+  /** Units that reservations and the leases of other nodes hold. */
+  readonly heldByOthers: number;
   /** Units by which the key is in debt. */
   readonly debt: number;
   /** State of the key after the grant, at the outcome's `at`. */
@@ -314,6 +327,13 @@ export type TakeOptions = Pick<
   TakeCommand,
   "record" | "permit" | "freshPermit" | "isOnce" | "chargeDenied" | "waiter"
 >;
+
+/** The usage of one part. `chosen` is the choice of its last charge. */
+export interface PartUsage {
+  readonly limits: readonly LimitUsage[];
+  readonly chosen: string;
+  readonly source: KeyUsage["source"];
+}
 
 /** Result of `run`. */
 export interface Outcome {
@@ -334,6 +354,8 @@ export interface Outcome {
   readonly receipts: readonly (Receipt | undefined)[];
   /** When it was done, in microseconds of the store's clock. */
   readonly at: number;
+  /** Only for "usage". */
+  readonly usage?: PartUsage;
   /** Only for a lease. */
   readonly lease?: LeaseGrant;
   /** Only for a take whose permit was already held, so that nothing was taken: its units and the rest of its ttl. */

@@ -4,19 +4,21 @@
 // Format: the flags, then the numbers of the key's state. With DETAILS, the wait of the part and the rest of its block
 // follow, and for each limit its wait before the take, the units taken and their mark. Waits are in microseconds; -1
 // means never. Without DETAILS nothing had a wait, each limit gave the whole cost, and the marks are in the state.
+// With CLAIM, one more number follows: if the cost was taken, the `at` of its claim; else the key's held units.
 
 import { markOf } from "../algorithms/dispatch.ts";
 import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { createDecision, type Decision, EARLIEST_US, type Source } from "../decision.ts";
+import { createHinted, type Decision, EARLIEST_US, type Source } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
-/** Flags: the cost was taken; details follow; the part holds a permit. */
+/** Flags: the cost was taken; details follow; the part holds a permit; a number on claims follows. */
 const TAKEN = 1;
 const DETAILS = 2;
 const HOLDS = 4;
+const CLAIM = 8;
 
 /** A list of numbers, and the position of the next one. */
 export interface NumberReader {
@@ -34,6 +36,8 @@ export interface PartAnswer {
   /** Undefined if nothing was taken. */
   readonly receipt: Receipt | undefined;
   readonly holdsPermit: boolean;
+  /** If the part has a wait: the units of its key that are held. Else 0. */
+  readonly held: number;
 }
 
 export function next(reader: NumberReader): number {
@@ -50,13 +54,15 @@ export function writePart(numbers: number[], { limits, width }: Policy, answer: 
       receipt.marks[index] === markOf(limits[index]!, stateOfLimit(limits, state, index)));
   const hasDetails = wait > 0 || !limits.every((_, index) => isUsual(index));
   const taken = receipt === undefined ? 0 : TAKEN;
-  numbers.push(taken + (hasDetails ? DETAILS : 0) + (answer.holdsPermit ? HOLDS : 0));
+  const claim = receipt?.claimAt ?? (answer.held || undefined);
+  const more = (hasDetails ? DETAILS : 0) + (claim === undefined ? 0 : CLAIM);
+  numbers.push(taken + more + (answer.holdsPermit ? HOLDS : 0));
   for (let index = 0; index < width; index += 1) numbers.push(state.numbers[state.at + index]!);
-  if (!hasDetails) return;
-  numbers.push(wait, answer.blockedUs);
-  for (const index of limits.keys()) {
+  if (hasDetails) numbers.push(wait, answer.blockedUs);
+  for (const index of hasDetails ? limits.keys() : []) {
     numbers.push(waits[index]!, receipt?.units[index] ?? 0, receipt?.marks[index] ?? 0);
   }
+  if (claim !== undefined) numbers.push(claim);
 }
 
 /** @param now the instant of the state. */
@@ -82,8 +88,11 @@ export function readPart(
       ? next(reader)
       : markOf(limits[index]!, stateOfLimit(limits, state, index));
   }
-  const receipt = flags & TAKEN ? { cost, units, marks } : undefined;
-  return { state, wait, waits, blockedUs, receipt, holdsPermit: (flags & HOLDS) !== 0 };
+  const claimAt = flags & CLAIM ? next(reader) : undefined;
+  const taken = claimAt === undefined ? { cost, units, marks } : { cost, units, marks, claimAt };
+  const receipt = flags & TAKEN ? taken : undefined;
+  const held = receipt === undefined ? (claimAt ?? 0) : 0;
+  return { state, wait, waits, blockedUs, receipt, held, holdsPermit: (flags & HOLDS) !== 0 };
 }
 
 function nextWait(reader: NumberReader): number {
@@ -104,22 +113,18 @@ export function outcomeOf(
   let longest = 0;
   for (let index = 0; index < parts.length; index += 1) {
     const { policy, key, cost } = parts[index]!;
-    const { state, wait, waits, blockedUs, receipt } = answers[index]!;
+    const { state, wait, waits, blockedUs, receipt, held } = answers[index]!;
     const taken = receipt !== undefined;
-    decisions[index] = createDecision(policy, key, state, {
-      cost,
-      wait,
-      taken,
-      waits,
-      blockedUs,
-      source,
-    });
+    const verdict = { cost, wait, taken, waits, blockedUs, source };
+    const decision = createHinted(policy, key, state, verdict, held);
+    decisions[index] = decision;
     if (policy.fairShare && wait > 0) {
       const earliestUs = waitFairShare(policy.fairShare, state, cost, 0, false);
-      EARLIEST_US.set(decisions[index]!, Math.max(earliestUs, blockedUs));
+      EARLIEST_US.set(decision, Math.max(earliestUs, blockedUs));
     }
     receipts[index] = receipt;
-    if (!decisions[index]!.allowed && wait > longest) [bound, longest] = [index, wait];
+    const own = decision.retryAfterMs ?? wait;
+    if (own > longest) [bound, longest] = [index, own];
   }
   return {
     decision: decisions[bound]!,

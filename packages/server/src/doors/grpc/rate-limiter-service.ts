@@ -24,6 +24,7 @@ import {
   writeReservation,
   writeSettlement,
   writeStatus,
+  writeUsages,
 } from "./write-responses.ts";
 
 const SERVICE = "tidegate.v1.RateLimiter";
@@ -31,6 +32,7 @@ const SERVICE = "tidegate.v1.RateLimiter";
 const METHODS = {
   CheckLimit: method(decodeCheckRequest, CALLS.check, writeDecision),
   GetStatus: method(decodeStatusRequest, CALLS.peek, writeStatus),
+  GetUsage: method(decodeCheckRequest, CALLS.usage, writeUsages),
   CheckLimits: method(decodeBatchRequest, CALLS.checkAll, writeDecisions),
   Reserve: method(decodeReserveRequest, CALLS.reserve, writeReservation),
   Settle: method(decodeHeldRequest, CALLS.settle, writeSettlement),

@@ -1,7 +1,14 @@
 // Encodes the responses of tidegate.v1.RateLimiter by hand; read-requests.ts explains why. The proto file is the
 // contract; a property test compares this encoder with it.
 
-import type { CheckRequest, Decision, KeyStatus, Reservation, Settlement } from "tidegate";
+import type {
+  CheckRequest,
+  Decision,
+  KeyStatus,
+  KeyUsage,
+  Reservation,
+  Settlement,
+} from "tidegate";
 import { writer } from "../../net/protobuf/wire-writer.ts";
 
 /** Writes a CheckLimitsResponse or, with one decision, a RefundResponse. */
@@ -47,6 +54,7 @@ export function writeDecision(decision: Decision): void {
   writer.bool(11, decision.soft);
   writer.bool(12, decision.nearLimit);
   writer.bool(13, decision.shadow);
+  writer.bool(20, decision.onlyHeld === true);
   // A part without a decision is an empty message.
   if (decision.parts !== undefined)
     for (const part of decision.parts) writer.nested(15, () => part && writeDecision(part));
@@ -68,6 +76,32 @@ export function writeStatus(status: KeyStatus): void {
   writer.string(16, plan);
   writer.string(17, override);
   if (candidate !== undefined) writer.nested(18, () => writeStatus(candidate));
+}
+
+/** Writes a GetUsageResponse. */
+export function writeUsages(found: KeyUsage | readonly KeyUsage[]): void {
+  for (const usage of [found].flat()) writer.nested(1, () => writeUsage(usage));
+}
+
+function writeUsage({ policy, key, plan, limits, blocked, source }: KeyUsage): void {
+  writer.string(1, policy);
+  writer.string(2, key);
+  writer.string(3, plan);
+  for (const one of limits) {
+    writer.nested(4, () => {
+      writer.string(1, one.name);
+      writer.string(2, one.unit);
+      writer.int64(3, one.limit);
+      writer.int64(4, one.used);
+      writer.int64(5, one.held);
+      writer.int64(6, one.remaining);
+      writer.string(7, one.periodStart);
+      writer.string(8, one.periodEnd);
+      if (one.previous !== undefined) writer.presentInt64(9, one.previous);
+    });
+  }
+  writer.bool(5, blocked);
+  writer.string(6, source);
 }
 
 function writeRequest({ policy, key, cost, plan, limits, priority }: CheckRequest): void {

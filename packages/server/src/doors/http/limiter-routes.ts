@@ -62,6 +62,12 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
     summary: "Like /v1/peek, for a request that fits into a query string",
     query: requestQuery,
   }),
+  usage: route(CALLS.usage, (found) => toJson({ usages: [found].flat() }), results.usages, {
+    summary: "Return the spent and the held units of keys, with their periods; change nothing",
+    description:
+      "Without `plan` and `limits`, those of a key's last charge apply. If the store does not answer, the call " +
+      "fails with 503.",
+  }),
   reserve: route(CALLS.reserve, toJson, results.reservation, {
     summary: "Take an estimated cost, and hold the permits of concurrency limits, until /v1/settle",
     description: "If a reservation is not settled within its ttl, the estimate stays charged.",

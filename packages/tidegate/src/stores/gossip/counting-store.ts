@@ -7,7 +7,7 @@ import { longestReset, peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
-import { createDecision, type Decision } from "../../decision.ts";
+import { createHinted, type Decision } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import type { KeyTable } from "../memory/key-table.ts";
 import { InMemory, type MemoryStoreOptions } from "../memory/memory-store.ts";
@@ -66,7 +66,8 @@ export function countingStore(options: MemoryStoreOptions = {}) {
     deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
       const state = findOrUnused(policy, key);
       const wait = Math.max(peek(policy.limits, state, cost), waitUs);
-      return createDecision(policy, key.name, state, { cost, wait, taken: false, source: "local" });
+      const held = memory.commands.keys.heldFor({ policy, key: key.name }, wait, state.now);
+      return createHinted(policy, key.name, state, { cost, wait, source: "local" }, held);
     },
     /** Returns the current state of a key; undefined if it is unused. */
     stateOf(policy: Policy, key: KeySlot): State | undefined {

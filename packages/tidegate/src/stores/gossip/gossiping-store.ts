@@ -2,6 +2,7 @@
 // theirs. docs/coordination/gossip.md describes the protocol and its cost.
 
 import type { Decision } from "../../decision.ts";
+import { TidegateError } from "../../errors.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
@@ -151,13 +152,15 @@ export class GossipingStore implements Store {
         "INVALID_REQUEST",
       );
     }
+    if (command.kind === "usage" && !this.#context.cluster.hasJoined)
+      throw new TidegateError("STORE_UNAVAILABLE", "this node has not copied the counts yet");
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;
       const counted = this.#findOrAddKey(policy, key);
       if (counted !== undefined) this.#publisher.reset(counted, policy, this.#context.steady());
     }
-    return outcome;
+    return outcome.usage ? { ...outcome, usage: { ...outcome.usage, source: "gossip" } } : outcome;
   }
 
   #take(command: TakeCommand): Outcome {

@@ -1,5 +1,5 @@
-// The commands that only the store can answer: leases, and changes of keys and of reservations. `onStoreFailure` does
-// not apply to them: without an answer in time, they reject.
+// The commands that only the store can answer: leases, usage, and changes of keys and of reservations.
+// `onStoreFailure` does not apply to them: without an answer in time, they reject.
 
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf } from "../../ports/parts.ts";
@@ -8,6 +8,7 @@ import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit, Circuits } from "./circuit.ts";
 import type { DenialCache } from "./denial-cache.ts";
 import { type ChangeCommand, type FailureAnswers, throwUnavailable } from "./failure-answers.ts";
+import { PatientReads } from "./patient-reads.ts";
 
 export interface GuardedChangesOptions {
   readonly store: Store;
@@ -25,6 +26,7 @@ interface Routed<Kind extends Command> {
 
 export class GuardedChanges {
   readonly #options: GuardedChangesOptions;
+  readonly #reads = new PatientReads();
 
   constructor(options: GuardedChangesOptions) {
     this.#options = options;
@@ -81,18 +83,33 @@ export class GuardedChanges {
     Promise.resolve(this.#options.store.run(command)).catch(() => undefined);
   }
 
+  /** Runs a command that changes nothing. If the store gives no answer, rejects with STORE_UNAVAILABLE. */
+  read(command: ChangeCommand): Promise<Outcome> {
+    // Without a process that lasts, no request may wait for the calls of another.
+    if (this.#options.store.isServerless) return this.#send(command);
+    return this.#reads.read(() => this.#send(command));
+  }
+
+  async #send(command: ChangeCommand): Promise<Outcome> {
+    const parts = partsOf(command);
+    const circuit = this.#options.circuits.ofParts(parts);
+    if (circuit.state !== "closed") throw circuit.awayError();
+    return circuit.queue.add(
+      circuit.deadline,
+      this.#changes,
+      { command, circuit },
+      HEAVY * parts.length,
+    );
+  }
+
   /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
   async change(command: ChangeCommand): Promise<Outcome> {
     const parts = partsOf(command);
     const circuit = this.#options.circuits.ofParts(parts);
+    // The cached denials stay: they are all that this node has.
     if (circuit.state !== "closed") throw circuit.awayError();
     try {
-      const outcome = await circuit.queue.add(
-        circuit.deadline,
-        this.#changes,
-        { command, circuit },
-        HEAVY * parts.length,
-      );
+      const outcome = await this.#send(command);
       // Only after the store: if it fails, the caller gets the error and nothing is cleared.
       if (command.kind === "reset") this.#options.answers.reset(command);
       return outcome;

@@ -160,6 +160,8 @@ export class GuardedStore implements Store {
         return this.#take(command);
       case "lease":
         return this.#changes.lease(command);
+      case "usage":
+        return this.#changes.read(command);
       default:
         return this.#answers.change(command) ?? this.#changes.change(command);
     }

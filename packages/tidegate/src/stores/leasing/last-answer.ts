@@ -3,7 +3,7 @@
 import { longestReset } from "../../algorithms/decide.ts";
 import { waitFor } from "../../algorithms/dispatch.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
-import { createDecision, type Decision } from "../../decision.ts";
+import { createHinted, type Decision } from "../../decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
 
@@ -17,6 +17,7 @@ const LEAD_US_MAX = 50_000;
 interface CostState {
   readonly cost: number;
   readonly missing: number;
+  readonly returned: number;
   /** Microseconds until the limits have regained the missing units. Infinity: never. */
   readonly waitUs: number;
   readonly decision: Decision;
@@ -29,6 +30,7 @@ export class LastAnswer {
   readonly resetUs: number;
   /** Microseconds until the key's block ends. */
   readonly #blockedUs: number;
+  readonly #heldByOthers: number;
   readonly #policy: Policy;
   /** Kept only for the denials of a back-off. */
   readonly #state: State | undefined;
@@ -46,13 +48,14 @@ export class LastAnswer {
     this.#decision = decision;
     this.receivedAt = now;
     this.#blockedUs = lease!.blockedUs;
+    this.#heldByOthers = lease!.heldByOthers;
     const state = createState(lease!.numbers, at);
     this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)] ?? 0;
     this.resetUs = longestReset(policy.limits, state);
     if (backOff === 0) return;
     this.#state = state;
     const leastUs = policy.syncIntervalMs * 1_000;
-    const { waitUs } = this.#costStateFor(1, 1);
+    const { waitUs } = this.#costStateFor(1, 1, 0);
     this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
     // A caller that waits for the end of a block must not find a back-off then.
     if (this.#blockedUs > 0) this.#backOffUs = Math.min(this.#backOffUs, this.#blockedUs);
@@ -90,18 +93,21 @@ export class LastAnswer {
     };
   }
 
-  /** Creates the denial of a cost, with `held` units left on this node. Undefined if the store must be asked. */
-  denial(cost: number, held: number, now: number): Decision | undefined {
+  /**
+   * Creates the denial of a cost, with `held` units left on this node. Undefined if the store must be asked.
+   * @param returned units of this node that have expired since the answer, and go back to the store.
+   */
+  denial(cost: number, held: number, returned: number, now: number): Decision | undefined {
     if (this.#backOffUs === 0) return undefined;
     const age = now - this.receivedAt;
     const missing = cost - held;
-    const { waitUs, decision } = this.#costStateFor(cost, missing);
+    const { waitUs, decision } = this.#costStateFor(cost, missing, returned);
     const leadUs =
       this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
     const leftUs = Math.max(this.#backOffUs + leadUs, waitUs) - age;
     if (age < 0 || leftUs <= 0) return undefined;
     const { shadow } = this.#policy;
-    return {
+    const denial: Decision = {
       allowed: shadow,
       policy: decision.policy,
       key: decision.key,
@@ -116,6 +122,7 @@ export class LastAnswer {
       shadow,
       source: "lease",
     };
+    return decision.onlyHeld ? { ...denial, onlyHeld: true } : denial;
   }
 
   /** Returns the rest of a duration that came with the answer, in milliseconds. */
@@ -124,9 +131,10 @@ export class LastAnswer {
     return age > 0 ? Math.max(givenMs - Math.floor(age / 1_000), 0) : givenMs;
   }
 
-  #costStateFor(cost: number, missing: number): CostState {
+  #costStateFor(cost: number, missing: number, returned: number): CostState {
     const known = this.#costState;
-    if (known !== undefined && known.cost === cost && known.missing === missing) return known;
+    if (known?.cost === cost && known.missing === missing && known.returned === returned)
+      return known;
     const { limits } = this.#policy;
     const waits = mapLimits(limits, this.#state!, (limit, state) => {
       const waitUs = waitFor(limit, state, missing);
@@ -135,10 +143,13 @@ export class LastAnswer {
       return waitFor(limit, state, cost);
     });
     const blockedUs = this.#blockedUs;
-    const waitUs = Math.max(...waits, blockedUs);
-    const verdict = { cost: missing, wait: waitUs, waits, blockedUs, source: "lease" } as const;
-    const decision = createDecision(this.#policy, this.#decision.key, this.#state!, verdict);
-    this.#costState = { cost, missing, waitUs, decision };
+    const wait = Math.max(...waits, blockedUs);
+    const verdict = { cost: missing, wait, waits, blockedUs, source: "lease" } as const;
+    const held = this.#heldByOthers + returned;
+    const decision = createHinted(this.#policy, this.#decision.key, this.#state!, verdict, held);
+    // Held units may come back at any time, so only the back-off delays the next request to the store.
+    const waitUs = decision.onlyHeld ? 0 : Math.min(wait, 1_000 * (decision.retryAfterMs || wait));
+    this.#costState = { cost, missing, returned, waitUs, decision };
     return this.#costState;
   }
 }

@@ -265,7 +265,11 @@ export class LeaseKeeper {
     if (isIdle) lease.held.setAside();
     const needsStore = lease.hasReport(now) || lease.isDebtUnknown;
     this.#reportLost(lease, now);
-    if (needsStore && !this.#isAway(lease)) this.#queue(lease);
+    if (needsStore && !this.#isAway(lease)) {
+      // Only a check renews a lease. The demand of an idle key fades slowly, and would keep its units from others.
+      lease.isYielding ||= !lease.isRequested;
+      this.#queue(lease);
+    }
     const isNeeded = !isIdle || needsStore || lease.isRequested || lease.mustStay(now);
     if (isNeeded) this.#leases.watch(lease, now);
     else this.#drop(lease);

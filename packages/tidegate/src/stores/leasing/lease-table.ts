@@ -15,6 +15,8 @@ export class LeaseTable {
   #last = new Map<string, Lease>();
   /** When to inspect each lease, in microseconds of this node's clock. The next one comes first. */
   readonly #watched = new Map<Lease, number>();
+  /** Leases with units. Each sweep inspects them, so that the units go back when they expire. */
+  #holding: Lease[] = [];
 
   /** Returns the lease of a key, if there is one. */
   find(policyName: string, key: string): Lease | undefined {
@@ -39,19 +41,21 @@ export class LeaseTable {
     if (keys.get(lease.key) === lease) keys.delete(lease.key);
   }
 
-  /** Schedules an inspection in one second. A lease must not be scheduled twice. */
+  /** Schedules an inspection in one second, or at the next sweep. A lease must not be scheduled twice. */
   watch(lease: Lease, now: number): void {
-    this.#watched.set(lease, now + WATCH_US);
+    if (lease.held.unitsAt(now) > 0) this.#holding.push(lease);
+    else this.#watched.set(lease, now + WATCH_US);
   }
 
   /** Number of scheduled inspections. */
   get size(): number {
-    return this.#watched.size;
+    return this.#watched.size + this.#holding.length;
   }
 
   /** Removes and returns the leases that are due for inspection. If the clock was stepped back, all are due. */
   takeDue(now: number): Lease[] {
-    const leases: Lease[] = [];
+    const leases = this.#holding;
+    this.#holding = [];
     for (const [lease, at] of this.#watched) {
       if (at > now && at - now <= WATCH_US) break;
       leases.push(lease);

@@ -170,7 +170,7 @@ export class Lease {
     const held = this.held.unitsAt(now);
     // The last answer counts returned units as taken, so its wait would be too long.
     if (held < this.#unspent && !this.isBackingOff(now)) return undefined;
-    return this.#answer?.denial(cost, held, now);
+    return this.#answer?.denial(cost, held, Math.max(this.#unspent - held, 0), now);
   }
 
   /** Admits a cost without held units. The next request to the store charges it. */
@@ -202,6 +202,9 @@ export class Lease {
       // returned, it would be lost until the limit refills.
       most: Math.ceil((want * lastsUs) / (HORIZON_S * 1e6)),
       keepUs: 4 * lastsUs,
+      held: this.held.unitsAt(now),
+      // A list may yet be denied by another part.
+      waiting: this.#waitingUnits((one) => !("retry" in one)),
       // The answer to a charge reports the key's debt. The lease that lends needs that answer.
       owed: this.#isReplaced ? 0 : this.debt.beginReport(),
       backs: this.held.takeReturns(now),
@@ -219,8 +222,8 @@ export class Lease {
     return this.#isReplaced ? 0 : this.debt.unreported;
   }
 
-  #waitingUnits(): number {
-    return this.#waiting.reduce((sum, { request }) => sum + request.cost, 0);
+  #waitingUnits(counts = (_one: LeaseWaiter) => true): number {
+    return this.#waiting.reduce((sum, one) => sum + (counts(one) ? one.request.cost : 0), 0);
   }
 
   #want(yields: boolean, now: number): number {

@@ -96,6 +96,7 @@ export class LeasingStore implements Store {
 
   async run(command: Command): Promise<Outcome> {
     if (command.kind === "reset" || command.kind === "block") return this.#endLease(command);
+    if (command.kind === "usage") return this.#store.run(command);
     if (command.kind === "take") {
       const isLeased = isPlainTake(command) && areLeasable(command.parts);
       return isLeased ? this.#lists.take(command.parts) : this.#take(command);

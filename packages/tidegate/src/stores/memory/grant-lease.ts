@@ -4,7 +4,7 @@
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
-import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../../algorithms/lease.ts";
+import { DEMAND_US, grantOf, leftOf, otherClaims, windowLeft } from "../../algorithms/lease.ts";
 import { createDecision } from "../../decision.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
@@ -21,13 +21,16 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const { state, waits, place, inserted } = located!;
   peek(policy.limits, state, 0, waits);
   const history = keys.historyOf(part, now);
-  const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
+  const { node, want, held: unspent = 0, waiting = 0 } = ask;
+  const others = otherClaims(history.claims, node, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
-  const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
-  // The history lasts while granted units may be given back, or else while the demand counts.
-  const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
-  keys.histories.remember({ ...history, demands }, keepUs, now);
+  const units = want > 0 ? grantOf(room, ask, least, others.demand + want) : 0;
+  const held = unspent + units - (unspent + units < waiting ? 0 : waiting);
+  // The claim lasts while units may be given back, or else while the demand counts.
+  const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;
+  if (keepUs > 0) others.kept.push({ node, want, held, at: now, until: now + keepUs });
+  keys.histories.remember({ ...history, claims: others.kept }, keepUs, now);
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
   if (units > 0) place.table.choose(place.slot, policy.choice);
@@ -37,6 +40,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const lease = {
     units,
     blockedUs,
+    heldByOthers: others.held,
     windowLeftUs: windowLeft(policy.limits, state),
     debt: Math.max(-leftOf(policy.limits, state), 0),
     numbers: state.numbers.slice(state.at, state.at + policy.width),

@@ -1,7 +1,7 @@
-// The history of each key in memory: data besides its state. It has the last reset, the demands of nodes, by which
-// leases are shared out, and the refunds: units given back to a token bucket. Lua twin: history.lua.
+// The history of each key in memory: data besides its state. It has the last reset, the claims of leases and
+// reservations, and the refunds: units given back to a token bucket. Lua twin: history.lua.
 
-import type { NodeDemand } from "../../algorithms/lease.ts";
+import type { Claim } from "../../algorithms/claims.ts";
 import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
@@ -13,11 +13,11 @@ export interface KeyHistory extends Remembered<KeyHistory> {
   /** Rules of the limits, and the refunds to each limit. */
   readonly rules: string;
   readonly refunds: readonly Refunds[];
-  /** Demands of nodes, the latest last. */
-  readonly demands: readonly NodeDemand[];
+  /** The latest comes last. */
+  readonly claims: readonly Claim[];
 }
 
-/** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or demand. */
+/** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or claim. */
 const HISTORY_BYTES = 350;
 const ENTRY_BYTES = 100;
 
@@ -53,15 +53,16 @@ export class KeyHistories {
   followDate(us: number): void {
     this.records.followDate(us);
     this.noRefundsUs -= us;
-    for (const { refunds } of this.records.values()) {
+    for (const { refunds, claims } of this.records.values()) {
       for (const refund of refunds) refund.passed -= us;
+      for (const claim of claims) Object.assign(claim, { until: claim.until + us });
     }
   }
 
   /** Stores a key's history for `us` microseconds or longer. */
   remember(history: KeyHistory, us: number, now: number): void {
-    const { name, demands, refunds } = history;
-    const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, demands.length);
+    const { name, claims, refunds } = history;
+    const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, claims.length);
     const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
     const own = bytes === history.bytes ? history : { ...history, bytes };
     own.expiresAt = Math.max(history.expiresAt, now + us);
@@ -69,7 +70,7 @@ export class KeyHistories {
   }
 }
 
-const NONE = { resetAt: 0, demands: [], bytes: 0, before: undefined, after: undefined };
+const NONE = { resetAt: 0, claims: [], bytes: 0, before: undefined, after: undefined };
 
 /**
  * Adapts a history to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a

@@ -3,9 +3,12 @@
 
 import { type AdaptiveLimit, adapt, HIGH } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
+import { claimEnd, HELD_RETRY_US } from "../../algorithms/claims.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
+import { usageOf } from "../../decisions/usage.ts";
+import { MEMORY_FULL, TidegateError } from "../../errors.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import type {
   Command,
@@ -86,7 +89,20 @@ export class MemoryCommands {
       case "reset":
         this.keys.reset(command.part, now);
         return this.#standing([command.part], true, now);
+      case "usage":
+        return this.#usage(command.part, now);
     }
+  }
+
+  #usage(part: Part, now: number): Outcome {
+    const { policy, key } = part;
+    if (this.#space.hasShared(policy, key) && !this.#space.findAnywhere(policy, key))
+      throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
+    const { state } = this.keys.look(part, 0, now);
+    const limits = usageOf(policy, state, this.keys.claimsOf(part, now));
+    const chosen = policy.choice === "" ? extrasOf(state).choice : "";
+    const usage = { limits, chosen, source: "local" } as const;
+    return { ...this.#standing([part], true, now), usage };
   }
 
   #take(command: TakeCommand, now: number): Outcome {
@@ -101,7 +117,10 @@ export class MemoryCommands {
     const outcome = outcomeOf(parts, answers, now, "local");
     const { allowed, retryAfterMs } = outcome.decision;
     if (record !== undefined) {
-      const ttlUs = allowed ? record.ttlUs : Math.min(record.ttlUs, denialTtlUs(retryAfterMs));
+      const heldUs = answers.some(({ held }) => held > 0) ? HELD_RETRY_US : record.ttlUs;
+      const ttlUs = allowed
+        ? record.ttlUs
+        : Math.min(record.ttlUs, heldUs, denialTtlUs(retryAfterMs));
       // Not for the id of a client, who could choose numbers that collide in the map.
       const isShort =
         command.freshPermit === true && this.records.find(shortName(record.id), now) === undefined;
@@ -153,6 +172,10 @@ export class MemoryCommands {
       return { ...this.#repeat(known, parts, undefined, now), done, receipts: [] };
     }
     const done = this.keys.give(part, { units: part.cost, takenAt, receipt }, now);
+    if (undoes !== undefined && receipt?.claimAt !== undefined) {
+      const until = claimEnd(takenAt + undoes.ttlUs, undoes.ttlUs);
+      this.keys.claim(part, { at: receipt.claimAt, until, held: -part.cost }, takenAt, now);
+    }
     const answers = [this.keys.look(part, 0, now)];
     if (record !== undefined) {
       const recorded = new Recorded(record.id, { asked, parts, ttlUs: record.ttlUs }, answers, now);
@@ -204,10 +227,12 @@ export class MemoryCommands {
 
   #settle(command: HeldCommand, now: number): boolean {
     let done = false;
-    for (const { record, taken, present } of this.#findReserved(command, now)) {
+    for (const reserved of this.#findReserved(command, now)) {
+      const { record, taken, present } = reserved;
       done = true;
       if (record.status === "settled") continue;
       record.status = "settled";
+      this.#claim(reserved, -1, now);
       for (let index = 0; index < taken.length; index += 1) {
         const { policy, cost, answer } = taken[index]!;
         const part = present[index];
@@ -238,12 +263,15 @@ export class MemoryCommands {
       this.keys.findPermit(part, id, now)!.startsAt = now + delayUs!;
     const reserved = this.#findReserved(command, now);
     let done = true;
-    for (const { record, taken, present } of reserved) {
+    for (const one of reserved) {
+      const { record, taken, present } = one;
       if (record.status === "settled") {
         done = false;
         continue;
       }
+      this.#claim(one, -1, now);
       record.expiresAt = now + record.ttlUs;
+      this.#claim(one, 1, now);
       this.records.set(record, now);
       for (const [index, part] of present.entries()) {
         if (part === undefined) continue;
@@ -256,6 +284,19 @@ export class MemoryCommands {
     if (reserved.length > 0) return done;
     const isKept = (part: Part) => held.has(part) || part.cost <= 0 || part.policy.shadow;
     return held.size > 0 && parts.every((part) => hasOnlyPermits(part.policy) && isKept(part));
+  }
+
+  /** Adds the estimates of a reservation to the claims of its keys, or removes them. */
+  #claim({ record, taken, present }: Reserved, sign: 1 | -1, now: number): void {
+    const until = claimEnd(record.expiresAt, record.ttlUs);
+    for (const [index, part] of present.entries()) {
+      const { cost, answer } = taken[index]!;
+      const at = answer.receipt?.claimAt;
+      if (part === undefined || at === undefined) continue;
+      // As in Redis, where a key and its history are one value.
+      this.keys.advance(part, now);
+      this.keys.claim(part, { at, until, held: sign * cost }, record.at, now);
+    }
   }
 
   /** Returns the records under an id that took units and have not been undone. */

@@ -2,6 +2,7 @@
 // redis/lua/key-state.lua.
 
 import { sameRules } from "../../algorithms/changed-limits.ts";
+import { type Claim, type ClaimChange, changeClaims, heldOf } from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
@@ -38,6 +39,7 @@ export interface Located extends PartAnswer {
   blockedUs: number;
   receipt: PartAnswer["receipt"];
   holdsPermit: boolean;
+  held: number;
   readonly place: KeyPlace;
   /** Whether the key is new in the store. */
   readonly inserted: boolean;
@@ -97,6 +99,23 @@ export class MemoryKeys {
     return place?.table.receiptsUntil(place.slot) ?? 0;
   }
 
+  claimsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly Claim[] {
+    return this.histories.find(policy, key, now)?.claims ?? [];
+  }
+
+  /** Returns the units of a key that are held, if a request for it has a wait. */
+  heldFor(part: Pick<Part, "policy" | "key">, wait: number, now: number): number {
+    return wait > 0 ? heldOf(this.claimsOf(part, now), now) : 0;
+  }
+
+  /** Changes the claim of a reservation, unless the key was reset after `takenAt`. */
+  claim(part: Part, change: ClaimChange, takenAt: number, now: number): void {
+    const history = this.historyOf(part, now);
+    const claims =
+      takenAt > history.resetAt ? changeClaims(history.claims, change, now) : history.claims;
+    this.histories.remember({ ...history, claims }, change.held > 0 ? change.until - now : 0, now);
+  }
+
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
   give(part: Part, returned: Returned, now: number): boolean {
     const { policy, key } = part;
@@ -137,7 +156,7 @@ export class MemoryKeys {
   reset(part: Part, now: number): void {
     const history = this.historyOf(part, now);
     this.space.remove(part.policy, part.key);
-    this.histories.remember({ ...history, resetAt: now }, 1_000 * MAX_RECORD_MS, now);
+    this.histories.remember({ ...history, resetAt: now, claims: [] }, 1_000 * MAX_RECORD_MS, now);
   }
 
   /** Blocks a key. Returns false if there is no room for it: a shared place belongs to many keys. */
@@ -149,13 +168,15 @@ export class MemoryKeys {
   }
 
   /** Answers for a cost, and changes nothing. */
-  look({ policy, key }: Part, cost: number, now: number): PartAnswer {
+  look(part: Part, cost: number, now: number): PartAnswer {
+    const { policy, key } = part;
     const state = this.space.look(policy, key, now);
     if (policy.fairShare) this.commons.join(policy, state);
     const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
-    return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false };
+    const held = this.heldFor(part, wait, now);
+    return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false, held };
   }
 
   /**
@@ -229,6 +250,7 @@ export class MemoryKeys {
         blockedUs: 0,
         receipt: undefined,
         holdsPermit: false,
+        held: 0,
         inserted: known === undefined && !isShared(place),
       });
     }

@@ -1,9 +1,10 @@
 // The store of a single process. It decides synchronously, in bounded memory and without a timer: the checks themselves
 // sweep expired keys, a few slots at a time.
 
+import { HELD_RETRY_US } from "../../algorithms/claims.ts";
 import { decide } from "../../algorithms/decide.ts";
 import { createState } from "../../algorithms/state.ts";
-import { createDecision, type Decision } from "../../decision.ts";
+import { createDecision, createHinted, type Decision } from "../../decision.ts";
 import {
   positiveInteger,
   validateNumber,
@@ -173,12 +174,17 @@ export class InMemory implements MemoryStore {
     const wait = decide(policy.limits, state, cost, true);
     if (wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
     if (wait === 0 && (table.mixed || policy.choice !== "")) table.choose(slot, policy.choice);
-    const decision = createDecision(policy, key, state, {
-      cost,
-      wait,
-      taken: true,
-      source: "local",
-    });
+    const verdict = { cost, wait, taken: true, source: "local" } as const;
+    const decision =
+      wait > HELD_RETRY_US
+        ? createHinted(
+            policy,
+            key,
+            state,
+            verdict,
+            this.commands.keys.heldFor({ policy, key }, wait, now),
+          )
+        : createDecision(policy, key, state, verdict);
     this.#tick += 1;
     // After the decision, because the sweep may free the slot of this key.
     if (this.#tick % SWEEP_EVERY === 0 && this.#sweepSlots > 0) table.sweep(1, now);

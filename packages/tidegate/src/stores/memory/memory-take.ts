@@ -1,5 +1,6 @@
 // Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
 
+import { claimEnd, latestStart } from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
@@ -24,6 +25,7 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
     const { table, slot } = one.place;
     // In shadow mode, a part with a wait is admitted, but not taken.
     const isCharged = isAdmitted && one.wait === 0 && takePart(keys, command, part, one, now);
+    one.held = keys.heldFor(part, one.wait, now);
     // A new key stays only if it has something to store.
     if (one.inserted && !isCharged && one.blockedUs === 0) table.remove(slot);
     if (!one.inserted && part.cost > 0 && one.wait !== Number.POSITIVE_INFINITY)
@@ -60,7 +62,7 @@ function findWaits(
 
 /** Takes the cost of a part, and writes its receipt. Returns whether that has changed the key. */
 function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now: number): boolean {
-  const { permit = "", freshPermit, receiptUs = 0 } = command;
+  const { permit = "", freshPermit, receiptUs = 0, record } = command;
   const { policy, key, cost } = part;
   const { place, state } = one;
   // Without a permit, concurrency limits give nothing.
@@ -80,6 +82,12 @@ function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now
   if (isShare) keys.commons.join(policy, state);
   one.receipt = takeFrom(policy.limits, state, { cost, permit: name }, refunds);
   if (isShare) keys.commons.publish(policy, state);
+  if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
+    const at = latestStart(policy.limits, state);
+    const until = claimEnd(now + record.ttlUs, record.ttlUs);
+    one.receipt = { ...one.receipt, claimAt: at };
+    keys.claim(part, { at, until, held: cost }, Number.POSITIVE_INFINITY, now);
+  }
   place.table.weigh(place.slot);
   return isCharged;
 }

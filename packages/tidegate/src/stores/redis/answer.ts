@@ -4,6 +4,7 @@ import { longestWait } from "../../algorithms/decide.ts";
 import { leftOf, windowLeft } from "../../algorithms/lease.ts";
 import { createState } from "../../algorithms/state.ts";
 import { createDecision, withLimits } from "../../decision.ts";
+import { usageOf } from "../../decisions/usage.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { type NumberReader, next, outcomeOf, readPart, standingOf } from "../part-answer.ts";
 
@@ -17,15 +18,15 @@ const RECORDED_DENIAL = 6;
 /** The kind of a command; "peek" for a check that takes nothing. */
 export type AnswerKind = Command["kind"] | "peek";
 
-export const NO_NOTE = { blockedUs: 0, chosen: "" };
+export const NO_NOTE = { blockedUs: 0, held: 0, chosen: "" };
 
-/** Reads the note before an answer, if it has one: the rest of the key's block, and the choice of its last charge. */
+/** Reads the note before an answer, if it has one: the rest of the block, the held units, and the last choice. */
 export function readNote(reply: NumberReader): typeof NO_NOTE {
   const note: unknown = reply.numbers[reply.position];
   if (typeof note !== "string") return NO_NOTE;
   reply.position += 1;
-  const [blockedUs, chosen] = note.slice(1).split(" ");
-  return { blockedUs: Number(blockedUs), chosen: decodeURIComponent(chosen!) };
+  const [blockedUs, held, chosen] = note.slice(1).split(" ");
+  return { blockedUs: Number(blockedUs), held: Number(held), chosen: decodeURIComponent(chosen!) };
 }
 
 /** Reads the next answer. Undefined if the command's id already belongs to a different request. */
@@ -43,6 +44,19 @@ export function readAnswer(
   const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, now));
   if (kind === "take") return outcomeOf(parts, answers, now, "store");
   const outcome = standingOf(parts, answers, { done: status === DONE, at: now, source: "store" });
+  if (kind === "usage") {
+    const claims = Array.from({ length: next(reply) }, () => {
+      return { at: next(reply), held: next(reply), until: Number.POSITIVE_INFINITY };
+    });
+    return {
+      ...outcome,
+      usage: {
+        limits: usageOf(parts[0]!.policy, answers[0]!.state, claims),
+        chosen,
+        source: "store",
+      },
+    };
+  }
   if (kind !== "peek") return outcome;
   const decision = withLimits(outcome.decision, parts[0]!.policy, answers[0]!.state, chosen);
   return { ...outcome, decision };
@@ -79,6 +93,7 @@ function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
   const { blockedUs } = readNote(reply);
   const head = next(reply);
   const units = Math.floor(head / 2);
+  const heldByOthers = next(reply);
   const numbers = new Float64Array(policy.width);
   const state = createState(numbers, now);
   let at = 0;
@@ -100,6 +115,7 @@ function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
     lease: {
       units,
       blockedUs,
+      heldByOthers,
       windowLeftUs: windowLeft(limits, state),
       debt: Math.max(-leftOf(limits, state), 0),
       numbers,

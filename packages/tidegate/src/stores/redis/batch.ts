@@ -3,7 +3,7 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { createState } from "../../algorithms/state.ts";
-import { createDecision, type Decision, withLimits } from "../../decision.ts";
+import { createHinted, type Decision, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
@@ -284,7 +284,7 @@ function readCheck(
   const { numbers: scratch } = state;
   const now = numbers[0]!;
   const hasNote = typeof numbers[reply.position] === "string";
-  const { blockedUs, chosen } = hasNote ? readNote(reply) : NO_NOTE;
+  const { blockedUs, held, chosen } = hasNote ? readNote(reply) : NO_NOTE;
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;
@@ -307,12 +307,7 @@ function readCheck(
   const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
   if (!taken && wait === 0 && consume)
     throw new Error("the script denied a request within the limits");
-  const decision = createDecision(policy, key, state, {
-    cost,
-    wait,
-    taken,
-    blockedUs,
-    source: "store",
-  });
+  const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
+  const decision = createHinted(policy, key, state, verdict, held);
   return consume ? decision : withLimits(decision, policy, state, chosen);
 }

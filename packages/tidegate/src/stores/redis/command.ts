@@ -99,12 +99,10 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
         return [command.parts.every(({ policy, cost }) => policy.plain && cost > 0) ? "T" : "t"];
       const record = writeRecord(command, recordOf);
       const start = ["t", escapeText(permit), freshPermit, receiptUs > 0 && receiptUs];
-      if (command.waiter === undefined) return [...start, ...record];
-      return [
-        ...start,
-        ...(record.length > 0 ? record : NO_RECORD),
-        writeWaiter(command, recordOf),
-      ];
+      const holds = command.record?.holds === true;
+      if (command.waiter === undefined) return [...start, ...record, ...(holds ? [true] : [])];
+      const waiter = writeWaiter(command, recordOf);
+      return [...start, ...(record.length > 0 ? record : NO_RECORD), holds, waiter];
     }
     case "give": {
       const { takenAt, receipt, undoes } = command;
@@ -115,6 +113,7 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
         receipt?.units.map((units) => receipt.cost - units) ?? false,
         undoes === undefined ? false : recordOf(undoes.first, undoes.id),
         undoes?.deniedUs ?? 0,
+        undoes && receipt?.claimAt !== undefined ? [receipt.claimAt, undoes.ttlUs] : false,
         ...writeRecord(command, recordOf),
       ];
     }
@@ -135,6 +134,8 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
       return ["b", command.forUs];
     case "reset":
       return ["z"];
+    case "usage":
+      return ["u"];
   }
 }
 
@@ -182,8 +183,8 @@ export function isShortLease(command: Command | undefined): command is LeaseComm
 
 /** Returns a lease request as lua/leases.lua reads it. */
 export function leaseText({ part, ask }: LeaseCommand): string {
-  const { node, want, most = -1, spare, keepUs } = ask;
-  return `l${nodeLetters(node)}${want},${part.cost},${most},${spare},${keepUs}`;
+  const { node, want, most = -1, spare, keepUs, held = 0, waiting = 0 } = ask;
+  return `l${nodeLetters(node)}${want},${part.cost},${most},${spare},${keepUs},${held},${waiting}`;
 }
 
 const letters = new Map<string, string>();

@@ -144,8 +144,8 @@ export class RowWriter {
     else this.history(history);
   }
 
-  history({ name, expiresAt, resetAt, rules, refunds, demands }: KeyHistory): void {
-    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, demands]], 8);
+  history({ name, expiresAt, resetAt, rules, refunds, claims }: KeyHistory): void {
+    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, claims]], 8);
   }
 
   /** Adds a record, or its absence. */

@@ -122,7 +122,7 @@ function giveBack(
     else {
       // The take's id must now answer a denial. Otherwise a repeated call could be admitted without a charge, because
       // the group that denied may have no record of it.
-      const undoes = { first, id: record.id, deniedUs };
+      const undoes = { first, id: record.id, deniedUs, ttlUs: record.ttlUs };
       commands.push({
         ...give,
         undoes,

@@ -144,7 +144,7 @@ test("if a call cannot be written, the check that filled it is rejected too", as
   calls[0]!(new Error("gone"));
   await assert.rejects(connected);
   const part = { policy: bucket, key: "k", cost: 1 };
-  const undoes = { first: { ...part, key: "untagged" }, id: "id", deniedUs: 1 };
+  const undoes = { first: { ...part, key: "untagged" }, id: "id", deniedUs: 1, ttlUs: 1 };
   const errors: unknown[] = [];
   const collect = (error: unknown) => errors.push(error);
   store.run({ kind: "give", part, takenAt: 0, undoes }).catch(collect);

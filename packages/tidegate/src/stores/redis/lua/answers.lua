@@ -42,7 +42,7 @@ local function repeatAnswer(number, first, last, permit, asked, hash)
     if position >= to then break end
     local after, _, _, _, flags = readPart(number, position)
     position = after
-    if permit ~= '' and flags >= HOLDS and policyOf[list[i]].hasPermits then
+    if permit ~= '' and flags % (2 * HOLDS) >= HOLDS and policyOf[list[i]].hasPermits then
       local own, its = findPermit(stateOf(list[i]), permit)
       if not own then isOver = true elseif its < ends then units, ends = own, its end
     end

@@ -1,8 +1,8 @@
 -- All commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps the two equal,
 -- so change both sides.
 
-local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, noteDemand,
-  grantOf, historyEnd, NEVER, drop, NO_EXTRAS, blockedFor, block, noteOf, placeTaken, historyOf, states, stateOf,
+local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherClaims,
+  grantOf, claimOf, changeClaim, heldOf, reply, NEVER, drop, NO_EXTRAS, blockedFor, block, placeTaken, historyOf, states, stateOf,
   writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord, partText,
   writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge, settle,
   extend = ...
@@ -10,8 +10,11 @@ local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPoli
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
 
-local function pushNote(note)
-  if note then push(note) end
+-- Appends the note for an answer, if it needs one; see main.lua.
+local function pushNote(state, isPeek, held)
+  local chosen = isPeek and state.policy.choice == '' and state.extras.choice or ''
+  if chosen == '' and held == 0 and blockedFor(state) == 0 then return end
+  push(string.format('!%.0f %.0f ', blockedFor(state), held) .. chosen)
 end
 
 -- Like checkKey(), for a key with a block, another choice or other limits.
@@ -19,8 +22,8 @@ local function checkAny(position, costs)
   for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
     local state = (cost > 0 and stateOf or lookAt)(position)
     local s, ats = state.s, state.policy.ats
-    pushNote(noteOf(state, cost < 0))
     local isTaken = peek(state, cost) == 0 and cost >= 0
+    pushNote(state, cost < 0, not isTaken and state.history and heldOf(state) or 0)
     if isTaken then takeFrom(state, cost) end
     for i, limit in ipairs(state.limits) do
       push(2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0))
@@ -30,12 +33,13 @@ local function checkAny(position, costs)
 end
 
 -- Gives units back, once under the id of its record. `undone` is the record of their take, which then answers a denial.
-local function give(i, _, takenAt, marks, lacking, undone, deniedUs, number, ttlUs, asked, hash)
+local function give(i, _, takenAt, marks, lacking, undone, deniedUs, claim, number, ttlUs, asked, hash)
   local status, ends = readRecord(undone)
   if status then changeRecord(undone, 'U', min(ends, now + deniedUs)) end
   if number and repeatAnswer(number, i, i, '', asked, hash) then return end
   local state, from = stateOf(list[i]), filled + 2
   local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking)
+  if done and claim then changeClaim(state, claim[1], takenAt + claim[2], claim[2], -list[i + 1]) end
   answerStanding(done and 1 or 0, i, i)
   if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, partText(state, 0, from)) end
 end
@@ -54,13 +58,15 @@ local function lease(state, text, owed, returned)
     room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
   end
   local history = historyOf(state)
-  local demand, demands = noteDemand(history.demands, 1, #history.demands, request)
+  local demand, held, claims = otherClaims(history.claims, 1, #history.claims, request)
   local granted = grantOf(room, request, demand)
-  history.demands, history.ends = demands, historyEnd(history.ends, request, granted)
+  local claim, ends = claimOf(request, granted)
+  history.claims, history.ends = claims .. claim, max(history.ends, ends)
   local refunds = granted > 0 and history.refunds
   if granted > 0 then takeFrom(state, granted) end
-  pushNote(noteOf(state))
+  pushNote(state, false, 0)
   push(2 * granted + (refunds and 1 or 0))
+  push(held)
   for i = 1, #limits do
     push(state.s[ats[i]] - now)
     for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do push(state.s[at]) end
@@ -82,7 +88,7 @@ local function reset(i)
   call('DEL', state.key)
   state.value, state.before, state.extras = false, 0, NO_EXTRAS
   local history = historyOf(state)
-  history.resetAt, history.ends = now, max(history.ends, now + RECORD_US)
+  history.resetAt, history.claims, history.ends = now, '', max(history.ends, now + RECORD_US)
   answerStanding(1, i, i)
 end
 
@@ -94,8 +100,20 @@ local function blockKey(i, _, us)
 end
 
 local function look(i)
-  pushNote(noteOf(lookAt(list[i]), true))
+  pushNote(lookAt(list[i]), true, 0)
   answerStanding(0, i, i, true)
+end
+
+local function readUsage(i)
+  pushNote(lookAt(list[i]), true, 0)
+  answerStanding(1, i, i)
+  push(0)
+  local count = filled
+  heldOf(lookAt(list[i]), function(at, held)
+    push(at)
+    push(held)
+  end)
+  reply[count] = (filled - count) / 2
 end
 
 -- Runs the commands that plain-checks.lua has left, then those of the list, and writes the keys.
@@ -118,7 +136,7 @@ local function runCommands()
     local run = commons and letter == 't' and at == first + 3 and takeShare
       or (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
       or letter == 'e' and extend or letter == 'g' and give or letter == 'l' and leaseListed or letter == 'z' and reset
-      or letter == 'b' and blockKey or look
+      or letter == 'b' and blockKey or letter == 'u' and readUsage or look
     run(first, last, unpack(list, last + 3, at - 1))
   end
   for position = 1, #policyOf do

@@ -101,11 +101,4 @@ local function choose(state)
   if state.extras.isShared then state.extras = state.policy.extras else state.extras.choice = state.policy.choice end
 end
 
--- Returns the note for an answer, see main.lua; nil if it needs none.
-local function noteOf(state, isPeek)
-  local chosen = isPeek and state.policy.choice == '' and state.extras.choice or ''
-  if chosen == '' and blockedFor(state) == 0 then return nil end
-  return string.format('!%.0f ', blockedFor(state)) .. chosen
-end
-
-return NO_EXTRAS, readExtras, readCounts, absentOf, headOf, blockedFor, block, choose, noteOf
+return NO_EXTRAS, readExtras, readCounts, absentOf, headOf, blockedFor, block, choose

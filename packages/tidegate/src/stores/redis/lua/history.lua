@@ -1,14 +1,16 @@
--- The history of a key: its last reset, the demands of nodes, by which leases are shared out, and the refunds (see
--- refunds.lua). It follows the numbers in the key's value, and most keys have none.
+-- The history of a key: its last reset, its claims (see claims.lua) and its refunds (see refunds.lua).
+-- It follows the numbers in the key's value, and most keys have none.
 --
--- Format: doubles: the end of the history, the instant of the last reset, and the number of demands. For each demand
--- its instant, its units and the node's id of eight characters, the latest last. Then, if there are refunds, the id of
--- the rules that they belong to and the refunds of all limits.
+-- Format: doubles: the end of the history, the instant of the last reset, and the number of claims. For each claim, the
+-- latest last: its instant, the units wanted, the units held, its end, and the node's id of eight characters. Then, if
+-- there are refunds, the id of the rules that they belong to and the refunds of all limits.
 
 local unpackNumbers, sub, LARGEST, now, createRefunds, readRefunds = ...
 
--- Bytes of one demand.
-local NODE_SIZE = 24
+-- The format of one claim, its bytes, and the maximum number of claims.
+local CLAIM = '<ddddc8'
+local CLAIM_SIZE = 40
+local MAX_CLAIMS = 128
 
 -- Reads the history that follows the numbers of a state at `position`, unless it has ended. Returns its end; 0 if it is
 -- malformed.
@@ -16,7 +18,7 @@ local function loadHistory(state, position)
   local value, from = state.value, position + 24
   if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
   local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
-  local to = from + NODE_SIZE * nodes
+  local to = from + CLAIM_SIZE * nodes
   if not (ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST) then return 0 end
   if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
   if ends <= now then
@@ -24,9 +26,9 @@ local function loadHistory(state, position)
     state.ended = sub(value, position)
     return ends
   end
-  local demands = from < to and sub(value, from, to - 1) or ''
+  local claims = from < to and sub(value, from, to - 1) or ''
   -- The refunds stay a text until historyOf() is called.
-  state.history = { ends = ends, resetAt = resetAt, demands = demands, refunds = to <= #value and sub(value, to) }
+  state.history = { ends = ends, resetAt = resetAt, claims = claims, refunds = to <= #value and sub(value, to) }
   return ends
 end
 
@@ -38,7 +40,7 @@ local function historyOf(state, isOptional)
       history.refunds = readRefunds(state, history.refunds)
     end
   elseif not isOptional then
-    history = { ends = 0, resetAt = 0, demands = '', refunds = false }
+    history = { ends = 0, resetAt = 0, claims = '', refunds = false }
     state.history = history
   end
   return history
@@ -54,4 +56,4 @@ local function refundsOf(state)
   return history.refunds
 end
 
-return NODE_SIZE, loadHistory, historyOf, refundsOf
+return CLAIM, CLAIM_SIZE, MAX_CLAIMS, loadHistory, historyOf, refundsOf

@@ -1,10 +1,10 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
 local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, historyOf,
-  refundsOf, publish = ...
+  refundsOf, heldOf, publish = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
-local TAKEN, DETAILS, HOLDS = 1, 2, 4
+local TAKEN, DETAILS, HOLDS, CLAIMED = 1, 2, 4, 8
 
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
@@ -118,6 +118,7 @@ end
 local function waitNumber(wait) return wait == NEVER and -1 or wait end
 
 -- Appends the answer for a part to the reply. It has details if there are waits or units.
+-- Returns true if it has a wait while units of its key are held.
 local function append(state, flags, wait, waits, units, refunds, blockedUs)
   local policy, s, n = state.policy, state.s, filled + 1
   local hasDetails, width = wait > 0 or waits or units, policy.width
@@ -125,6 +126,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   for i = 1, width do reply[n + i] = s[i] end
   filled = n + width
   if not hasDetails then return end
+  local held = wait > 0 and state.history and heldOf(state) or 0
   reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2
   for i, limit in ipairs(policy.limits) do
@@ -135,6 +137,8 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
     reply[filled + 3] = mark
     filled = filled + 3
   end
+  if held > 0 then reply[n], reply[filled + 1], filled = reply[n] + CLAIMED, held, filled + 1 end
+  return held > 0
 end
 
-return TAKEN, DETAILS, HOLDS, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append
+return TAKEN, DETAILS, HOLDS, CLAIMED, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append

@@ -1,52 +1,51 @@
 -- Shares out leases: units that a node may spend from its memory. They are debited at once, and divided by the demand
 -- of all nodes in the last second. Twin of algorithms/lease.ts.
 
-local floor, pack, unpackNumbers, match, sub, LARGEST, now, NODE_SIZE = ...
+local floor, pack, unpackNumbers, match, sub, LARGEST, now, CLAIM, CLAIM_SIZE, MAX_CLAIMS = ...
 
 -- Time for which a node's demand counts, in microseconds.
 local DEMAND_US = 1000000
--- Maximum of stored demands. With more nodes the total is too low, but a grant never exceeds the units left.
-local MAX_NODES = 128
 
 -- Parsed requests by their text: most requests of a call are alike.
 local requests
 
 -- Reads a lease request: "l", the node's id of eight characters, then with commas the units that it can use soon, the
 -- smallest useful grant, the largest useful grant (-1: no maximum), the fraction of unclaimed units that is granted on
--- top, and the time in which granted units may be given back, in microseconds. Returns nil for other texts.
+-- top, the time in which granted units may be given back, in microseconds, the units that the node keeps, and those
+-- that its waiting checks will spend. Returns nil for other texts.
 local function readLeaseRequest(text)
   requests = requests or {}
   local request = requests[text]
   if not request then
-    local node, want, least, most, spare, keepUs = match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+)$')
+    local node, want, least, most, spare, keepUs, held, waiting =
+      match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+)$')
     if not node then return nil end
     request = {
       node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare),
-      keepUs = tonumber(keepUs),
+      keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting),
     }
-    request.demand = request.want > 0 and pack('<ddc8', now, request.want, node) or ''
     requests[text] = request
   end
   return request
 end
 
--- Replaces the node's demand among those stored in value[first..last]. Returns the total demand in units, and the new
--- stored form of all demands.
-local function noteDemand(value, first, last, request)
-  local total, count, kept, from = request.want, 0, '', first
-  for at = first, last, NODE_SIZE do
-    local instant, units, name = unpackNumbers('<ddc8', value, at)
-    local age = now - instant
-    local isKept = name ~= request.node and age >= 0 and age < DEMAND_US and units > 0 and units < LARGEST
-    if isKept and count < MAX_NODES - 1 then
-      total, count = total + units, count + 1
+-- Reads the claims in value[first..last] besides the node's own. Returns the demand of all nodes, the units that others
+-- hold, and the stored form of their claims.
+local function otherClaims(value, first, last, request)
+  local total, others, count, kept, from = request.want, 0, 0, '', first
+  for at = first, last, CLAIM_SIZE do
+    local instant, units, own, ends, name = unpackNumbers(CLAIM, value, at)
+    local isKept = name ~= request.node and ends > now and units >= 0 and units < LARGEST and own >= 0 and own < LARGEST
+    if isKept and count < MAX_CLAIMS - 1 then
+      others, count = others + own, count + 1
+      if instant <= now and now - instant < DEMAND_US then total = total + units end
     else
       if from < at then kept = kept .. sub(value, from, at - 1) end
-      from = at + NODE_SIZE
+      from = at + CLAIM_SIZE
     end
   end
   if from < last then kept = kept .. sub(value, from, last) end
-  return total, kept .. request.demand
+  return total, others, kept
 end
 
 -- Comparisons are faster than calls of min and max.
@@ -59,11 +58,14 @@ local function grantOf(room, request, demand)
   return granted
 end
 
--- Returns the new end of a history. It lasts while granted units may be given back, or else while the demand counts.
-local function historyEnd(ends, request, granted)
-  if request.want == 0 then return ends end
-  local own = now + (granted > 0 and request.keepUs or DEMAND_US)
-  return own > ends and own or ends
+-- Returns the node's claim after a grant, and its end: it lasts while units may be given back, or else while the demand
+-- counts. Returns '' and 0 if the node has none.
+local function claimOf(request, granted)
+  local units = request.held + granted
+  if units == 0 and request.want == 0 then return '', 0 end
+  local last = now + (units > 0 and request.keepUs > DEMAND_US and request.keepUs or DEMAND_US)
+  if units >= request.waiting then units = units - request.waiting end
+  return pack(CLAIM, now, request.want, units, last, request.node), last
 end
 
-return readLeaseRequest, noteDemand, grantOf, historyEnd
+return readLeaseRequest, otherClaims, grantOf, claimOf

@@ -24,27 +24,30 @@
 --       for "s" and "e" it is the position of a record to look at. Else it is false. Optional arguments are left out
 --       or false:
 --         t  permit id or "", whether it is new, us in which the units may be given back, record,
---            waiter (see oldest-waiters.lua)                                                          takes units
+--            whether the units are held until it is settled, waiter (see oldest-waiters.lua)          takes units
 --         T                                                      like "t", for plain limits and costs above 0 only
 --         c                                                                 takes units, or charges them if denied
 --         p                                                                                                  looks
 --         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, position of a record
---            that answers a denial from then on, for how many us, record                                     gives back
+--            that answers a denial from then on, for how many us, the instant and ttl of its claim, record   gives back
 --         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
 --         l  lease request, units owed, returned leases                                                     leases
 --         b  us                                                                                               blocks
+--         u                                                                                            reads usage
 --         z                                                                                                 resets
 --       A record is four arguments: its position in KEYS, its ttl in us, the request, the hash of the limits.
 --       Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order, those of the list last.
 --       A check of plain limits, a lease request and a look may begin with a note, which is a text: "!", the rest of
---         the key's block in us, a space, and the choice of its last charge.
+--         the key's block in us, the held units, and the choice of its last charge, with spaces between them.
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
 --         taken, 1 is added in the first limit. The others are as stored, and left out for buckets whose units return
 --         after whole microseconds.
---       Lease request: twice the granted units, plus 1 if marks follow; the numbers of each limit after the grant, the
---         first relative to now; and, if refunds have moved the marks, the mark of each limit minus its first number.
+--       Lease request: twice the granted units, plus 1 if marks follow; the units that others hold; the numbers of each
+--         limit after the grant, the first relative to now; and, if refunds have moved the marks, the mark of each
+--         limit minus its first number.
+--       Usage: as below, then the number of claims, and the instant and the units of each.
 --       All others: a status, then the answer for each part, see stores/part-answer.ts. Status: 0 denied or not done.
 --         1 admitted or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
 --         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.

@@ -1,8 +1,8 @@
 -- The first stage: checks, takes and leases of plain limits, as long as the values of their keys are missing or of the
 -- same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
-local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, NODE_SIZE,
-  readLeaseRequest, noteDemand, grantOf, historyEnd = ...
+local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, CLAIM_SIZE,
+  readLeaseRequest, otherClaims, grantOf, claimOf = ...
 
 -- Brings the limits of the policy at given[from] to now, and takes the cost from each that admits it, if `isTaking`.
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
@@ -57,16 +57,17 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
   return new, isAdmitted, old, later, room, offset
 end
 
--- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it.
+-- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
+-- or if a check is denied while units may be held.
 local function checkKey(from, position, costs)
   local stored, n, cost = values[position], 1, costs == true and 1 or costs
-  local value, isWhole, isList, before, unused = stored, true, false, nil, nil
+  local value, isWhole, isList, begin, before, unused = stored, true, false, filled, nil, nil
   if costs ~= true and type(costs) == 'table' then isList, cost = true, costs[1] end
   while cost do
     local start, isTaking = filled, cost > 0 and isWhole
-    local new, isAdmitted, old, later = decideKey(from, value, cost, isTaking, true, false)
-    if not new then
-      filled, value = start, nil
+    local new, isAdmitted, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false)
+    if not new or (not isAdmitted or cost < 0) and value and #value >= offset + 24 then
+      filled, value = begin, nil
       break
     elseif isTaking and not isAdmitted and new ~= value then
       -- One limit denies, and another one may have given its units: decide again, and take nothing.
@@ -89,29 +90,32 @@ end
 local function leaseKey(from, position, text)
   local value, start = values[position], filled
   local request = readLeaseRequest(text)
-  filled, reply[start + 1] = start + 1, 0
+  filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
   local new, _, before, unused, room, offset = decideKey(from, value, 0, false, false, true)
   local ends, resetAt, first, last = 0, 0, offset + 24, 0
   if new and value and #value >= offset then
     local nodes = -1
     if #value >= first - 1 then ends, resetAt, nodes = unpackNumbers('<ddd', value, offset) end
-    last = first + NODE_SIZE * nodes - 1
+    last = first + CLAIM_SIZE * nodes - 1
     local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST
     if not (isRead and last == #value) then new = nil end
     if ends > before then before = ends end
     if ends <= now then ends, resetAt, last = 0, 0, 0 end
   end
   if not new then filled = start return false end
-  local demand, demands = noteDemand(value, first, last, request)
+  local demand, held, claims = otherClaims(value, first, last, request)
+  reply[start + 2] = held
   local granted = grantOf(room, request, demand)
   if granted > 0 then
-    filled = start + 1
+    filled = start + 2
     local taken, isAdmitted, _, later = decideKey(from, value, granted, true, false, true)
     if not isAdmitted then filled = start return false end
     new, unused, reply[start + 1] = taken, later, 2 * granted
   end
-  local lasts = historyEnd(ends, request, granted)
-  if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #demands / NODE_SIZE) .. demands end
+  local claim, lasts = claimOf(request, granted)
+  claims = claims .. claim
+  if ends > lasts then lasts = ends end
+  if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #claims / CLAIM_SIZE) .. claims end
   if lasts > unused then unused = lasts end
   if new ~= value and (value or unused > now) then
     write(KEYS[position], new, unused, before)

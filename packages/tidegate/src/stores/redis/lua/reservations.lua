@@ -2,12 +2,13 @@
 
 local now, list, kindOf, absentOf, releaseAbsent, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN,
   HOLDS, charge, giveBack, keepRefunds, findPermit, changePermit, readRecord, changeRecord, readPart, receiptOf,
-  answerStanding = ...
+  answerStanding, CLAIMED, changeClaim, unpackNumbers, values = ...
 
 -- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
--- for the parts that an open record took. Returns its letter and its ttl; nil if it took nothing or was undone.
-local function eachReserved(number, first, last, work)
-  local status, _, ttlUs, at, position, to = readRecord(number)
+-- for the parts that an open record took. Their claims end, or with `isExtended` move to the new end of the record.
+-- Returns its letter and its ttl; nil if it took nothing or was undone.
+local function eachReserved(number, first, last, work, isExtended)
+  local status, ends, ttlUs, at, position, to = readRecord(number)
   if not status or status == 'U' then return nil end
   local i, indexes, isAny = first, nil, false
   while position < to do
@@ -19,7 +20,15 @@ local function eachReserved(number, first, last, work)
     end
     if flags % 2 == TAKEN then
       local own = not indexes and i or indexes[key]
-      if own and status == 'A' then work(own, number, at, ttlUs, rules, cost, flags, from) end
+      if own and status == 'A' then
+        local state = flags >= CLAIMED and stateOf(list[own])
+        if state and at > (state.history and state.history.resetAt or 0) then
+          local since = unpackNumbers('<d', values[number], after - 8)
+          changeClaim(state, since, ends, ttlUs, -cost)
+          if isExtended then changeClaim(state, since, now + ttlUs, ttlUs, cost) end
+        end
+        work(own, number, at, ttlUs, rules, cost, flags, from)
+      end
       isAny = true
     end
     position, i = after, i + 3
@@ -105,10 +114,10 @@ local function extend(first, last, permit, hasOnlyPermits)
   end
   local function extendPart(i, _, _, ttlUs, _, _, flags)
     if policyOf[list[i]].hasBucket then keepRefunds(stateOf(list[i]), ttlUs) end
-    if flags >= HOLDS and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
+    if flags % (2 * HOLDS) >= HOLDS and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
   end
   for i = first, last, 3 do
-    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart)
+    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart, true)
     if status then isFound = true end
     if status == 'S' then isLost = true elseif status then changeRecord(list[i + 2], 'A', now + ttlUs) end
   end

@@ -2,10 +2,13 @@
 
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
   policyOf, states, looks, stateOf, TAKEN, HOLDS, peek, takeFrom, charge, keepRefunds, append, commons, publish,
-  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, noteWaiter = ...
+  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, noteWaiter, CLAIMED, changeClaim,
+  latestStart = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
+-- The same while units are held. Twin of algorithms/claims.ts.
+local HELD_RETRY_US = 1000000
 
 -- Lets the units of a key share a denial. Twin of joinUnits() in memory-take.ts, which says how.
 local function joinUnits(first, last, delays)
@@ -65,13 +68,13 @@ end
 
 -- Takes the costs of all parts, or none. The arguments from `number` to `hash` are those of its record. Without a
 -- record, returns the longest wait.
-local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, waiter)
+local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter)
   if number and values[number] and repeatAnswer(number, first, last, permit, asked, hash) then return end
   permit = permit ~= '' and permit
   if permit and not isFresh and answerHeld(first, last, permit) then return end
   local longest, delays = peekAll(first, last, waiter)
   if waiter then noteWaiter(waiter, longest == 0) end
-  local count, texts, parts = 0, number and first < last and {}, nil
+  local count, texts, denialUs, parts = 0, number and first < last and {}, DENIAL_US, nil
   push(longest == 0 and 1 or 0)
   for i = first, last, 3 do
     count = count + 1
@@ -84,14 +87,19 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
       local isHeld = permit and cost > 0 and state.policy.hasPermits
       takeFrom(state, cost, isHeld and permit, units)
       append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
-    else
-      append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs)
+      if isReserved and cost > 0 and state.policy.hasCounts then
+        reply[from], filled = reply[from] + CLAIMED, filled + 1
+        reply[filled] = latestStart(state)
+        changeClaim(state, reply[filled], now + ttlUs, ttlUs, cost)
+      end
+    elseif append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then
+      denialUs = HELD_RETRY_US
     end
     if number then parts = partText(state, cost, from) end
     if texts then texts[count] = parts end
   end
   if not number then return longest end
-  if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), DENIAL_US) end
+  if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), denialUs) end
   writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, texts and table.concat(texts) or parts)
 end
 

@@ -1,0 +1,64 @@
+// Claims: the units of a key that are held, and may come back. A node has one for its lease, and reservations that end
+// at about the same time share one. So a key needs no list of its reservations. Lua twin: stores/redis/lua/claims.lua.
+
+import { type CompiledLimit, isPermits } from "./dispatch.ts";
+import { mapLimits, type State } from "./state.ts";
+
+/** All instants are in microseconds. */
+export interface Claim {
+  /** The node with the lease; "" for reservations. */
+  readonly node: string;
+  /** Units that the node has requested. */
+  readonly want: number;
+  readonly held: number;
+  /** When the node made its request. For reservations: see latestStart(). */
+  readonly at: number;
+  /** When the units count as spent. */
+  readonly until: number;
+}
+
+/** The claim of a reservation, and the units by which it changes. */
+export type ClaimChange = Pick<Claim, "at" | "until" | "held">;
+
+/** Maximum number of claims of a key. The units of further ones count as spent. */
+export const MAX_CLAIMS = 128;
+
+/** Time to retry for a request that lacks only held units or permits, in microseconds. Lua twin: take.lua. */
+export const HELD_RETRY_US = 1_000_000;
+
+/** Returns the end of the claim of a reservation that ends at `end`: less than one ttl later. */
+export function claimEnd(end: number, ttlUs: number): number {
+  return end + ((ttlUs - (end % ttlUs)) % ttlUs);
+}
+
+/** Returns the claims after units of reservations were added or removed. */
+export function changeClaims(claims: readonly Claim[], change: ClaimChange, now: number): Claim[] {
+  let { held } = change;
+  const kept = claims.filter((one) => {
+    const isOwn = one.node === "" && one.at === change.at && one.until === change.until;
+    if (isOwn) held += one.held;
+    return !isOwn && one.until > now;
+  });
+  if (held > 0 && kept.length < MAX_CLAIMS) kept.push({ ...change, node: "", want: 0, held });
+  return kept;
+}
+
+/** Returns the units that are held. @param since leaves out those of windows that ended before. */
+export function heldOf(claims: readonly Omit<Claim, "node" | "want">[], now: number, since = 0) {
+  return claims.reduce((sum, one) => sum + (one.until > now && one.at >= since ? one.held : 0), 0);
+}
+
+/** Whether held units can come back to a limit. */
+export function takesBack(limit: CompiledLimit): boolean {
+  return !isPermits(limit) && limit.algorithm !== "leaky-bucket";
+}
+
+/** Returns the start of a limit's period; undefined if it slides or refills instead. */
+export function startOf({ algorithm }: CompiledLimit, { numbers, at }: State): number | undefined {
+  return algorithm === "fixed-window" || algorithm === "calendar-window" ? numbers[at] : undefined;
+}
+
+/** Returns the start of a key's newest period, or 0. Units taken since then are in the same period of each limit. */
+export function latestStart(limits: readonly CompiledLimit[], key: State): number {
+  return Math.max(...mapLimits(limits, key, (limit, state) => startOf(limit, state) ?? 0));
+}

@@ -1,0 +1,36 @@
+// Reads the usage of many keys in batches. It needs only the read of one key, so the client of the service shares it.
+
+import type { KeyRequest } from "../limiter.ts";
+import { validateRequests } from "../policy/request.ts";
+import type { Scheduler } from "../ports/scheduler.ts";
+import { abortable } from "./call-context.ts";
+
+const BATCH = 100;
+
+/**
+ * Returns a call for one request or a list. Other work runs between two batches.
+ * @param prepare validates a request, and returns its read.
+ */
+export function readingAll<Result>(
+  scheduler: Scheduler,
+  prepare: (request: KeyRequest) => () => Promise<Result>,
+) {
+  async function readList(requests: readonly KeyRequest[], signal?: AbortSignal) {
+    const results: Result[] = [];
+    for (let from = 0; from < requests.length; from += BATCH) {
+      if (from > 0) await new Promise<void>((resolve) => scheduler.afterTurn(resolve));
+      signal?.throwIfAborted();
+      const reads: (() => Promise<Result>)[] = [];
+      validateRequests(requests, (one) => reads.push(prepare(one)), from, from + BATCH);
+      results.push(...(await Promise.all(reads.map((read) => read()))));
+    }
+    return results;
+  }
+  return (
+    requests: KeyRequest | readonly KeyRequest[],
+    { signal }: { signal?: AbortSignal } = {},
+  ) =>
+    abortable<Result | Result[]>(signal, () =>
+      Array.isArray(requests) ? readList(requests, signal) : prepare(requests as KeyRequest)(),
+    );
+}

@@ -1,0 +1,67 @@
+// The usage of a key: its spent and its held units, by limit.
+
+import { type Claim, heldOf, startOf, takesBack } from "../algorithms/claims.ts";
+import { consumed, isPermits, remainingOf, sizeOf, windowEnd } from "../algorithms/dispatch.ts";
+import { mapLimits, type State } from "../algorithms/state.ts";
+import type { Policy } from "../policy/policy.ts";
+
+/** The usage of one limit of a key. All numbers are units, read at one instant. */
+export interface LimitUsage {
+  readonly name: string;
+  /** Absent if the limit has none. */
+  readonly unit?: string;
+  readonly limit: number;
+  /**
+   * Units that checks and settlements have spent. In a window, they may exceed `limit`. For a bucket or a sliding
+   * window: those that have not come back yet. For a fair share: those of its bucket that this key cannot take now.
+   */
+  readonly used: number;
+  /**
+   * Units of open reservations and of leases, and permits. They may come back. A reservation that is never settled
+   * moves to `used` within twice its ttl.
+   */
+  readonly held: number;
+  /** `limit` less `used` and `held`, but at least 0. */
+  readonly remaining: number;
+  /**
+   * Only for a fixed or calendar window: its start and its end, in ISO 8601 and UTC. Absent if a key's first request
+   * starts the window, and there was none yet.
+   */
+  readonly periodStart?: string;
+  readonly periodEnd?: string;
+  /** Only for a calendar window with `keepPrevious`: the total of the period before. */
+  readonly previous?: number;
+}
+
+/** Returns the usage of a key whose state has been advanced. */
+export function usageOf(
+  { limits, limitNames, unit }: Policy,
+  key: State,
+  claims: readonly Pick<Claim, "at" | "held" | "until">[],
+): LimitUsage[] {
+  return mapLimits(limits, key, (limit, state) => {
+    const taken = consumed(limit, state);
+    const start = startOf(limit, state);
+    const size = sizeOf(limit, state, 0);
+    const remaining = remainingOf(limit, state);
+    const claimed = takesBack(limit) ? Math.min(heldOf(claims, key.now, start), taken) : 0;
+    // The state of an adaptive limit weighs its permits.
+    const permits = limit.algorithm === "adaptive" ? size - remaining : taken;
+    const hasPeriod =
+      start !== undefined && (taken > 0 || !("gridUs" in limit) || limit.gridUs > 1);
+    return {
+      name: limitNames[state.index]!,
+      ...(unit && { unit }),
+      limit: size,
+      used: isPermits(limit) ? 0 : taken - claimed,
+      held: isPermits(limit) ? permits : claimed,
+      remaining,
+      ...(hasPeriod && { periodStart: dateOf(start), periodEnd: dateOf(windowEnd(limit, state)) }),
+      ...(start !== undefined && limit.width > 3 && { previous: state.numbers[state.at + 3]! }),
+    };
+  });
+}
+
+function dateOf(us: number): string {
+  return new Date(us / 1_000).toISOString();
+}
