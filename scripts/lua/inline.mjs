@@ -143,9 +143,10 @@ function branchOf({ numbers, members }, body) {
       );
     });
   return block
-    .replace(/local s = \{(.*)\}/, "local s1, s2, s3 =$1")
+    .replace(/local s = \{(.*)\}/, "local s1, s2, s3, s4 =$1")
     .replaceAll(/\bs\[(\d)\]/g, "s$1")
     .replaceAll(/\blimit\.(\w+)/g, (_all, name) => variables.get(name) ?? "nil")
     .replaceAll(/\bkind\.(\w+)/g, (_all, name) => numbers.get(name))
-    .replaceAll(/\b(\d|nil) == (\d)\b/g, (_all, a, b) => a === b);
+    .replaceAll(/\b(\d|nil) == (\d)\b/g, (_all, a, b) => a === b)
+    .replaceAll(/\b(\d) > (\d)\b/g, (_all, a, b) => a > b);
 }

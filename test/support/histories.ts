@@ -114,6 +114,8 @@ const calendarStartArbitrary = fc
       { per: "week", startsOn: "sunday" },
       { per: "month", startsOn: 15 },
       { per: "month", startsOn: 31, startsAt: "02:30:05" },
+      { per: "day", keepPrevious: true },
+      { per: "day", startsAt: "13:00", keepPrevious: true },
       { per: "year" },
       { per: "year", startsOn: "07-06" },
     ),

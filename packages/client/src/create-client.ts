@@ -5,8 +5,8 @@ import {
   abortable,
   createSystemClock,
   PatientReads,
-  readingAll,
   readBlockMs,
+  readingAll,
   systemTimer,
   Turns,
 } from "tidegate/internal";

@@ -99,7 +99,7 @@ test("the text of limits gives the same limits again, also those of a region", (
     leakyBucket({ rate: "7/m", queue: 4 }),
     windowFromFirstRequest({ limit: 5, window: "1m" }),
     calendarWindow({ limit: 9, per: "month", startsOn: 15, timeZone: "UTC+05:30" }),
-    calendarWindow({ limit: 9, per: "day", startsAt: "14:30:05" }),
+    calendarWindow({ limit: 9, per: "day", startsAt: "14:30:05", keepPrevious: true }),
     calendarWindow({ limit: 9, per: "year", startsOn: "04-01", timeZone: "America/Sao_Paulo" }),
     calendarWindow({ limit: 9, per: "day" }),
     adaptive({ target: "60ms" }),

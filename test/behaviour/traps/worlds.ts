@@ -34,6 +34,7 @@ export interface World {
    * reject.
    */
   openLossy(policies: Readonly<Record<string, PolicyOptions>>, isLost: () => boolean): Limiter;
+  nowMs(): number;
   /** Moves the clock forward, or back if negative. */
   pass(milliseconds: number): Promise<void>;
 }
@@ -72,6 +73,7 @@ function worldOf(clock: ManualClock, createStore: () => Store, moved: () => Prom
     openLossy: (policies, isLost) => {
       return open(bareStore(loseAnswers(createStore(), isLost)), policies);
     },
+    nowMs: () => clock.now() / 1_000,
     async pass(milliseconds) {
       clock.advanceMs(milliseconds);
       await moved();

@@ -89,7 +89,7 @@ function isCopied(limit: CompiledLimit, other?: LimitCount, own?: LimitCount): b
 
 /** Returns a rule without the time zone and the start of a calendar window. */
 function withoutStart({ rule }: CompiledLimit): string {
-  return rule.replace(/^(cw,\w+),[^,]*/, "$1");
+  return rule.replace(/^(c[wp],\w+),[^,]*/, "$1");
 }
 
 function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {

@@ -2,6 +2,7 @@
 // it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
 import { keptAdaptive } from "./adaptive/arithmetic.ts";
+import { keptForPrevious } from "./calendar-window/arithmetic.ts";
 import {
   advance,
   type CompiledLimit,
@@ -96,7 +97,9 @@ export function longestReset(limits: readonly CompiledLimit[], key: State): numb
   if (limits[0]!.algorithm === "fair-share") return keptForFairShare(key);
   let longest = limits[0]!.algorithm === "adaptive" ? Math.max(keptAdaptive(key), 0) : 0;
   for (let index = 0; index < limits.length; index += 1) {
-    longest = Math.max(longest, resetAfterUs(limits[index]!, stateOfLimit(limits, key, index)));
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    longest = Math.max(longest, resetAfterUs(limit, state), keptForPrevious(limit, state));
   }
   return longest;
 }

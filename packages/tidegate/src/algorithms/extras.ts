@@ -1,6 +1,7 @@
 // The extras of a key: its block, the choice of its last charge, and the counts of limits that are not in force. Most
 // keys have none. Lua twin: lua/extras.lua.
 
+import { keptForPrevious } from "./calendar-window/arithmetic.ts";
 import {
   type CompiledLimit,
   type DateStep,
@@ -107,7 +108,8 @@ export function stateOfCount({ numbers, entries }: LimitCount, now: number): Sta
 
 /** Returns the instant from which a count is as if never used. */
 export function endOf(count: LimitCount): number {
-  return resetAfterUs(count.limit, stateOfCount(count, 0));
+  const state = stateOfCount(count, 0);
+  return Math.max(resetAfterUs(count.limit, state), keptForPrevious(count.limit, state));
 }
 
 /** Returns the units in use that another limit can take over. Does not change the count. */

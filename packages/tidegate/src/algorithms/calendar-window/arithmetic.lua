@@ -2,6 +2,12 @@
 
 local now, NEVER, chargeCount, giveCount, takeCount, countOf = ...
 
+local function waitCalendar(limit, s, at, cost)
+  if cost > limit.capacity then return NEVER end
+  if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
+  return s[at + 2] - now
+end
+
 local function calendarWindow()
   return {
     width = 3,
@@ -18,11 +24,7 @@ local function calendarWindow()
       if s[at + 1] > 0 and (s[at] <= now or s[at] == limit.finish) then return end
       s[at], s[at + 2] = limit.start, limit.finish
     end,
-    wait = function(limit, s, at, cost)
-      if cost > limit.capacity then return NEVER end
-      if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
-      return s[at + 2] - now
-    end,
+    wait = waitCalendar,
     take = takeCount,
     charge = chargeCount,
     give = giveCount,
@@ -31,4 +33,4 @@ local function calendarWindow()
   }
 end
 
-return calendarWindow
+return calendarWindow, waitCalendar

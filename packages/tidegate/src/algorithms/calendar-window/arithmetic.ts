@@ -19,7 +19,8 @@ export interface CalendarWindowLimit extends LimitBase {
   readonly calendar: Calendar;
 }
 
-// State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = its end.
+// State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = its end. With
+// `keepPrevious`, the width is 4, and numbers[at + 3] = units taken in the window before. Its twin is previous.lua.
 
 /**
  * Brings the state to `now`. A window in use lasts until its own end, even if it comes from another billing day or
@@ -30,11 +31,24 @@ export function advanceCalendarWindow(
   limit: CalendarWindowLimit,
   { numbers, at, now }: State,
 ): void {
-  if (numbers[at + 2]! <= now) numbers[at + 1] = 0;
+  const end = numbers[at + 2]!;
+  if (end <= now && limit.width > 3)
+    numbers[at + 3] = end >= limit.calendar.boundariesAround(now)[1]! ? numbers[at + 1]! : 0;
+  if (end <= now) numbers[at + 1] = 0;
   const isUsed = numbers[at + 1]! > 0;
   if (isUsed && numbers[at]! <= now) return;
   const boundaries = limit.calendar.boundariesAround(now);
   if (isUsed && numbers[at] === boundaries[2]) return;
   numbers[at] = boundaries[1]!;
   numbers[at + 2] = boundaries[2]!;
+}
+
+/** Returns the microseconds for which a state with `keepPrevious` must be kept; at most 0 for all other limits. */
+export function keptForPrevious(limit: LimitBase & { algorithm: string }, state: State): number {
+  if (limit.algorithm !== "calendar-window" || limit.width === 3) return 0;
+  const { numbers, at, now } = state;
+  const end = numbers[at + 2]!;
+  // No window is a quarter longer than the one before.
+  if (numbers[at + 1]! > 0) return end + 1.25 * (end - numbers[at]!) - now;
+  return numbers[at + 3]! > 0 ? end - now : 0;
 }

@@ -1,6 +1,6 @@
 // The options and words of the calendar window, and its factory.
 
-import { optionError, validateNumber, validateWord } from "../../options/options.ts";
+import { optionError, validateFlag, validateNumber, validateWord } from "../../options/options.ts";
 import {
   type AlgorithmWords,
   compileWith,
@@ -36,6 +36,8 @@ export interface CalendarWindowOptions extends SoftOptions {
   readonly startsAt?: string | undefined;
   /** IANA time zone such as "Europe/Berlin", or a fixed offset such as "UTC+05:30"; default "UTC". */
   readonly timeZone?: string | undefined;
+  /** Whether `usage` also returns the total of the window before. Keys are then stored for one more window. */
+  readonly keepPrevious?: boolean | undefined;
 }
 
 /** The shortest usual length of each period. */
@@ -76,12 +78,13 @@ export const CALENDAR_WINDOW = defineAlgorithm({
         throw optionError(field, expected, value);
       },
     },
+    keepPrevious: { kind: "flag", required: false, read: validateFlag },
     name: NAME,
     unit: NAME,
     soft: SOFT,
   },
   compile(values): CalendarWindowLimit {
-    const { limit, per: period, startsAt, timeZone, name, soft } = values;
+    const { limit, per: period, startsAt, timeZone, keepPrevious, name, soft } = values;
     const startsOn = readStart(period, values.startsOn);
     const anchor = [timeZone, startsOn, startsAt && `T${startsAt}`].filter(Boolean).join("/");
     return {
@@ -95,8 +98,8 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       soft,
       name,
       windowUs: DAYS[period] * 86_400_000_000,
-      rule: `cw,${period},${anchor.replaceAll(":", "")}`,
-      width: 3,
+      rule: `${keepPrevious ? "cp" : "cw"},${period},${anchor.replaceAll(":", "")}`,
+      width: keepPrevious ? 4 : 3,
     };
   },
 });
@@ -115,6 +118,7 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
       "Time zone of the days: a name, or an offset as in UTC+05:30; UTC by default",
       "Europe/Berlin",
     ],
+    keepPrevious: ["Whether usage also returns the total of the window before", true],
   },
   describe({ limit, per, timeZone }, { startsOn, startsAt }) {
     const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;

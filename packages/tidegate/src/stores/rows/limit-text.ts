@@ -62,7 +62,8 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
     }
     case "calendar-window": {
       const startsOn = numbers[1] || more[1] || undefined;
-      return compile({ per: first, timeZone: more[0], startsOn, startsAt: more[2] });
+      const keepPrevious = rule.startsWith("cp");
+      return compile({ per: first, timeZone: more[0], startsOn, startsAt: more[2], keepPrevious });
     }
     case "concurrency":
       return compile({ ttl: numbers[0] });

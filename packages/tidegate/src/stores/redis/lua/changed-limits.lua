@@ -17,7 +17,7 @@ local function usedOf(count)
   local limit, s = count.limit, { unpack(count.s) }
   if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
   if limit.kind == 'cc' or not limit.kind then return 0 end
-  if limit.kind == 'cw' then return now < s[3] and s[2] or 0 end
+  if limit.kind == 'cw' or limit.kind == 'cp' then return now < s[3] and s[2] or 0 end
   kindOf(limit.kind).advance(limit, s, 1)
   return kindOf(limit.kind).consumed(limit, s, 1)
 end
@@ -63,7 +63,7 @@ local function continuedCounts(present, limits)
   return from
 end
 
-local function withoutStart(limit) return (string.gsub(limit.rule, '^(cw,%l+),[^,]*', '%1')) end
+local function withoutStart(limit) return (string.gsub(limit.rule, '^(c[wp],%l+),[^,]*', '%1')) end
 
 -- Whether a limit continues with a copy of another count.
 local function isCopied(limit, other, own)

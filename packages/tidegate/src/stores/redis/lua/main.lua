@@ -8,7 +8,7 @@
 --         the number of its values, from the header up to those of its keys;
 --         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
 --           tb, lb  period in us, units           fw  window in us; 1 if a key's first request starts it, else false
---           sw      window in us                  cw  three boundaries of windows, in seconds
+--           sw      window in us                  cw, cp  three boundaries of windows, in seconds
 --           sl, cc  window or ttl in us, suffix   fs  units and period in us, weight, units and period of the guarantee
 --           The suffix turns a policy key into the key of its log or permits.
 --         "block" and its `blockFor` in us, if it has one;

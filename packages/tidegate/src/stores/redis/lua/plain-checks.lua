@@ -16,13 +16,16 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
   while new and at < last do
     forPlainKind(given[at], function(kind)
       local limit = kind.create(unpack(given, at + 1))
-      local s = { 0, 0, 0 }
+      local s = { 0, 0, 0, 0 }
       if value then
         if size < offset + (8 * kind.width - 1) then new = nil return end
-        s[1], s[2], s[3] = unpackNumbers(kind.width == 2 and '<dd' or '<ddd', value, offset)
+        if kind.width == 2 then s[1], s[2] = unpackNumbers('<dd', value, offset) end
+        if kind.width == 3 then s[1], s[2], s[3] = unpackNumbers('<ddd', value, offset) end
+        if kind.width == 4 then s[1], s[2], s[3], s[4] = unpackNumbers('<dddd', value, offset) end
         offset = offset + 8 * kind.width
         if not (s[1] >= 0 and s[1] < LARGEST and s[2] >= 0 and s[2] < LARGEST) then new = nil return end
-        if kind.width == 3 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil return end
+        if kind.width > 2 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil return end
+        if kind.width == 4 and not (s[4] >= 0 and s[4] < LARGEST) then new = nil return end
         local ends = kind.unusedFrom(limit, s, 1)
         if ends > old then old = ends end
       end
@@ -37,13 +40,16 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
       end
       local ends = kind.unusedFrom(limit, s, 1)
       if ends > later then later = ends end
-      new = pack(kind.width == 2 and '<c0dd' or '<c0ddd', new, s[1], s[2], s[3])
+      if kind.width == 2 then new = pack('<c0dd', new, s[1], s[2]) end
+      if kind.width == 3 then new = pack('<c0ddd', new, s[1], s[2], s[3]) end
+      if kind.width == 4 then new = pack('<c0dddd', new, s[1], s[2], s[3], s[4]) end
       filled, at = filled + 1, at + (1 + kind.arity)
       if isCheck then reply[filled] = 2 * (s[1] - now) end
       if not isCheck then reply[filled] = isLease and s[1] - now or s[1] end
       if not (isCheck and limit.part == 0) then
         reply[filled + 1], filled = s[2], filled + (kind.width - 1)
         if kind.width == 3 then reply[filled] = s[3] end
+        if kind.width == 4 then reply[filled - 1], reply[filled] = s[3], s[4] end
       end
     end)
   end

@@ -24,7 +24,7 @@ local function limitOf(text)
     limit = second and isRuleNumber(first) and isRuleNumber(second) and kindOf('tb').create(0, first, second)
   elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
     limit = isRuleNumber(first) and kindOf(kind).create(0, first, second)
-  elseif find(rule, '^cw,%l+,[%w/_+-]+$') then limit = kindOf('cw').create(0, 0, 0, 0)
+  elseif find(rule, '^c[wp],%l+,[%w/_+-]+$') then limit = kindOf(sub(rule, 1, 2)).create(0, 0, 0, 0)
   elseif rule == 'cc' then limit = kindOf('cc').create(0)
   elseif rule == '10fs' then limit = { kind = 'fs' }
   elseif find(rule, '^%d%d?%l') then limit = { width = tonumber(match(rule, '^%d+')) }

@@ -1,0 +1,31 @@
+-- The calendar window with `keepPrevious`. Its fourth number is the total of the window before. Twin of arithmetic.ts.
+
+local now, chargeCount, giveCount, takeCount, countOf, waitCalendar = ...
+
+local function calendarWithPrevious()
+  return {
+    width = 4,
+    arity = 4,
+    isPlain = true,
+    create = function(capacity, start, middle, finish)
+      if now < middle * 1e6 then finish = middle else start = middle end
+      start, finish = start * 1e6, finish * 1e6
+      return { kind = 'cp', capacity = capacity, start = start, finish = finish }
+    end,
+    advance = function(limit, s, at)
+      if s[at + 2] <= now then s[at + 1], s[at + 3] = 0, s[at + 2] >= limit.start and s[at + 1] or 0 end
+      if s[at + 1] > 0 and (s[at] <= now or s[at] == limit.finish) then return end
+      s[at], s[at + 2] = limit.start, limit.finish
+    end,
+    wait = waitCalendar,
+    take = takeCount,
+    charge = chargeCount,
+    give = giveCount,
+    consumed = countOf,
+    unusedFrom = function(_, s, at)
+      return s[at + 1] > 0 and s[at + 2] + 1.25 * (s[at + 2] - s[at]) or s[at + 3] > 0 and s[at + 2] or 0
+    end,
+  }
+end
+
+return calendarWithPrevious

@@ -1,0 +1,82 @@
+// Units that lie in the lease of another node are held, not spent.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow } from "tidegate";
+import { createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
+
+const open = (limit: number) =>
+  createHybridNodes([calendarWindow({ limit, per: "month" })], {}, { count: 2 });
+
+async function usageOf({ limiters }: HybridNodes): Promise<number[]> {
+  const { used, held } = (await limiters[1]!.usage({ policy: "api", key: "k" })).limits[0]!;
+  return [used, held];
+}
+
+/** Asks the second node, and waits as told. Returns the milliseconds until it admits. */
+async function msUntilAdmitted(nodes: HybridNodes, cost: number): Promise<number> {
+  const sinceUs = nodes.clock.now();
+  for (let tries = 0; tries < 30; tries += 1) {
+    const { allowed, retryAfterMs, onlyHeld } = await nodes.check("k", cost, 1);
+    if (allowed) break;
+    assert.ok(onlyHeld && retryAfterMs! <= 1_000, `a wait of ${retryAfterMs} ms`);
+    await nodes.timer.advanceMs(retryAfterMs!);
+  }
+  return (nodes.clock.now() - sinceUs) / 1_000;
+}
+
+test("usage shows a lease as held until its node returns it", async () => {
+  const nodes = open(40_000);
+  await nodes.check("k", 5_000);
+  const [used, held] = await usageOf(nodes);
+  assert.deepEqual([used, held], [5_000, 35_000 - (await nodes.left())]);
+  assert.ok(held! > 0);
+  await nodes.timer.advanceMs(1_300);
+  assert.deepEqual(await usageOf(nodes), [5_000, 0]);
+  await nodes.close();
+});
+
+for (const cost of [30_000, 35_000]) {
+  test(`a cost of ${cost} that lacks leased units is admitted within the stated time`, async () => {
+    const nodes = open(40_000);
+    await nodes.check("k", 5_000);
+    const ms = await msUntilAdmitted(nodes, cost);
+    assert.ok(ms > 0 && ms <= 1_500, `${ms} ms`);
+    await nodes.close();
+  });
+}
+
+test("a node that stops asking at any time in its lease returns it within the stated time", async () => {
+  for (let lastMs = 0; lastMs <= 2_000; lastMs += 100) {
+    const nodes = open(40_000);
+    let left = 40_000;
+    for (let ms = 0; ms <= lastMs; ms += 100, left -= 100) {
+      if (ms > 0) await nodes.timer.advanceMs(100);
+      await nodes.check("k", 100);
+    }
+    const ms = await msUntilAdmitted(nodes, left);
+    assert.ok(ms <= 1_500, `${ms} ms after a last request at ${lastMs} ms`);
+    await nodes.close();
+  }
+});
+
+test("the last units of a quota get a hint while they are leased, and an exact wait when spent", async () => {
+  const nodes = open(1_000);
+  assert.equal(await nodes.admitted(945), 945);
+  for (let unit = 0; unit < 55; unit += 1) assert.ok((await msUntilAdmitted(nodes, 1)) <= 1_500);
+  await nodes.timer.advanceMs(4_000);
+  const { allowed, retryAfterMs, onlyHeld } = await nodes.check("k", 1, 1);
+  assert.deepEqual([allowed, retryAfterMs! > 3_600_000, onlyHeld], [false, true, undefined]);
+  assert.deepEqual(await usageOf(nodes), [1_000, 0]);
+  await nodes.close();
+});
+
+test("schedule keeps a job whose units another node has leased", async () => {
+  const nodes = open(40_000);
+  await nodes.check("k", 5_000);
+  const request = { policy: "api", key: "k", cost: 30_000 };
+  const job = nodes.limiters[1]!.schedule(request, undefined, { maxWait: "5s" });
+  await nodes.timer.advanceMs(3_000);
+  assert.equal((await job).allowed, true);
+  await nodes.close();
+});

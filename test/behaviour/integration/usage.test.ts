@@ -1,0 +1,245 @@
+// `usage`, and the waits for units that are only held: in memory and on a real Redis, with a manual clock.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  calendarWindow,
+  concurrency,
+  type Decision,
+  fixedWindow,
+  type Limit,
+  type Limiter,
+  tokenBucket,
+} from "tidegate";
+import { ALGORITHMS, inEveryWorld, type World } from "../traps/worlds.ts";
+
+const DAY_MS = 86_400_000;
+const key = { policy: "api", key: "k" };
+const month = (limit: number) => calendarWindow({ name: "month", limit, per: "month" });
+const open = (world: World, ...limits: Limit[]) => world.open({ api: { limits } });
+
+/** Returns `used`, `held` and `remaining` of a limit. */
+async function numbersOf(limiter: Limiter, index = 0): Promise<number[]> {
+  const { used, held, remaining } = (await limiter.usage(key)).limits[index]!;
+  return [used, held, remaining];
+}
+
+/** Moves the clock to some milliseconds after the end of the key's period. */
+async function passEnd(world: World, limiter: Limiter, afterMs: number): Promise<void> {
+  await world.pass(
+    Date.parse((await limiter.usage(key)).limits[0]!.periodEnd!) - world.nowMs() + afterMs,
+  );
+}
+
+inEveryWorld("usage", (world) => {
+  test("it shows each limit of the last charge's plan, with its unit and its period", async () => {
+    const pro = [
+      tokenBucket({ name: "rate", capacity: 5, refill: "1/d" }),
+      calendarWindow({ name: "day", unit: "tokens", limit: 900, per: "day" }),
+      concurrency({ name: "jobs", limit: 3, ttl: "1m" }),
+    ];
+    const limiter = world.open({ api: { limits: [month(10)], plans: { pro } } });
+    await limiter.check({ ...key, plan: "pro", cost: { tokens: 100 } });
+    await limiter.reserve({ ...key, plan: "pro", cost: { tokens: 30 } });
+    const startMs = world.nowMs() - (world.nowMs() % DAY_MS);
+    const [periodStart, periodEnd] = [startMs, startMs + DAY_MS].map((ms) =>
+      new Date(ms).toISOString(),
+    );
+    const { source: _, ...usage } = await limiter.usage(key);
+    assert.deepEqual(usage, {
+      ...key,
+      plan: "pro",
+      blocked: false,
+      limits: [
+        { name: "rate", limit: 5, used: 1, held: 1, remaining: 3 },
+        {
+          name: "day",
+          unit: "tokens",
+          limit: 900,
+          used: 100,
+          held: 30,
+          remaining: 770,
+          periodStart,
+          periodEnd,
+        },
+        { name: "jobs", limit: 3, used: 0, held: 1, remaining: 2 },
+      ],
+    });
+  });
+
+  test("a blocked key shows its counts, and an unlimited one none", async () => {
+    const limiter = open(world, month(10));
+    await limiter.check({ ...key, cost: 4 });
+    const seen = async () => {
+      const { blocked, limits } = await limiter.usage(key);
+      return [blocked, limits.map(({ used }) => used)];
+    };
+    limiter.setOverride("api", "k", { blocked: true });
+    assert.deepEqual(await seen(), [true, [4]]);
+    limiter.setOverride("api", "k", { unlimited: true });
+    assert.deepEqual(await seen(), [false, []]);
+    limiter.setOverride("api", "k", undefined);
+    await limiter.block(key, "1s");
+    assert.deepEqual(await seen(), [true, [4]]);
+  });
+
+  test("a list is answered in order, and a mistake names its place", async () => {
+    const limiter = open(world, month(1_000));
+    const requests = Array.from({ length: 250 }, (_, index) => ({ ...key, key: `k${index}` }));
+    await limiter.checkAll(requests.map((one, cost) => ({ ...one, cost })));
+    const used = (await limiter.usage(requests)).map(({ limits }) => limits[0]!.used);
+    assert.deepEqual(used, [...requests.keys()]);
+    assert.deepEqual(await limiter.usage([]), []);
+    await assert.rejects(limiter.usage([...requests, { ...key, key: "" }]), {
+      field: "requests[250].key",
+    });
+  });
+
+  test("units are held until they are settled, and a check with an id is spent at once", async () => {
+    const limiter = open(world, month(100));
+    const [first, second] = [
+      await limiter.reserve({ ...key, cost: 30 }),
+      await limiter.reserve({ ...key, cost: 20 }),
+    ];
+    await limiter.check({ ...key, cost: 5 }, { id: "c" });
+    assert.deepEqual(await numbersOf(limiter), [5, 50, 45]);
+    await limiter.settle({ ...key, cost: 5, id: "c" }, 4);
+    for (let time = 0; time < 2; time += 1) await limiter.settle(first, 10);
+    assert.deepEqual(await numbersOf(limiter), [14, 20, 66]);
+    await limiter.settle(second);
+    assert.deepEqual(await numbersOf(limiter), [34, 0, 66]);
+  });
+
+  test("an extended reservation stays held, and an abandoned one is spent within two ttls", async () => {
+    const limiter = open(world, month(100));
+    const kept = await limiter.reserve({ ...key, cost: 30 }, { ttl: "10s" });
+    await limiter.reserve({ ...key, cost: 7 }, { ttl: "10s" });
+    for (let time = 0; time < 4; time += 1) {
+      await world.pass(5_000);
+      await limiter.extend(kept);
+    }
+    assert.deepEqual(await numbersOf(limiter), [7, 30, 63]);
+    await limiter.settle(kept, 0);
+    assert.deepEqual(await numbersOf(limiter), [7, 0, 93]);
+  });
+
+  test("a reservation from before a reset or the period hides no spent units", async () => {
+    const limiter = open(world, fixedWindow({ limit: 100, window: "1h" }));
+    await passEnd(world, limiter, -1_000);
+    const early = await limiter.reserve({ ...key, cost: 30 });
+    await world.pass(2_000);
+    await limiter.check({ ...key, cost: 9 });
+    const late = await limiter.reserve({ ...key, cost: 20 });
+    assert.deepEqual(await numbersOf(limiter), [9, 20, 71]);
+    await limiter.settle(early, 1);
+    assert.deepEqual(await numbersOf(limiter), [9, 20, 71]);
+    await limiter.reset(key);
+    await world.pass(1);
+    await limiter.reserve({ ...key, cost: 25 });
+    await limiter.settle(late, 0);
+    assert.deepEqual(await numbersOf(limiter), [0, 25, 75]);
+  });
+
+  test("keepPrevious shows the total of the period before, also if the key is idle", async () => {
+    const limiter = open(world, calendarWindow({ limit: 100, per: "month", keepPrevious: true }));
+    const totals = async () => {
+      const { used, previous } = (await limiter.usage(key)).limits[0]!;
+      return [used, previous];
+    };
+    await limiter.check({ ...key, cost: 40 });
+    await passEnd(world, limiter, 0);
+    assert.deepEqual(await totals(), [0, 40]);
+    await limiter.check({ ...key, cost: 3 });
+    assert.deepEqual(await totals(), [3, 40]);
+    await passEnd(world, limiter, 0);
+    await passEnd(world, limiter, -1);
+    // New keys sweep the memory store.
+    for (let index = 0; index < 5; index += 1)
+      await limiter.check({ ...key, key: `other${index}` });
+    assert.deepEqual(await totals(), [0, 3]);
+    await world.pass(1);
+    assert.deepEqual(await totals(), [0, 0]);
+  });
+});
+
+inEveryWorld("held units", (world) => {
+  for (const { name, limitOf } of ALGORITHMS.filter((one) => one.name !== "leaky-bucket")) {
+    test(`${name}: the wait is a hint while units are held, and exact once they are spent`, async () => {
+      await world.pass(60_000 - (world.nowMs() % 60_000));
+      const limiter = open(world, limitOf(100));
+      const asked = { ...key, cost: 48 };
+      const held = [await limiter.reserve(asked), await limiter.reserve(asked)];
+      const waits = async () => {
+        const decisions: Decision[] = [await limiter.peek(asked), await limiter.reserve(asked)];
+        decisions.push(
+          await limiter.check([asked, { ...key, key: "other" }]),
+          await limiter.check(asked),
+        );
+        return decisions.map(({ retryAfterMs, onlyHeld }) =>
+          onlyHeld ? retryAfterMs : retryAfterMs! > 20_000,
+        );
+      };
+      assert.deepEqual(await waits(), [1_000, 1_000, 1_000, 1_000]);
+      for (const one of held) await limiter.settle(one);
+      assert.deepEqual(await waits(), [true, true, true, true]);
+    });
+  }
+
+  test("a cost that would not fit without the held units gets the exact wait", async () => {
+    const limiter = open(world, month(100));
+    await limiter.check({ ...key, cost: 60 });
+    await limiter.reserve({ ...key, cost: 30 });
+    assert.equal((await limiter.peek({ ...key, cost: 40 })).onlyHeld, true);
+    const denial = await limiter.check({ ...key, cost: 41 });
+    assert.deepEqual([denial.onlyHeld, denial.retryAfterMs], [undefined, denial.resetAfterMs]);
+  });
+
+  test("a spent limit or a block beside held units keeps its exact wait", async () => {
+    const limiter = open(
+      world,
+      month(2),
+      tokenBucket({ name: "rate", capacity: 1, refill: "1/30s" }),
+    );
+    await limiter.reserve(key, { ttl: "1h" });
+    await world.pass(30_000);
+    await limiter.check(key);
+    await limiter.block(key, "1m");
+    const { limitName, retryAfterMs, onlyHeld } = await limiter.check(key);
+    assert.deepEqual([limitName, retryAfterMs, onlyHeld], ["blocked", 60_000, undefined]);
+  });
+
+  test("a denial under an id is decided anew after its hint", async () => {
+    const limiter = open(world, month(100));
+    const held = await limiter.reserve({ ...key, cost: 60 });
+    const ask = () => limiter.check({ ...key, cost: 60 }, { id: "a" });
+    assert.deepEqual([(await ask()).onlyHeld, (await ask()).onlyHeld], [true, true]);
+    await limiter.settle(held, 1);
+    await world.pass(1_000);
+    assert.equal((await ask()).allowed, true);
+  });
+
+  test("schedule waits for held units within maxWait, and spends its own when the work ends", async () => {
+    const limiter = open(world, month(100));
+    const held = await limiter.reserve({ ...key, cost: 60 });
+    const job = limiter.schedule({ ...key, cost: 60 }, () => "done", { maxWait: "5m" });
+    await limiter.usage(key);
+    await limiter.usage(key);
+    await limiter.settle(held, 1);
+    assert.equal((await job).allowed, true);
+    assert.deepEqual(await numbersOf(limiter), [61, 0, 39]);
+  });
+
+  test("a list that another store denies holds nothing", async () => {
+    const limiter = world.open({
+      api: { limits: [month(100)] },
+      own: { limits: [month(1)], coordination: "local" },
+    });
+    await limiter.check({ ...key, cost: 5 });
+    await limiter.check({ policy: "own", key: "k" });
+    await limiter.reserve([
+      { ...key, cost: 30 },
+      { policy: "own", key: "k" },
+    ]);
+    assert.deepEqual(await numbersOf(limiter), [5, 0, 95]);
+  });
+});
