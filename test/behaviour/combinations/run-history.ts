@@ -342,7 +342,7 @@ class Runner {
 }
 
 /** The fields of an answer in the report of a fault. */
-const SHOWN =
-  "allowed shadow limitName remaining retryAfterMs delayMs source settled used held plan limits name candidate parts".split(
-    " ",
-  );
+const SHOWN = [
+  ..."allowed shadow limitName remaining retryAfterMs delayMs source settled".split(" "),
+  ..."used held plan limits name candidate parts".split(" "),
+];

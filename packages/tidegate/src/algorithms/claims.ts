@@ -5,7 +5,7 @@ import { type CompiledLimit, isPermits } from "./dispatch.ts";
 import { mapLimits, type State } from "./state.ts";
 
 /** All instants are in microseconds. */
-export interface Claim {
+export interface KeyClaim {
   /** The node with the lease; "" for reservations. */
   readonly node: string;
   /** Units that the node has requested. */
@@ -18,7 +18,7 @@ export interface Claim {
 }
 
 /** The claim of a reservation, and the units by which it changes. */
-export type ClaimChange = Pick<Claim, "at" | "until" | "held">;
+export type ClaimChange = Pick<KeyClaim, "at" | "until" | "held">;
 
 /** Maximum number of claims of a key. The units of further ones count as spent. */
 export const MAX_CLAIMS = 128;
@@ -32,7 +32,11 @@ export function claimEnd(end: number, ttlUs: number): number {
 }
 
 /** Returns the claims after units of reservations were added or removed. */
-export function changeClaims(claims: readonly Claim[], change: ClaimChange, now: number): Claim[] {
+export function changeClaims(
+  claims: readonly KeyClaim[],
+  change: ClaimChange,
+  now: number,
+): KeyClaim[] {
   let { held } = change;
   const kept = claims.filter((one) => {
     const isOwn = one.node === "" && one.at === change.at && one.until === change.until;
@@ -44,7 +48,7 @@ export function changeClaims(claims: readonly Claim[], change: ClaimChange, now:
 }
 
 /** Returns the units that are held. @param since leaves out those of windows that ended before. */
-export function heldOf(claims: readonly Omit<Claim, "node" | "want">[], now: number, since = 0) {
+export function heldOf(claims: readonly Omit<KeyClaim, "node" | "want">[], now: number, since = 0) {
   return claims.reduce((sum, one) => sum + (one.until > now && one.at >= since ? one.held : 0), 0);
 }
 

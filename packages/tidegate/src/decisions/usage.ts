@@ -1,6 +1,6 @@
 // The usage of a key: its spent and its held units, by limit.
 
-import { type Claim, heldOf, startOf, takesBack } from "../algorithms/claims.ts";
+import { heldOf, type KeyClaim, startOf, takesBack } from "../algorithms/claims.ts";
 import { consumed, isPermits, remainingOf, sizeOf, windowEnd } from "../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
@@ -37,7 +37,7 @@ export interface LimitUsage {
 export function usageOf(
   { limits, limitNames, unit }: Policy,
   key: State,
-  claims: readonly Pick<Claim, "at" | "held" | "until">[],
+  claims: readonly Pick<KeyClaim, "at" | "held" | "until">[],
 ): LimitUsage[] {
   return mapLimits(limits, key, (limit, state) => {
     const taken = consumed(limit, state);

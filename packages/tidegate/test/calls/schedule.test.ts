@@ -194,7 +194,11 @@ test("maxWait denies at once if the wait is known to be longer, and else when it
   schedule("ab", { policy: "hour", key: "k" }, { maxWait: "1m" });
   schedule("cdef", slots, { maxWait: 300 });
   await timer.advanceMs(5_000);
-  assert.deepEqual(log.sort(), ["a 0", "b denied 0", "c 0", "d 0", "e denied 300", "f denied 300"]);
+  schedule("g", { policy: "hour", key: "k" }, { maxWait: "1m" });
+  await timer.advanceMs(1_000);
+  // The unit of "a" is only held until its work ends.
+  const spent = ["b denied 1000", "c 0", "d 0", "e denied 300", "f denied 300", "g denied 5000"];
+  assert.deepEqual(log.sort(), ["a 0", ...spent]);
 });
 
 test("a short maxWait ends behind a long one, and a turn that is too late is not taken", async () => {

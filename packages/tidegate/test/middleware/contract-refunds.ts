@@ -35,11 +35,13 @@ export function describeRefunds(serve: Serve): void {
     const broken = await get(server, { "x-status": "503", "x-cost": "2" });
     assert.equal(broken.status, 503);
     assert.equal(broken.headers.get("ratelimit"), '"api";r=0;t=10', "charged, until it failed");
-    await store.untilAsked("settle", 1);
+    await store.untilAsked("settle", 2);
     assert.equal(await remaining(limiter, "api"), 2);
     assert.equal((await get(server, { "x-status": "404" })).status, 404);
+    // The others are settled too, so that their units are spent and no longer held.
+    await store.untilAsked("settle", 3);
     assert.equal(await remaining(limiter, "api"), 1);
-    assert.equal(store.count("settle"), 1);
+    assert.equal(store.count("settle"), 3);
   });
 
   it("refunds if the handler throws", async () => {
@@ -201,7 +203,8 @@ export function describeRefunds(serve: Serve): void {
         ["TIDEGATE_REFUND_WHEN"],
       );
       assert.match(warnings[0]!.message, told);
-      assert.equal(store.count("settle"), 0);
+      await store.untilAsked("settle", 2);
+      assert.equal(await remaining(limiter, "api"), 1);
     });
   }
 

@@ -282,6 +282,7 @@ test("durations are recorded for each method", async (context) => {
   assert.deepEqual(await countTimed(metrics, "grpc"), [
     ["CheckLimit", 0],
     ["GetStatus", 0],
+    ["GetUsage", 0],
     ["CheckLimits", 0],
     ...METHODS.map(([method]) => [method, 1]),
   ]);

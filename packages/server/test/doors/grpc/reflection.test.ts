@@ -82,6 +82,7 @@ for (const version of ["v1", "v1alpha"] as const) {
         [12, "near_limit", false],
         [13, "shadow", false],
         [15, "parts", false],
+        [20, "only_held", false],
       ],
     );
     const status = messageOf(limiter!, "GetStatusResponse").field;

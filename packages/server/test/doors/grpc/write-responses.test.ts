@@ -39,6 +39,7 @@ const decision: fc.Arbitrary<Decision> = fc.record(
     soft: fc.boolean(),
     nearLimit: fc.boolean(),
     shadow: fc.boolean(),
+    onlyHeld: fc.constantFrom(true, undefined) as fc.Arbitrary<true>,
     source: fc.constantFrom("local" as const, "store" as const),
   },
   { noNullPrototype: true },
@@ -47,8 +48,10 @@ const decision: fc.Arbitrary<Decision> = fc.record(
 /** Returns a decision as the proto file defines it. */
 function onTheWire(given: Decision): object {
   const { parts = [], limitName, retryAfterMs, resetAfterMs, delayMs, nearLimit, ...same } = given;
+  const { onlyHeld = false, ...rest } = same;
   const message = {
-    ...same,
+    ...rest,
+    only_held: onlyHeld,
     parts: parts.map((part) =>
       part ? onTheWire(part) : decode("CheckLimitResponse", Buffer.alloc(0)),
     ),

@@ -241,6 +241,7 @@ test("durations are recorded for each route, and only POST is supported", async 
       ["check", 0],
       ["check-all", 0],
       ["status", 0],
+      ["usage", 0],
       ["batch", 0],
       ...METHODS.map(([method]) => [method, 1] as const),
     ]),

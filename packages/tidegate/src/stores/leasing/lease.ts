@@ -191,8 +191,9 @@ export class Lease {
     const yields = this.isYielding || this.isDropped;
     this.isYielding = false;
     const want = this.#want(yields, now);
+    const [held, waiting] = [this.held.unitsAt(now), this.#waitingUnits()];
     const first = this.#waiting[0];
-    const missing = first === undefined ? 1 : first.request.cost - this.held.unitsAt(now);
+    const missing = first === undefined ? 1 : first.request.cost - held;
     for (const { request } of this.#waiting) request.requests += 1;
     const ask = {
       node,
@@ -202,9 +203,8 @@ export class Lease {
       // returned, it would be lost until the limit refills.
       most: Math.ceil((want * lastsUs) / (HORIZON_S * 1e6)),
       keepUs: 4 * lastsUs,
-      held: this.held.unitsAt(now),
-      // A list may yet be denied by another part.
-      waiting: this.#waitingUnits((one) => !("retry" in one)),
+      held,
+      waiting,
       // The answer to a charge reports the key's debt. The lease that lends needs that answer.
       owed: this.#isReplaced ? 0 : this.debt.beginReport(),
       backs: this.held.takeReturns(now),
@@ -212,7 +212,7 @@ export class Lease {
     return {
       ask,
       least: Math.min(Math.max(missing, 1), want),
-      missing: this.#waitingUnits() - this.held.unitsAt(now),
+      missing: waiting - held,
       requestedAt: now,
       lastsUs,
     };
@@ -222,8 +222,8 @@ export class Lease {
     return this.#isReplaced ? 0 : this.debt.unreported;
   }
 
-  #waitingUnits(counts = (_one: LeaseWaiter) => true): number {
-    return this.#waiting.reduce((sum, one) => sum + (counts(one) ? one.request.cost : 0), 0);
+  #waitingUnits(): number {
+    return this.#waiting.reduce((sum, { request }) => sum + request.cost, 0);
   }
 
   #want(yields: boolean, now: number): number {

@@ -1,7 +1,7 @@
 // The history of each key in memory: data besides its state. It has the last reset, the claims of leases and
 // reservations, and the refunds: units given back to a token bucket. Lua twin: history.lua.
 
-import type { Claim } from "../../algorithms/claims.ts";
+import type { KeyClaim } from "../../algorithms/claims.ts";
 import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
@@ -14,7 +14,7 @@ export interface KeyHistory extends Remembered<KeyHistory> {
   readonly rules: string;
   readonly refunds: readonly Refunds[];
   /** The latest comes last. */
-  readonly claims: readonly Claim[];
+  readonly claims: readonly KeyClaim[];
 }
 
 /** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or claim. */

@@ -2,7 +2,7 @@
 // redis/lua/key-state.lua.
 
 import { sameRules } from "../../algorithms/changed-limits.ts";
-import { type Claim, type ClaimChange, changeClaims, heldOf } from "../../algorithms/claims.ts";
+import { type ClaimChange, changeClaims, heldOf, type KeyClaim } from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
@@ -99,7 +99,7 @@ export class MemoryKeys {
     return place?.table.receiptsUntil(place.slot) ?? 0;
   }
 
-  claimsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly Claim[] {
+  claimsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyClaim[] {
     return this.histories.find(policy, key, now)?.claims ?? [];
   }
 

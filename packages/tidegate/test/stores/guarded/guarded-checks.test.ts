@@ -49,10 +49,8 @@ for (const policy of ANSWERS) {
     const looked = policy === "local" ? [true, 5, 0, "fallback"] : EXPECTED[policy];
     const status = await limiter.peek(request);
     assert.deepEqual(brief(status), looked);
-    assert.deepEqual(
-      status.limits.map(({ remaining }) => remaining),
-      [status.remaining],
-    );
+    assert.deepEqual(status.limits, []);
+    await assert.rejects(limiter.usage(request), { code: "STORE_UNAVAILABLE" });
     assert.deepEqual(brief(await limiter.check(request)), EXPECTED[policy]);
     const [all] = await limiter.checkAll([{ ...request, key: "a" }]);
     assert.deepEqual(brief(all!), EXPECTED[policy]);

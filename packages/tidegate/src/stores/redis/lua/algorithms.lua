@@ -18,7 +18,8 @@
 -- plain-checks.lua. So these call no function of ours, and return from no loop. Each field of its limit is a variable
 -- of the same name in `create`.
 
-local tokenBucket, fixedWindow, slidingWindow, calendarWindow, calendarWithPrevious, slidingLog, concurrency, fairShare = ...
+local tokenBucket, fixedWindow, slidingWindow, calendarWindow, calendarWithPrevious, slidingLog, concurrency,
+  fairShare = ...
 
 local knownKinds = { tb = nil }
 

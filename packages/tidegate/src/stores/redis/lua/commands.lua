@@ -2,10 +2,10 @@
 -- so change both sides.
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherClaims,
-  grantOf, claimOf, changeClaim, heldOf, reply, NEVER, drop, NO_EXTRAS, blockedFor, block, placeTaken, historyOf, states, stateOf,
-  writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord, partText,
-  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge, settle,
-  extend = ...
+  grantOf, claimOf, changeClaim, heldOf, reply, NEVER, drop, NO_EXTRAS, blockedFor, block, placeTaken, historyOf,
+  states, stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
+  partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
+  settle, extend = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
