@@ -19,10 +19,10 @@ import {
   deadFiles,
   directionProblems,
   entryPointProblems,
-  LAYERS,
   missingFiles,
   undeclaredPackages,
 } from "./import-rules.ts";
+import { LAYERS } from "./library-layers.ts";
 import { readSource } from "./source-text.ts";
 
 const library = (path: string) => `packages/tidegate/src/${path}`;
