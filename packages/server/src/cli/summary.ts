@@ -16,11 +16,11 @@ const MAX_CALLERS = 5;
 /** Describes the store, without its password. */
 export function sayStore({ store, peers, data }: Configuration, isUnwritable = false): string {
   if (store !== "memory") return redactRedisUrl(store);
-  if (peers !== undefined) return "memory of each node (the nodes exchange their counts)";
-  if (!data.counts) return "memory of this process (lost when it stops)";
-  if (isUnwritable)
-    return `memory of this process (lost when it stops: ${data.directory} is not writable)`;
-  return `memory of this process, saved in ${data.directory ?? "files"}`;
+  const memory = peers === undefined ? "memory of this process" : "memory of each node";
+  const lost = peers === undefined ? "lost when it stops" : "lost when all stop";
+  if (!data.counts) return `${memory} (${lost})`;
+  if (isUnwritable) return `${memory} (${lost}: ${data.directory} is not writable)`;
+  return `${memory}, saved in ${data.directory ?? "files"}`;
 }
 
 /** Returns table rows about gossip (the address of this node, its security and its peers) and the region. */

@@ -92,7 +92,7 @@ policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] }
       `tidegate.yaml is valid. \`tidegate serve --config tidegate.yaml\` would serve:
 
   Listens   0.0.0.0, ports 8080 (HTTP), 8081 (gRPC), 8082 (admin)
-  Store     memory of each node (the nodes exchange their counts)
+  Store     memory of each node, saved in files
   Peers     0.0.0.0:8083, signed
             a:8083, b:8083, c:8083, d:8083, e:8083 and 1 more
   Region    eu

@@ -109,7 +109,8 @@ export function nothingToRemove(
   const reason = hasPlan
     ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
     : missing;
-  return new ProblemError("not-found", `${subjectOf(target)} ${reason}.`);
+  const later = "If an earlier change of it reaches this node later, the node removes it then.";
+  return new ProblemError("not-found", `${subjectOf(target)} ${reason}. ${later}`);
 }
 
 /**

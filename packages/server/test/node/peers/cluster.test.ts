@@ -44,7 +44,7 @@ async function takeUpTo(node: ClusterNode, policy: string, units: number): Promi
 /** Returns the complete lines of gossip in a folder of counts, decoded. */
 function savedIn(folder: string): string {
   const text = globSync(`${folder}/*.rows`).map((file) => readFileSync(file, "utf8"));
-  const lines = text.join("").matchAll(/^\w+ g(.+)\n/gm);
+  const lines = text.join("").matchAll(/^\w+ g\d+ \w+ (.+)\n/gm);
   return Array.from(lines, ([, line]) => atob(line!)).join();
 }
 
@@ -202,7 +202,7 @@ test("messages with another secret are rejected, counted and logged", {
       assert.equal(state, "away");
       assert.match(
         reason!,
-        /^the peer receives messages but sends no valid ones: does it have the same secret/,
+        /422: the peer rejects the messages of this node: does it have the same secret/,
       );
     }
     await eventually(async () => {

@@ -1,15 +1,16 @@
 // Copies the store of a peer, page by page, if this node lacks counts that are no longer in registers: it is new, was
-// started from old files, or was cut off and no member.
+// started from old files, was cut off and no member, or got a policy later than its peers.
 //
 // A peer that has all counts replaces the states here, exactly. If all peers lack some, since both sides of a partition
 // had to fold, each key gets the highest of its counts.
 
 import type { Warning } from "../../ports/telemetry.ts";
-import { type KeyStates, type Listing, registersOf } from "./key-states.ts";
+import type { KeyStates, Listing } from "./key-states.ts";
 import type { Header, MessageWriter, PagePlace } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
+import type { StatePage } from "./state-page.ts";
 
 export interface CopierOptions {
   readonly replica: Replica;
@@ -35,12 +36,15 @@ const INEXACT: Warning = {
     "Raise maxBytes (maxMemory), and keep unreachable nodes in the members.",
 };
 
+const UNUSED = { count: undefined, unpublished: 0, registers: [] };
+
 /** One copy from one peer. */
 interface Copy {
-  readonly peer: Header;
+  /** The peer's last message before it listed its keys. */
+  readonly start: ReceivedMessage;
   /** `gaps` of the replica at the start. */
   readonly gaps: number;
-  /** The keys here that the peer has not sent yet, by policy. It has no counts of those that remain. */
+  /** The keys here that the peer has not sent yet, by policy. It had no count or register of those that remain. */
   readonly unsent: Map<string, Set<string>>;
   place: PagePlace;
   /** Whether all pages so far replaced the states here. */
@@ -82,7 +86,16 @@ export class Copier {
     for (const [instance, { usedAt }] of this.#listings)
       if (usedAt < silentSince) this.#listings.delete(instance);
     if (this.#copy !== undefined && this.#copy.answeredAt < silentSince) this.#copy = undefined;
-    if (this.#copy !== undefined) return now >= this.#copy.askAt ? [this.#copy.peer.address] : [];
+    if (this.#copy !== undefined) {
+      // This keeps the peers from folding the registers of keys that are newer than the listing.
+      replica.behindAt = now;
+      return now >= this.#copy.askAt ? [this.#copy.start.header.address] : [];
+    }
+    for (const policy of replica.unknownPolicies) {
+      if (this.#context.basePolicyOf(policy) === undefined) continue;
+      replica.unknownPolicies.delete(policy);
+      replica.recordGap();
+    }
     if (!replica.lacksCounts) return [];
     const others = peers.addresses().filter((address) => !this.#merged.has(address));
     if (others.length === 0 && this.#merged.size > 0 && this.#mergedGaps === replica.gaps)
@@ -93,7 +106,7 @@ export class Copier {
   /** Returns the page to request in a message to an address, if one is due. */
   wantedFrom(address: string, now: number): PagePlace | undefined {
     const copy = this.#copy;
-    if (copy?.peer.address !== address || now < copy.askAt) return undefined;
+    if (copy?.start.header.address !== address || now < copy.askAt) return undefined;
     copy.askAt = now + this.#context.horizonUs;
     return copy.place;
   }
@@ -101,7 +114,7 @@ export class Copier {
   /** Adds the page that a peer has requested to an answer that has all its missing registers. */
   writePage(writer: MessageWriter, { instance, region, wanted }: Header, now: number): void {
     if (wanted === undefined) return;
-    const { states } = this.#options;
+    const { states, replica } = this.#options;
     let own = this.#listings.get(instance);
     if (own?.id !== wanted.listing) {
       if (wanted.from > 0 || (own === undefined && this.#listings.size >= MAX_LISTINGS)) return;
@@ -113,7 +126,8 @@ export class Copier {
       this.#listings.set(instance, own);
     }
     own.usedAt = now;
-    writer.page(states.headAt(wanted), states.read(own.listing, wanted.from));
+    const head = { ...wanted, date: this.#context.wall(), forgottenAsOf: replica.forgottenAsOf };
+    writer.page(head, states.read(own.listing, wanted.from));
   }
 
   /** Handles an ack. Returns whether to ask its sender again at once. */
@@ -124,7 +138,7 @@ export class Copier {
     this.#lacksSince = Math.min(this.#lacksSince, now);
     if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.grownAt = now;
     const copy = this.#copy;
-    if (copy?.peer.instance !== header.instance) return this.#start(received, now);
+    if (copy?.start.header.instance !== header.instance) return this.#start(received, now);
     if (!isComplete) {
       copy.answeredAt = now;
       copy.askAt = now;
@@ -140,12 +154,13 @@ export class Copier {
     replica.grownAt = now;
     for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);
     copy.place = { listing: page.listing, from: page.next };
-    if (page.next === 0) this.#finish(copy, received.versions);
+    if (page.next === 0) this.#finish(copy, page, now);
     return page.next > 0;
   }
 
   /** Begins to copy from the sender of an ack, if it is the best peer so far. */
-  #start({ header, versions }: ReceivedMessage, now: number): boolean {
+  #start(start: ReceivedMessage, now: number): boolean {
+    const { header, versions } = start;
     const { replica, peers, states } = this.#options;
     if (this.#mergedGaps !== replica.gaps) this.#merged.clear();
     this.#mergedGaps = replica.gaps;
@@ -153,7 +168,7 @@ export class Copier {
     const present = this.#copy;
     const isGone =
       present &&
-      replica.find(present.peer.instance)?.isAway &&
+      replica.find(present.start.header.instance)?.isAway &&
       !replica.find(header.instance)?.isAway;
     if (present && !isGone && (present.replaces || !header.hasAllCounts)) return false;
     // Another region lacks the counts that each region has for itself.
@@ -165,28 +180,13 @@ export class Copier {
     const unsent = new Map<string, Set<string>>();
     for (const { policy, keys } of states.list(isFar)) {
       const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
-      for (const key of keys) if (!this.#isNewer(policy, key, versions)) own.add(key);
+      for (const key of keys) own.add(key);
     }
     const place = { listing: ++this.#copies, from: 0 };
     const replaces = header.hasAllCounts;
-    this.#copy = {
-      peer: header,
-      gaps: replica.gaps,
-      unsent,
-      place,
-      replaces,
-      askAt: now,
-      answeredAt: now,
-    };
+    const { gaps } = replica;
+    this.#copy = { start, gaps, unsent, place, replaces, askAt: now, answeredAt: now };
     return true;
-  }
-
-  /** Whether a key has units here that a peer with these versions lacks. */
-  #isNewer(policy: string, name: string, versions: ReadonlyMap<string, number>): boolean {
-    const key = this.#context.keys.find(policy, name);
-    if (key === undefined) return false;
-    if (key.active !== undefined) return true;
-    return registersOf(key).some((one) => one.version > (versions.get(one.node.instance) ?? 0));
   }
 
   /** Whether a peer with these versions lists every node that has registers here, and has the writes folded here. */
@@ -198,16 +198,16 @@ export class Copier {
     });
   }
 
-  #finish({ peer, gaps, unsent, replaces }: Copy, versions: ReadonlyMap<string, number>): void {
-    const { store } = this.#context;
+  #finish({ start, gaps, unsent, replaces }: Copy, last: StatePage, now: number): void {
     this.#copy = undefined;
     if (!replaces) {
-      if (gaps === this.#mergedGaps) this.#merged.add(peer.address);
+      if (gaps === this.#mergedGaps) this.#merged.add(start.header.address);
       return;
     }
     for (const [policy, keys] of unsent) {
-      for (const key of keys)
-        if (!this.#isNewer(policy, key, versions)) store.setCount(policy, key, undefined, 0);
+      const states = Array.from(keys, (key) => ({ policy, key, ...UNUSED }));
+      const options = { replaces, offsetUs: 0, writtenAt: now };
+      this.#options.states.apply({ ...start, page: { ...last, states } }, options);
     }
     this.hasCopied = true;
     if (gaps === this.#options.replica.gaps) this.#end();

@@ -10,12 +10,15 @@ const ACTIVE_BYTES = 480;
 /** For each limit: a register or an active key may have a window of its own. */
 const WINDOW_BYTES = 60;
 
+/** No further key becomes active if the keys here take this part of the memory. */
+const MAX_FILL = 0.9;
+
 export class CountedKeys {
   size = 0;
   bytes = 0;
   /** The keys that get requests on this node, or did lately. */
   readonly active: ActiveKey[] = [];
-  readonly #byPolicy = new Map<string, Map<string, CountedKey>>();
+  readonly byPolicy = new Map<string, Map<string, CountedKey>>();
   readonly #maxBytes: number;
   readonly #usage: { bytes: number };
 
@@ -36,23 +39,26 @@ export class CountedKeys {
   }
 
   find(policy: string, key: string): CountedKey | undefined {
-    return this.#byPolicy.get(policy)?.get(key);
+    return this.byPolicy.get(policy)?.get(key);
   }
 
   /** Finds a key or adds it. Give a new one a register, or activate it. */
   findOrAdd(policy: string, key: string): CountedKey {
     const found = this.find(policy, key);
     if (found !== undefined) return found;
-    const keys = this.#byPolicy.get(policy) ?? new Map<string, CountedKey>();
+    const keys = this.byPolicy.get(policy) ?? new Map<string, CountedKey>();
     const added = new CountedKey(policy, ownCopy(key));
-    this.#byPolicy.set(policy, keys.set(added.name, added));
+    this.byPolicy.set(policy, keys.set(added.name, added));
     this.size += 1;
     this.#count(KEY_BYTES + 2 * key.length);
     return added;
   }
 
-  activate(key: CountedKey): ActiveKey {
-    if (key.active !== undefined) return key.active;
+  /** Returns a key as an active one; undefined if there is no room. */
+  activate(policy: string, name: string, maxFill = MAX_FILL): ActiveKey | undefined {
+    const found = this.find(policy, name);
+    if (found?.active !== undefined || this.fill >= maxFill) return found?.active;
+    const key = found ?? this.findOrAdd(policy, name);
     key.active = new ActiveKey(key);
     this.active.push(key.active);
     this.#count(ACTIVE_BYTES + 2 * WINDOW_BYTES);
@@ -117,9 +123,9 @@ export class CountedKeys {
 
   #removeIfUnused({ policyName, name, own, registers, active }: CountedKey): void {
     if (own !== undefined || active !== undefined || registers.length > 0) return;
-    const keys = this.#byPolicy.get(policyName)!;
+    const keys = this.byPolicy.get(policyName)!;
     keys.delete(name);
-    if (keys.size === 0) this.#byPolicy.delete(policyName);
+    if (keys.size === 0) this.byPolicy.delete(policyName);
     this.size -= 1;
     this.#count(-KEY_BYTES - 2 * name.length);
   }

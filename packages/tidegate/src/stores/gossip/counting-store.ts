@@ -1,7 +1,6 @@
 // A memory store that also counts the units that other nodes admitted, and takes over their states. All limits must be
 // plain.
 
-import { hasTrait } from "../../algorithms/algorithms.ts";
 import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
@@ -9,7 +8,6 @@ import { extrasOf } from "../../algorithms/extras.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
 import { createHinted, type Decision } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
-import type { KeyTable } from "../memory/key-table.ts";
 import { InMemory, type MemoryStoreOptions } from "../memory/memory-store.ts";
 import { storedPolicy } from "../rows/limit-text.ts";
 import {
@@ -96,19 +94,12 @@ function copyingOf(memory: InMemory) {
     if (name !== last.name || limits !== last.limits) last = storedPolicy(name, limits);
     return last;
   };
+  const placeOf = (policy: string, key: string) => keys.findAnywhere(policyOf(policy), key);
   return {
-    /** Returns the tables without those of adaptive limits, which each node has for itself. */
-    plainTables(): { readonly name: string; readonly table: KeyTable }[] {
-      return [...keys.tables()].filter(({ table }) => {
-        return (
-          table.size > 0 &&
-          hasTrait(table.limitsOf(table.keys.findIndex((key) => key !== undefined)), "leasable")
-        );
-      });
-    },
+    placeOf,
     /** Returns the state of a key; undefined if it is unused. Its numbers are those in the store. */
     countOf(policy: string, key: string, now: number): KeyCount | undefined {
-      const place = keys.findAnywhere(policyOf(policy), key);
+      const place = placeOf(policy, key);
       if (place === undefined || place.table.resetAfter(place.slot, now) <= 0) return undefined;
       const limits = place.table.limitsOf(place.slot);
       const state = place.table.wholeOf(place.slot, now);

@@ -8,6 +8,7 @@ import { type Header, type MessageKind, MessageWriter } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers.ts";
 import type { Publisher } from "./publisher.ts";
+import { readMessage } from "./read-message.ts";
 import type { Register } from "./register.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
 import { RequestQueue } from "./request-queue.ts";
@@ -21,11 +22,9 @@ export interface GossiperOptions {
   readonly copier: Copier;
   readonly transport: SignedTransport;
   readonly timer: Timer;
-  /** Whether this node has every policy that its peers have sent units of. */
-  readonly hasAllPolicies: () => boolean;
   /** Called before a message is read. */
   readonly eachMessage: () => void;
-  /** Called in each round, after changed counts were published. */
+  /** Called after each round that a timer has started. The first ones run before the limiter has its policies. */
   readonly eachRound: () => void;
 }
 
@@ -141,7 +140,10 @@ export class Gossiper {
     const now = steady();
     // Vary the interval, so that nodes that started together do not stay in step.
     const nextMs = gossip.intervalMs * (0.9 + 0.2 * random.next());
-    this.#cancel = timer.after(nextMs, () => this.#round());
+    this.#cancel = timer.after(nextMs, () => {
+      this.#round();
+      eachRound();
+    });
     cluster.round += 1;
     cluster.nextRoundAt = now + 1_000 * nextMs;
     replica.own.asOf = now;
@@ -162,8 +164,6 @@ export class Gossiper {
       const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
       if (hasStalled || (cluster.nodes === 1 && !lacksMembers)) this.#setJoined();
     }
-    // The first round runs before the limiter has its policies.
-    if (cluster.round > 1) eachRound();
   }
 
   /**
@@ -215,14 +215,15 @@ export class Gossiper {
     this.#options.transport.send(address, writer.bytes);
   }
 
-  #receive(message: Uint8Array): void {
+  #receive(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     const { peers, replica, eachMessage } = this.#options;
     const { own } = replica;
     const now = this.#context.steady();
     eachMessage();
-    const received = replica.receive(message, now, (timestamp) => this.#timeOf(timestamp));
-    const { header } = received;
+    const message = readMessage(bytes);
+    const { header } = message;
+    const received = replica.receive(message, now, this.#timeOf(header.echo));
     if (header.instance === own.instance) {
       peers.addOwnAddress(header.to, now);
       return;
@@ -238,7 +239,7 @@ export class Gossiper {
       this.#answer("ack", received);
       return;
     }
-    this.#requests.recordAnswer(header.askedAddress, message.length);
+    this.#requests.recordAnswer(header.askedAddress, bytes.length);
     if (wasAway && node !== undefined && !peers.isAway(node, now)) peers.refresh(now);
     if (header.kind === "ack") this.#receiveAck(received);
     if (!this.#isLeaving) this.#requests.sendNext();
@@ -318,7 +319,7 @@ export class Gossiper {
     answered?: Header,
     declinesPush = false,
   ): MessageWriter {
-    const { replica, gossip, copier, hasAllPolicies } = this.#options;
+    const { replica, gossip, copier } = this.#options;
     const { instance, address, region } = replica.own;
     const now = this.#context.steady();
     replica.own.asOf = now;
@@ -331,7 +332,7 @@ export class Gossiper {
       hasJoined: this.#context.cluster.hasJoined,
       askedAddress: answered?.to ?? "",
       declinesPush,
-      hasAllCounts: !replica.lacksCounts && hasAllPolicies(),
+      hasAllCounts: replica.hasAllCounts,
       wanted: kind === "syn" ? copier.wantedFrom(to, now) : undefined,
       timestamp: Math.floor(now - this.#timestampZero),
       echo: answered?.timestamp ?? 0,

@@ -40,8 +40,8 @@ export interface GossipingOptions extends GossipContext {
 
 /** Smallest size of a key's counts in a message, in bytes. */
 const BYTES_OF_KEY = 8;
-/** A new key is not published if registers and active keys take this part of the memory. */
-const MAX_FILL = 0.9;
+/** Policies of peers that this node does not have, and whose names it keeps. */
+const MAX_UNKNOWN_POLICIES = 1_000;
 /** An idle register is kept for at least this time if there are few. */
 const RETENTION_US = 30_000_000;
 
@@ -58,11 +58,12 @@ export class GossipingStore implements Store {
   readonly #usage: RemoteUsage;
   readonly #peers: Peers;
   readonly #gossiper: Gossiper;
+  readonly #saved: SavedGossip | undefined;
   #freshChangedAt = 0;
   readonly #opening: Promise<void>;
 
   constructor(options: GossipingOptions) {
-    const { gossip, store, telemetry, instance, timer, region } = options;
+    const { gossip, store, telemetry, instance, timer, region, clock } = options;
     const { transport, maxMessageBytes } = gossip;
     this.#store = store;
     store.commands.keys.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
@@ -73,13 +74,16 @@ export class GossipingStore implements Store {
     Object.assign(own, { address: transport.address, region, version: 1 });
     const usage = new RemoteUsage(context);
     this.#usage = usage;
-    this.#policies = new KeyPolicies(options, usage);
-    const replica = new Replica(own, this.#keys, (register, previous) => {
-      if (!saved.isLoading) usage.add(register, previous);
+    this.#shares = new Shares(context);
+    this.#policies = new KeyPolicies(options, usage, this.#shares);
+    const replica: Replica = new Replica(own, this.#keys, (register, previous) => {
+      if (this.#saved?.isLoading || usage.add(register, previous)) return;
+      const { unknownPolicies } = replica;
+      if (unknownPolicies.size < MAX_UNKNOWN_POLICIES) unknownPolicies.add(register.key.policyName);
     });
+    replica.isEmpty = true;
     this.#replica = replica;
     this.#publisher = new Publisher(context, own, Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY));
-    this.#shares = new Shares(context);
     const peers = new Peers(
       {
         replica,
@@ -100,8 +104,8 @@ export class GossipingStore implements Store {
       warn: (one) => telemetry?.warned?.(one),
     });
     const folding = new Folding(context, replica);
-    const saved: SavedGossip = new SavedGossip(context, { replica, states, copier });
-    saved.load(options.save?.(saved) ?? []);
+    this.#saved = options.save && new SavedGossip(context, { replica, states, copier, clock });
+    this.#saved?.load(options.save!(this.#saved));
     this.#gossiper = new Gossiper(context, {
       gossip,
       timer,
@@ -110,8 +114,6 @@ export class GossipingStore implements Store {
       copier,
       publisher: this.#publisher,
       transport: withSignatures(gossip, telemetry),
-      hasAllPolicies: () =>
-        usage.unknownPolicy === undefined || !!options.policyOf(usage.unknownPolicy),
       eachMessage: () => usage.startMessage(),
       eachRound: () => {
         this.#keepShares();
@@ -134,15 +136,18 @@ export class GossipingStore implements Store {
       return this.#store.decide(this.#equalShareOf(policy), key, cost, true);
     counted.requested += cost;
     if (!this.#canSpend(counted, policy, cost)) return this.#deny(counted, policy, cost);
+    const { allowance, units } = counted;
     const decision = this.#store.decide(policy, key, cost, true);
     if (decision.allowed && !decision.shadow) {
-      counted.allowance -= cost;
-      counted.units += cost;
+      // If the store converts the key to other limits, #addCharge() has counted the cost already.
+      counted.allowance = allowance - cost;
+      counted.units = units + cost;
     }
     return decision;
   }
 
   run(command: Command): Outcome {
+    this.#saved?.note(command);
     if (command.kind === "take") return this.#take(command);
     if (command.kind === "block") {
       const wrong = 'has the coordination "gossip", which cannot block a key on all nodes';
@@ -157,7 +162,8 @@ export class GossipingStore implements Store {
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;
-      const counted = this.#findOrAddKey(policy, key);
+      // A flood of keys leaves room for it.
+      const counted = this.#findOrAddKey(policy, key, 1);
       if (counted !== undefined) this.#publisher.reset(counted, policy, this.#context.steady());
     }
     return outcome.usage ? { ...outcome, usage: { ...outcome.usage, source: "gossip" } } : outcome;
@@ -203,9 +209,8 @@ export class GossipingStore implements Store {
   #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const found = this.#keys.find(policy.name, key);
     // A look must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
-    if (found?.policy !== policy || (found.active === undefined && this.#keys.fill >= MAX_FILL))
-      return this.#store.decide(policy, key, cost, consume);
-    const counted = this.#keys.activate(found);
+    const counted = found?.policy === policy && this.#keys.activate(policy.name, key);
+    if (!counted) return this.#store.decide(policy, key, cost, consume);
     // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
     const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
@@ -231,17 +236,12 @@ export class GossipingStore implements Store {
   }
 
   /** Returns a key, and starts to count it if it is new; undefined if there is no room. */
-  #findOrAddKey(policy: Policy, name: string): ActiveKey | undefined {
-    const key = this.#keys.find(policy.name, name)?.active ?? this.#activate(policy, name);
-    if (key !== undefined && key.counted.policy !== policy) this.#policies.set(key.counted, policy);
-    return key;
-  }
-
-  #activate(policy: Policy, name: string): ActiveKey | undefined {
+  #findOrAddKey(policy: Policy, name: string, maxFill?: number): ActiveKey | undefined {
     const keys = this.#keys;
-    if (keys.fill >= MAX_FILL) return undefined;
-    const key = keys.activate(keys.findOrAdd(policy.name, name));
-    if (keys.totalFill > 1) this.#store.keys.trim(policy, [], this.#store.now());
+    const { bytes } = keys;
+    const key = keys.activate(policy.name, name, maxFill);
+    if (keys.bytes > bytes) this.#store.keys.trim(policy, [], this.#store.now());
+    if (key !== undefined && key.counted.policy !== policy) this.#policies.set(key.counted, policy);
     return key;
   }
 
@@ -276,9 +276,8 @@ export class GossipingStore implements Store {
   /** Adds units that the store charged outside of `decide`; below 0 for a refund. */
   #addCharge(policy: Policy, name: string, units: number): void {
     // Evicts nothing: the store is in the middle of a command.
-    const found = this.#keys.find(policy.name, name)?.active;
-    if (found === undefined && this.#keys.fill >= MAX_FILL) return;
-    const key = found ?? this.#keys.activate(this.#keys.findOrAdd(policy.name, name));
+    const key = this.#keys.activate(policy.name, name);
+    if (key === undefined) return;
     key.activeSince = Math.min(key.activeSince, this.#context.steady());
     // `policy` may come from equalShareOf(), with smaller limits. Publish the whole ones.
     this.#publisher.startWindows(key, this.#policies.of(key.counted) ?? policy);
@@ -292,7 +291,6 @@ export class GossipingStore implements Store {
     const { address, instance, region } = this.#replica.own;
     const { cluster, steady } = this.#context;
     const now = steady();
-    const stored = this.#store.plainTables().reduce((sum, { table }) => sum + table.size, 0);
     return {
       address,
       instance,
@@ -302,7 +300,7 @@ export class GossipingStore implements Store {
       peers: this.#peers.all(now),
       rounds: cluster.round,
       lagMs: Math.round(this.#peers.lagUs(now) / 1_000),
-      keys: Math.max(stored, this.#keys.size),
+      keys: Math.max(this.#store.size, this.#keys.size),
       recentKeys: this.#keys.size,
       keysWaiting: this.#publisher.waiting,
       forgivenUnits: this.#usage.forgivenUnits,

@@ -5,12 +5,15 @@ import type { Policy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
 import type { CountedKey } from "./register.ts";
 import type { RemoteUsage } from "./remote-usage.ts";
+import type { Shares } from "./shares.ts";
 
 export class KeyPolicies {
   readonly #options: GossipContext;
   readonly #usage: RemoteUsage;
+  readonly #shares: Shares;
 
-  constructor(options: GossipContext, usage: RemoteUsage) {
+  constructor(options: GossipContext, usage: RemoteUsage, shares: Shares) {
+    this.#shares = shares;
     this.#options = options;
     this.#usage = usage;
   }
@@ -21,21 +24,26 @@ export class KeyPolicies {
     key.policy = policy;
     key.generation = this.#generationOf(key);
     if (active === undefined) return;
-    // Windows of other limits begin at other times.
-    if (before?.rules !== policy.rules) active.windows = [];
+    if (before?.rules !== policy.rules) {
+      if (before !== undefined) this.#shares.endDivision(active, before);
+      // Windows of other limits begin at other times.
+      active.windows = [];
+    }
     active.round = -1;
     active.allowance = 0;
     active.granted = 0;
     this.#usage.restoreForgiven(active, policy);
   }
 
-  /** Returns the present policy of a key; undefined if gossip does not decide the key on this node. */
+  /** Returns the present policy of a key; undefined if gossip does not decide its policy on this node. */
   of(key: CountedKey): Policy | undefined {
     if (key.generation === this.#options.generation()) return key.policy;
     // Patterns of overrides match the whole key, which is unknown here. So the limits of its last check apply.
     if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
       return key.policy;
-    const policy = this.#options.policyOf(key.policyName, key.name);
+    const base = this.#options.policyOf(key.policyName);
+    // A blocked or unlimited key has no limits. The units that were admitted just before still count, and so do resets.
+    const policy = base && (this.#options.policyOf(key.policyName, key.name) ?? key.policy ?? base);
     if (policy !== undefined && policy !== key.policy) this.set(key, policy);
     key.policy = policy;
     key.generation = this.#generationOf(key);

@@ -30,10 +30,8 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
     // The override of a hashed key cannot be found again before its next request.
     const isOverridden = isHash(name) && policy !== basePolicyOf(policyName);
     if (!shares.isDivided(key, policy) && key.forgiven === 0 && !isOverridden) return false;
-    return (
-      (cluster.round + index) % rounds !== 0 ||
-      store.decide(policy, name, 0, false).resetAfterMs > 0
-    );
+    const isDue = (cluster.round + index) % rounds === 0;
+    return !isDue || store.countOf(policyName, name, store.now()) !== undefined;
   });
 }
 
@@ -41,7 +39,7 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
 export function* sumDebts({ store }: NodeContext): Generator<GossipDebts> {
   const availability = createAvailability();
   const debts = { keys: 0, units: 0 };
-  for (const { table } of store.plainTables()) {
+  for (const { table } of store.keys.tables()) {
     for (let slot = 1; slot < table.keys.length; slot += 1) {
       if (slot % KEYS_PER_STEP === 0) yield debts;
       if (table.keys[slot] === undefined) continue;

@@ -6,7 +6,7 @@ import { type CompiledLimit, followDate, windowEnd } from "../../algorithms/disp
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import { raiseTo } from "./counting-store.ts";
-import { MAX_AGE_MS, type PagePlace } from "./message.ts";
+import { MAX_AGE_MS } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, Register, WindowCount } from "./register.ts";
 import {
@@ -18,7 +18,7 @@ import {
   windowStart,
 } from "./remote-units.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
-import type { KeyCount, KeyState, PageHead } from "./state-page.ts";
+import type { KeyCount, KeyState } from "./state-page.ts";
 
 /** The keys of some policies at one moment. */
 export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
@@ -44,25 +44,21 @@ export class KeyStates {
     this.#replica = replica;
   }
 
-  /** @param isFar whether to leave out the policies that have a count for each region. */
+  /**
+   * Lists the keys that have a state or registers. After a reset, a key has only registers.
+   * @param isFar whether to leave out the policies that have a count for each region.
+   */
   list(isFar = false): Listing {
-    const { store, basePolicyOf } = this.#context;
-    const tables = store
-      .plainTables()
-      .filter(({ name }) => !(isFar && basePolicyOf(name)?.isRegional));
-    return tables.map(({ name, table }) => ({
-      policy: name,
-      keys: table.keys.filter((key) => typeof key === "string"),
-    }));
-  }
-
-  headAt(place: PagePlace): PageHead {
-    const { wall, steady } = this.#context;
-    const forgottenAgeMs = Math.min(
-      Math.ceil((steady() - this.#replica.forgottenAsOf) / 1_000),
-      MAX_AGE_MS,
+    const { store, keys, basePolicyOf } = this.#context;
+    const stored = Array.from(store.keys.tables(), ({ name, table }) => {
+      return { policy: name, keys: table.keys.filter((key) => typeof key === "string") };
+    });
+    const others = Array.from(keys.byPolicy, ([policy, own]) => {
+      return { policy, keys: [...own.keys()].filter((key) => !store.placeOf(policy, key)) };
+    });
+    return [...stored, ...others].filter(
+      ({ policy }) => !(isFar && basePolicyOf(policy)?.isRegional),
     );
-    return { ...place, date: wall(), forgottenAgeMs };
   }
 
   /** Returns the states of a listing from a place on. Use them at once, in a message with the present digest. */
@@ -149,7 +145,7 @@ export class KeyStates {
   }
 }
 
-export function registersOf(key: CountedKey | undefined): readonly Register[] {
+function registersOf(key: CountedKey | undefined): readonly Register[] {
   return key?.own === undefined ? (key?.registers ?? []) : [...key.registers, key.own];
 }
 

@@ -61,6 +61,8 @@ export interface PagePlace {
   readonly from: number;
 }
 
+type NewPage = Omit<PageHead, "forgottenAgeMs"> & { readonly forgottenAsOf: number };
+
 /** The sender's copy of the registers of one node. */
 export interface DigestEntry {
   readonly instance: string;
@@ -229,8 +231,9 @@ export class MessageWriter {
   }
 
   /** Adds a page after the end. It takes states until the message has `fullAt` bytes, but at least one. */
-  page(head: PageHead, states: Iterator<KeyState>, fullAt = this.#fullAt): void {
-    writePage(this.#writer, head, states, fullAt);
+  page(head: NewPage, states: Iterator<KeyState>, fullAt = this.#fullAt): void {
+    const forgottenAgeMs = this.#ageMs(head.forgottenAsOf);
+    writePage(this.#writer, { ...head, forgottenAgeMs }, states, fullAt);
   }
 
   #register(register: Register, at: number): void {

@@ -12,7 +12,7 @@ export interface NodeContext {
   readonly random: Random;
   readonly region: string;
   readonly cluster: ClusterView;
-  /** Returns the policy of a key; undefined if gossip does not decide the key on this node. */
+  /** Returns the policy of a key; undefined if gossip does not decide its policy on this node. */
   readonly policyOf: (key: CountedKey) => Policy | undefined;
   /** Like `policyOf`, but ignores overrides. */
   readonly basePolicyOf: (policy: string) => Policy | undefined;

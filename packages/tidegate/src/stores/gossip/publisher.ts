@@ -53,6 +53,7 @@ export class Publisher {
   reset(key: ActiveKey, policy: Policy, now: number): void {
     key.units = 0;
     key.resets += 1;
+    key.presumed = 0;
     key.allowance = 0;
     key.granted = 0;
     key.recentUnits = 0;
@@ -72,7 +73,8 @@ export class Publisher {
     for (const limit of policy.limits) {
       if (!isWindow(limit)) continue;
       const start = windowStart(limit, now);
-      key.windows[index] ??= this.#resumeWindow(key, limit, index, start);
+      if (index === key.windows.length)
+        key.windows = key.windows.concat(this.#resumeWindow(key, limit, index, start));
       const window = key.windows[index++]!;
       if (window.start - start > limit.windowUs) {
         // The clock was set back. Keep the counts and move the window, as the store does.
@@ -91,6 +93,7 @@ export class Publisher {
           key.expectedRemaining -= key.granted - key.allowance;
           key.granted = key.allowance;
         }
+        window.presumedBefore = key.presumed;
       }
     }
   }
@@ -139,6 +142,8 @@ export class Publisher {
   }
 
   #write(key: ActiveKey, policy: Policy, now: number): void {
+    // The limits of the key have changed since its last request.
+    if (key.windows.length === 0) this.startWindows(key, policy);
     const register = this.#prepareRegister(key, policy, now);
     key.roundsWaited = 0;
     register.units = key.units;

@@ -49,11 +49,6 @@ export function versionOf(bytes: Uint8Array): number | undefined {
   return bytes.length > 4 && bytes[0] === MAGIC[0] && bytes[1] === MAGIC[1] ? bytes[2] : undefined;
 }
 
-/** Returns the timestamp of a message. */
-export function timestampOf(bytes: Uint8Array): number {
-  return readHeader(new ByteReader(bytes)).timestamp;
-}
-
 function readHeader(reader: ByteReader): Header {
   if (reader.byte() !== MAGIC[0] || reader.byte() !== MAGIC[1])
     throw new MalformedMessage("not a message");

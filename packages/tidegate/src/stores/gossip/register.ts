@@ -28,7 +28,7 @@ export class Register {
   #levels = 0;
   #moreLevels = 0;
   /** One entry for each limit that counts in windows. */
-  windows: readonly WindowCount[] = NO_WINDOWS;
+  windows: readonly WindowCount[] = NONE;
   /** When it was last written or received, by this node's steady clock, in microseconds. */
   updatedAt = 0;
   /** The version of its last entry in the log of its node. Below `version` until that entry arrives; 0 once removed. */
@@ -69,7 +69,7 @@ export interface WindowCount {
   readonly before: number;
 }
 
-const NO_WINDOWS: readonly WindowCount[] = [];
+const NONE: readonly never[] = [];
 
 /** Lists of windows that a node keeps for registers to share, and the difference of starts that counts as none. */
 const SHARED_WINDOWS = 8;
@@ -160,7 +160,7 @@ export class NodeState {
 
   /** Returns an equal list that other registers have already, if there is one. That saves 40 % of a register. */
   shareWindows(windows: readonly WindowCount[]): readonly WindowCount[] {
-    if (windows.length === 0) return NO_WINDOWS;
+    if (windows.length === 0) return NONE;
     if (windows.some(({ present }) => present !== Number.POSITIVE_INFINITY)) return windows;
     const isSame = ({ startedAt }: WindowCount, index: number) =>
       Math.abs(startedAt - windows[index]!.startedAt) < SAME_START_US;
@@ -222,20 +222,18 @@ function isCurrent({ loggedAt, id }: Register, version: number): boolean {
   return loggedAt !== 0 && (version === loggedAt || version === id);
 }
 
-const NO_REGISTERS: readonly Register[] = [];
-
 /** A key of one policy that has registers, or gets requests on this node. Other keys stand only in the store. */
 export class CountedKey {
   readonly policyName: string;
   readonly name: string;
   /** The last slot of the key in the store. Set by the store. */
   slot = 0;
-  /** The policy with the limits of this key; undefined if gossip does not decide the key on this node. */
+  /** The policy with the limits of this key; undefined if gossip does not decide its policy on this node. */
   policy: Policy | undefined;
   /** Generation of the policies when `policy` was looked up; -1 if it must be looked up each time. */
   generation = -1;
   /** Counts of the other nodes, and earlier registers of this one. */
-  registers = NO_REGISTERS;
+  registers: readonly Register[] = NONE;
   /** Counts of this node, as last published; undefined before that. */
   own: Register | undefined;
   active: ActiveKey | undefined;
@@ -257,7 +255,7 @@ export class ActiveKey {
   /** Units that this node admitted since its register was created, less refunds. */
   units = 0;
   /** One entry for each limit that counts in windows. */
-  windows: OwnWindow[] = [];
+  windows: readonly OwnWindow[] = NONE;
   resets = 0;
   /** Units requested since `demand` was updated. */
   requested = 0;
@@ -324,4 +322,6 @@ export interface OwnWindow {
   start: number;
   base: number;
   baseBefore: number;
+  /** The key's `presumed` at its start. These units were charged in earlier windows. */
+  presumedBefore?: number;
 }

@@ -11,8 +11,6 @@ import type { PreviousCount } from "./replica.ts";
 export class RemoteUsage {
   /** Units beyond the largest possible debt, in total. They are never repaid. */
   forgivenUnits = 0;
-  /** The last policy whose units could not be counted, because this node did not have it. */
-  unknownPolicy: string | undefined;
   readonly #context: NodeContext;
   readonly #units = createRemoteUnits(MAX_LIMITS);
   readonly #used = new Float64Array(MAX_LIMITS);
@@ -29,25 +27,18 @@ export class RemoteUsage {
     this.#moment.steadyNow = this.#context.steady();
   }
 
-  /** Counts the units by which a register has changed. */
-  add(register: Register, previous: PreviousCount): void {
-    const { policyOf, basePolicyOf, store } = this.#context;
-    const { key } = register;
-    const isReset = !previous.isInitial && register.resets > previous.resets;
-    // A blocked or unlimited key has no limits, but a reset must clear its earlier counts.
-    const policy = policyOf(key) ?? (isReset ? basePolicyOf(key.policyName) : undefined);
-    if (policy === undefined) {
-      if (basePolicyOf(key.policyName) === undefined) this.unknownPolicy = key.policyName;
-      return;
-    }
-    if (!this.#isShared(register, policy)) return;
+  /** Counts the units by which a register has changed. Returns false if this node does not have its policy. */
+  add(register: Register, previous: PreviousCount): boolean {
+    const { policyOf, store, region } = this.#context;
+    const { key, node, units, resets } = register;
+    const policy = policyOf(key);
+    if (policy === undefined) return false;
+    if (policy.isRegional && node.region !== region) return true;
+    const isReset = resets > previous.resets;
     if (isReset) store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
-    this.#addUnits(
-      register,
-      policy,
-      register.units - (isReset ? 0 : previous.units),
-      previous.isInitial,
-    );
+    if (isReset && key.active !== undefined) key.active.presumed = 0;
+    this.#addUnits(register, policy, units - (isReset ? 0 : previous.units), previous.isInitial);
+    return true;
   }
 
   /**
@@ -65,11 +56,6 @@ export class RemoteUsage {
     });
     const ageUs = Math.max(this.#moment.steadyNow - register.updatedAt, 0);
     this.#context.store.raiseUsage(policy, counted, { used: this.#used, ageUs, most });
-  }
-
-  /** Whether the limits of a policy include the node of a register. */
-  #isShared({ node }: Register, policy: Policy): boolean {
-    return !policy.isRegional || node.region === this.#context.region;
   }
 
   #addUnits(register: Register, policy: Policy, grown: number, isInitial: boolean): void {
@@ -90,7 +76,7 @@ export class RemoteUsage {
     const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
     this.forgivenUnits += forgiven;
     const isLost = forgiven > 0 && !policy.limits.every(isWindow);
-    if (isLost) active = keys.activate(key);
+    if (isLost) active = keys.activate(key.policyName, key.name);
     if (active === undefined) return;
     active.forgiven = isLost ? active.forgiven + forgiven : 0;
     active.forgivenOf = isLost ? register : undefined;

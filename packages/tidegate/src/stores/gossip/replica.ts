@@ -10,7 +10,6 @@ import {
   type MessageWriter,
   type ReceivedRegister,
 } from "./message.ts";
-import { readMessage } from "./read-message.ts";
 import { NodeState, type Register } from "./register.ts";
 
 /** Largest number of nodes, with earlier runs of them. */
@@ -44,6 +43,8 @@ export class Replica {
   isEmpty = false;
   /** Whether the store lacks writes up to the versions here, since they were folded. A copy from a peer ends it. */
   lacksCounts = false;
+  /** Policies whose units the store lacks, because this node did not have them. */
+  readonly unknownPolicies = new Set<string>();
   /** How often writes were found missing. */
   gaps = 0;
   /** When a message last had no room for all counts, and when such a message last brought new ones. */
@@ -62,6 +63,11 @@ export class Replica {
     this.#keys = keys;
     this.#onUpdate = onUpdate;
     this.#nodes.set(own.instance, own);
+  }
+
+  /** Whether the store includes all writes up to the versions here. */
+  get hasAllCounts(): boolean {
+    return !this.lacksCounts && this.unknownPolicies.size === 0;
   }
 
   /** All nodes, including this one. */
@@ -86,12 +92,10 @@ export class Replica {
 
   /**
    * Merges a message.
-   * @param timeOf returns when this node wrote the message with a timestamp; -Infinity if it wrote none.
-   * @throws MalformedMessage if it is invalid, and merges nothing.
+   * @param writtenAt when this node wrote the message that this one answers; -Infinity if it wrote none.
    */
-  receive(bytes: Uint8Array, now: number, timeOf: (timestamp: number) => number): ReceivedMessage {
-    const { header, digest, deltas, isTruncated, page } = readMessage(bytes);
-    const writtenAt = timeOf(header.echo);
+  receive(message: Message, now: number, writtenAt: number): ReceivedMessage {
+    const { header, digest, deltas, isTruncated, page } = message;
     const isAnswer = writtenAt !== Number.NEGATIVE_INFINITY;
     const isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
     for (const delta of isAnswer ? deltas : []) {
@@ -127,11 +131,13 @@ export class Replica {
    * Writes the registers that a peer lacks, and returns whether all of them fitted.
    * @param versions the peer's version of each instance.
    * @param isNeeded whether the peer needs a node, or one register of it.
+   * @param reached receives the version up to which each node was written.
    */
   writeDeltas(
     writer: MessageWriter,
     versions: ReadonlyMap<string, number>,
     isNeeded: (node: NodeState, register?: Register) => boolean,
+    reached?: Map<string, number>,
   ): boolean {
     const nodes = [...this.#nodes.values()].filter((node) => {
       return (
@@ -144,6 +150,7 @@ export class Replica {
       const node = nodes[(this.#turn + written) % nodes.length]!;
       const from = versions.get(node.instance) ?? 0;
       const to = writer.delta(node, from, (register) => isNeeded(node, register));
+      reached?.set(node.instance, to);
       isComplete &&= to === node.version;
     }
     writer.end(written < nodes.length);
@@ -165,11 +172,11 @@ export class Replica {
       node.version = Math.max(before, delta.to);
       this.#keys.fold(node, node.version);
       node.isForgotten = !(asOf > this.forgottenAsOf);
-      if (!node.isForgotten) this.#recordGap();
+      if (!node.isForgotten) this.recordGap();
     }
     // The totals of a running cluster do not show how much has been refilled.
     const isOld = this.isEmpty && hasJoined && before === 0 && delta.registers.length > 0;
-    if (isOld || delta.loggedAfter > node.version) this.#recordGap();
+    if (isOld || delta.loggedAfter > node.version) this.recordGap();
     if (delta.to > before)
       node.loggedAfter = Math.max(node.loggedAfter, Math.min(delta.loggedAfter, MAX_VERSION));
     for (const received of delta.registers) {
@@ -185,7 +192,7 @@ export class Replica {
     return node.version > before;
   }
 
-  #recordGap(): void {
+  recordGap(): void {
     this.gaps += 1;
     this.lacksCounts = true;
   }
@@ -221,7 +228,7 @@ export class Replica {
     node.recordWrite(register, version);
     if (!isNewer) return;
     // A late reset does not show which units of other nodes came before it.
-    if (node.isAway && received.resets > resets) this.#recordGap();
+    if (node.isAway && received.resets > resets) this.recordGap();
     register.version = names?.version ?? version;
     register.life = names?.life ?? register.life;
     register.updatedAt = now - received.ageUs;

@@ -1,72 +1,79 @@
 // Saves the counts of a node as lines of text. The file is treated as a peer: each line is a message with the registers
 // that the earlier lines lack, and a page with the states of their keys. So the lines up to any point are a consistent
-// copy, with versions from which the peers can continue.
+// copy, with versions from which the peers can continue. Request ids and reservations are rows between these lines.
 
+import type { SteadyClock } from "../../ports/clock.ts";
 import type { SavedLines } from "../../ports/gossip-context.ts";
+import type { Command } from "../../ports/store.ts";
+import { SavedStore } from "../rows/saved-store.ts";
 import { ByteWriter } from "./bytes.ts";
 import type { Copier } from "./copier.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
-import { type Header, MessageWriter } from "./message.ts";
+import { MessageWriter } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
-import { timestampOf } from "./read-message.ts";
+import { readMessage } from "./read-message.ts";
+import type { CountedKey, Register } from "./register.ts";
 import type { Replica } from "./replica.ts";
 
 export interface SavedGossipOptions {
   readonly replica: Replica;
   readonly states: KeyStates;
   readonly copier: Copier;
+  readonly clock: SteadyClock;
 }
 
 /** The registers of one line. Their keys must fit one page. */
 const DELTA_BYTES = 8_192;
 const SNAPSHOT_KEYS = 1_000;
 
-/** The `listing` of a page marks the first and the last line of a snapshot. Its `from` is the number of the line. */
-const MARKS = { none: 0, first: 1, last: 2 };
+/** A line has its number in the run of its node, a mark, and the message. Marks show the ends of a snapshot. */
+type LineMark = "first" | "next" | "last";
 
 export class SavedGossip implements SavedLines {
   /** Whether saved lines are being read. Their pages count the units of their registers. */
   isLoading = false;
   readonly #context: NodeContext;
   readonly #options: SavedGossipOptions;
+  readonly #records: SavedStore;
   readonly #writer = new ByteWriter();
   /** The versions in the present file, and the highest ones in any file, by instance. */
-  #versions = new Map<string, number>();
+  readonly #versions = new Map<string, number>();
   #saved = new Map<string, number>();
-  /** `pages` of the copier at the last search for misses. */
+  /** `pages` of the copier at the last search for misses: changes of the store without a saved register. */
   #pages = 0;
-  /** How often the store was found changed without a saved register, and that number at two moments. */
-  #misses = 0;
-  #missesAtStart = 0;
-  #missesSaved = 0;
+  /** Whether there was a miss since the last snapshot began, and whether the lines so far have none. */
+  #hasMissed = false;
+  #isWhole = true;
   #lines = 0;
 
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
     this.#options = options;
+    this.#records = new SavedStore({ clock: options.clock }, context.store);
   }
 
   /** Reads lines, and removes each one from the list. Call it before the first message. */
   load(lines: string[]): void {
-    const { replica, states } = this.#options;
-    const { wall, steady } = this.#context;
+    const { replica } = this.#options;
+    const rows = this.#records.reader();
     this.isLoading = true;
     replica.isEmpty = lines.length === 0;
     let hasAllCounts = true;
-    /** The last mark, and whether the lines have a whole snapshot, since the last line that is missing. */
-    let [mark, isWhole, next] = [MARKS.none, replica.isEmpty, 0];
+    /** Whether a snapshot has begun, and whether one has ended, since the last line that is missing. */
+    let [hasBegun, isWhole, next] = [false, replica.isEmpty, 0];
     for (lines.reverse(); lines.length > 0; ) {
-      const bytes = Buffer.from(lines.pop()!, "base64");
+      const line = lines.pop()!;
       try {
-        const writtenAt = steady() - Math.max(wall() - timestampOf(bytes), 0);
-        const received = replica.receive(bytes, writtenAt, () => writtenAt);
-        states.apply(received, { replaces: true, offsetUs: 0, writtenAt });
-        const { listing, from } = received.page!;
-        // Each run begins with line 0.
-        if (from !== next && from > 0) [mark, isWhole] = [MARKS.none, false];
-        isWhole ||= mark === MARKS.first && listing === MARKS.last;
-        [mark, next] = [listing || mark, from + 1];
-        hasAllCounts = received.header.hasAllCounts;
+        if (line.startsWith("[")) {
+          rows.read(line);
+          continue;
+        }
+        const [number, mark, message] = line.split(" ", 3);
+        hasAllCounts = this.#read(message!);
+        if (Number(number) !== next && number !== "0") [hasBegun, isWhole] = [false, false];
+        hasBegun ||= mark === "first";
+        isWhole ||= hasBegun && mark === "last";
+        next = Number(number) + 1;
       } catch {
         // Another version of the layout. The peers may have the counts.
         isWhole = false;
@@ -81,99 +88,101 @@ export class SavedGossip implements SavedLines {
     }
   }
 
+  /** Returns whether the lines up to this message have all counts. */
+  #read(text: string): boolean {
+    const { replica, states } = this.#options;
+    const { wall, steady } = this.#context;
+    const message = readMessage(Buffer.from(text, "base64"));
+    const writtenAt = steady() - Math.max(wall() - message.page!.date, 0);
+    const received = replica.receive(message, writtenAt, writtenAt);
+    states.apply(received, { replaces: true, offsetUs: 0, writtenAt });
+    return message.header.hasAllCounts;
+  }
+
+  /** Call it with each command of this node. */
+  note(command: Command): void {
+    if (command.kind !== "take" || command.record) this.#records.note(command);
+  }
+
   get needsSnapshot(): boolean {
     this.#findMisses();
-    return this.#misses > this.#missesAtStart && !this.#options.copier.isCopying;
+    return (this.#hasMissed && !this.#options.copier.isCopying) || this.#records.needsSnapshot;
   }
 
   *changes(): Generator<string, void> {
     const { replica } = this.#options;
+    yield* this.#records.changes();
     // Later writes wait for the next call, or a busy node would never finish.
     const due = replica.listed().map((node) => [node, node.version] as const);
     const isDue = ([node, version]: (typeof due)[number]) =>
       !node.isForgotten &&
       replica.find(node.instance) === node &&
       (this.#versions.get(node.instance) ?? 0) < version;
-    while (due.some(isDue)) yield this.#line();
+    while (due.some(isDue)) yield this.#line("next");
   }
 
   *snapshot(): Generator<string, void> {
     this.#findMisses();
-    const misses = this.#misses;
-    this.#missesAtStart = misses;
-    this.#versions = new Map();
-    yield this.#line(undefined, MARKS.first);
+    this.#hasMissed = false;
+    this.#versions.clear();
+    yield this.#line("first");
     yield* this.changes();
     for (const { policy, keys } of this.#options.states.list()) {
       for (let from = 0; from < keys.length; from += SNAPSHOT_KEYS)
-        yield this.#line([{ policy, keys: keys.slice(from, from + SNAPSHOT_KEYS) }]);
+        yield this.#line("next", [{ policy, keys: keys.slice(from, from + SNAPSHOT_KEYS) }]);
     }
-    this.#missesSaved = misses;
-    yield this.#line(undefined, MARKS.last);
+    yield* this.#records.snapshot();
+    this.#isWhole = !this.#hasMissed;
+    yield this.#line("last");
   }
 
   /** The store changes without a register by a copy from a peer. And a register may be folded before it is saved. */
   #findMisses(): void {
     const { replica, copier } = this.#options;
-    const nodes = replica.listed().filter(({ isForgotten }) => !isForgotten);
-    const isFolded = nodes.some(({ instance, floor }) => floor > (this.#saved.get(instance) ?? 0));
-    if (isFolded || copier.pages !== this.#pages) this.#misses += 1;
-    this.#pages = copier.pages;
-    this.#saved = new Map(
-      nodes.map(({ instance, floor }) => [
-        instance,
-        Math.max(floor, this.#saved.get(instance) ?? 0),
-      ]),
-    );
+    let isMissed = copier.pages !== this.#pages;
+    const saved = new Map<string, number>();
+    for (const { instance, floor, isForgotten } of replica.listed()) {
+      const version = Math.max(this.#saved.get(instance) ?? 0, this.#versions.get(instance) ?? 0);
+      isMissed ||= floor > version && !isForgotten;
+      saved.set(instance, Math.max(floor, version));
+    }
+    [this.#pages, this.#saved] = [copier.pages, saved];
+    if (isMissed) [this.#hasMissed, this.#isWhole] = [true, false];
   }
 
   /** Returns a line with the states of some keys, or else with the next registers. */
-  #line(listing?: Listing, mark = MARKS.none): string {
+  #line(mark: LineMark, listing?: Listing): string {
     const { replica, states } = this.#options;
     const { steady, wall } = this.#context;
+    const { own, forgottenAsOf } = replica;
     this.#findMisses();
-    const { instance, address, region } = replica.own;
-    const hasAllCounts = !replica.lacksCounts && this.#misses === this.#missesSaved;
-    const header: Header = {
-      ...UNUSED,
-      instance,
-      address,
-      region,
-      hasAllCounts,
-      timestamp: Math.max(wall(), 0),
-    };
-    replica.own.asOf = steady();
+    const hasAllCounts = replica.hasAllCounts && this.#isWhole;
+    const header = { ...UNUSED, instance: own.instance, hasAllCounts };
+    own.asOf = steady();
     const writer = new MessageWriter(this.#writer, header, steady(), DELTA_BYTES);
     writer.digest(replica.listed());
-    const changed = new Map<string, Set<string>>();
-    for (const node of listing ? [] : replica.listed()) {
-      const from = this.#versions.get(node.instance) ?? 0;
-      if (writer.isFull || node.isForgotten || from >= node.version) continue;
-      const to = writer.delta(node, from, ({ key: { policyName, name } }) => {
-        (changed.get(policyName) ?? changed.set(policyName, new Set()).get(policyName)!).add(name);
-        return true;
-      });
-      this.#versions.set(node.instance, to);
-      this.#saved.set(node.instance, Math.max(to, this.#saved.get(node.instance) ?? 0));
-    }
-    writer.end(false);
-    const keys =
-      listing ?? Array.from(changed, ([policy, names]) => ({ policy, keys: [...names] }));
-    writer.page(
-      states.headAt({ listing: mark, from: this.#lines++ }),
-      states.read(keys),
-      Number.POSITIVE_INFINITY,
-    );
-    return Buffer.from(writer.bytes).toString("base64");
+    const changed = new Set<CountedKey>();
+    const isNeeded = (_: unknown, register?: Register) => {
+      if (register !== undefined) changed.add(register.key);
+      return listing === undefined;
+    };
+    replica.writeDeltas(writer, this.#versions, isNeeded, this.#versions);
+    const keys = Array.from(changed, (key) => ({ policy: key.policyName, keys: [key.name] }));
+    const head = { listing: 0, from: 0, date: wall(), forgottenAsOf };
+    writer.page(head, states.read(listing ?? keys), Number.POSITIVE_INFINITY);
+    return `${this.#lines++} ${mark} ${Buffer.from(writer.bytes).toString("base64")}`;
   }
 }
 
 const UNUSED = {
   kind: "push",
+  address: "",
+  region: "",
   to: "",
   askedAddress: "",
   hasJoined: false,
   declinesPush: false,
+  timestamp: 0,
   echo: 0,
   wanted: undefined,
 } as const;

@@ -19,7 +19,7 @@ import { decodeDemand } from "./demand.ts";
 import { Levelling } from "./levelling.ts";
 import type { ClusterView, GroupView, NodeContext } from "./node-context.ts";
 import type { ActiveKey } from "./register.ts";
-import { createAvailability, createRemoteUnits, isWindow } from "./remote-units.ts";
+import { createAvailability, createRemoteUnits, isWindow, windowStart } from "./remote-units.ts";
 
 /** A key refills soon if that takes less than this many times the age of the other nodes' counts. */
 const SOON = 10;
@@ -60,7 +60,7 @@ export class Shares {
       this.#measure(key, policy);
     }
     if (this.#unreachableShare > 0) this.#presume(key, policy, spent);
-    else if (key.presumed > 0 || key.expectedRemaining !== 0) this.#refundPresumed(key, policy);
+    else if (key.presumed > 0 || key.expectedRemaining !== 0) this.endDivision(key, policy);
     this.#updateRecentUnits(key, policy, spent, lagUs);
     key.round = cluster.round;
     let allowance = this.#allowanceOf(key, policy, cost, now);
@@ -197,26 +197,31 @@ export class Shares {
     if (key.presumed === 0 && key.unreachableSince === 0) return false;
     const { fresh, nodes } = groupOf(policy, this.#context.cluster);
     if (fresh < nodes) return true;
-    this.#refundPresumed(key, policy);
+    this.endDivision(key, policy);
     key.unreachableSince = 0;
     return false;
   }
 
-  /** After a partition, when all counts have arrived: gives back the presumed units that no node spent. */
-  #refundPresumed(key: ActiveKey, policy: Policy): void {
+  /** Gives back the presumed units that no node has spent: after a partition, and before the key gets other limits. */
+  endDivision(key: ActiveKey, policy: Policy): void {
     if (key.presumed > 0) {
+      const now = this.#context.wall();
+      let windows = 0;
       policy.limits.forEach((limit, index) => {
-        // With several limits, the units may have been charged in an earlier window.
-        const isOld = isWindow(limit) && policy.limits.length > 1;
-        this.#presumed.present[index] = isOld ? 0 : -key.presumed;
+        const window = isWindow(limit) ? key.windows[windows++] : undefined;
+        const hasEnded = window !== undefined && window.start < windowStart(limit, now);
+        const units = hasEnded ? 0 : key.presumed - (window?.presumedBefore ?? 0);
+        this.#presumed.present[index] = -Math.max(units, 0);
       });
       this.#context.store.addRemoteUnits(policy, key.counted, this.#presumed);
       this.#measure(key, policy);
+      key.unreachableSince = 0;
     }
     key.presumed = 0;
     key.presumedFraction = 0;
     key.divided = 0;
     key.expectedRemaining = 0;
+    for (const window of key.windows) window.presumedBefore = 0;
   }
 }
 

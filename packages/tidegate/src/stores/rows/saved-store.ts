@@ -37,6 +37,7 @@ export class SavedStore implements MemoryStore, SavedLines {
   readonly #rows: RowWriter;
   readonly #clock: SteadyClock;
   readonly #sweeps: boolean;
+  readonly #hasKeys: boolean;
   #changed = new Map<string, ChangedKeys>();
   #records: RecordPlace[] = [];
   #slots = new Map<KeyTable, ChangedSlots>();
@@ -46,11 +47,13 @@ export class SavedStore implements MemoryStore, SavedLines {
   /** Changes of the date before the last snapshot. A change moves all states. */
   #steppedUs: number;
 
-  constructor(options: MemoryStoreOptions) {
+  /** @param counting a store that saves its keys by itself. Then only its records and histories are saved here. */
+  constructor(options: MemoryStoreOptions, counting?: InMemory) {
     this.#clock = withSteady(options.clock ?? createSystemClock());
     this.#steppedUs = this.#clock.steppedUs;
     this.#sweeps = options.sweepSlots !== 0;
-    this.#memory = new InMemory({ ...options, clock: this.#clock }, grantLease);
+    this.#hasKeys = counting === undefined;
+    this.#memory = counting ?? new InMemory({ ...options, clock: this.#clock }, grantLease);
     this.#rows = new RowWriter(this.#memory);
   }
 
@@ -79,7 +82,7 @@ export class SavedStore implements MemoryStore, SavedLines {
     for (const { policy, keys, hasCommands } of changed.values()) {
       rows.common(policy.name);
       for (const key of keys) {
-        rows.key(policy, key);
+        if (this.#hasKeys) rows.key(policy, key);
         if (hasCommands) rows.historyOf(policy, key);
         if (rows.isFull) yield* rows.pages();
       }
@@ -101,7 +104,7 @@ export class SavedStore implements MemoryStore, SavedLines {
     const rows = this.#rows;
     rows.store();
     for (const name of commons.byName.keys()) rows.common(name);
-    for (const { name, table } of keys.tables()) {
+    for (const { name, table } of this.#hasKeys ? keys.tables() : []) {
       const own = { policy: name, table, shrinks: table.shrinks };
       yield* writeTable(rows, own, this.#slotsInUse(table));
     }
@@ -147,12 +150,16 @@ export class SavedStore implements MemoryStore, SavedLines {
   }
 
   run(command: Command): Outcome {
+    this.note(command);
+    return this.#memory.run(command);
+  }
+
+  note(command: Command): void {
     for (const { policy, key } of partsOf(command)) this.#note(policy, key).hasCommands = true;
     for (const record of recordsOf(command)) {
       this.#records.push(record);
       this.#count += 1;
     }
-    return this.#memory.run(command);
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {

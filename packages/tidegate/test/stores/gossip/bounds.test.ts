@@ -84,7 +84,7 @@ test("keys are found by policy and name, and take memory until they have no regi
   assert.equal(keys.find("login", "k"), undefined);
   const node = nodeStateOf("00000000000000bb");
   node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
-  for (const key of [one, keys.findOrAdd("login", "k")]) keys.activate(key);
+  for (const policy of [one.policyName, "login"]) keys.activate(policy, "k");
   assert.deepEqual([keys.size, keys.fill], [2, usage.bytes / 10_000]);
   keys.filterActive(() => false);
   assert.deepEqual([keys.size, keys.find("api", "k")], [1, one]);

@@ -335,8 +335,8 @@ test("the state of a policy that one node alone has is forwarded by the others",
   await cluster.pass(600);
   assert.equal(
     await remainingAt(cluster, 1, "new"),
-    9,
-    "units that arrived before the node had the policy",
+    5,
+    "also the units that arrived before the node had the policy",
   );
 });
 

@@ -129,13 +129,16 @@ test("corrupted, truncated, joined or repeated messages crash no node", {
 
 test("corrupted pages of states crash no node", async () => {
   const { cluster, random } = await createTarget(11);
-  const lines = cluster.nodes[0]!.save().map((line) => Buffer.from(line, "base64"));
+  const lines = cluster.nodes[0]!.save()
+    .filter((line) => !line.startsWith("["))
+    .map((line) => line.split(" "));
   for (let time = 0; time < sized(2_000, 100); time += 1) {
-    const bytes = Buffer.from(lines[below(random, lines.length)]!);
+    const [number, mark, message] = lines[below(random, lines.length)]!;
+    const bytes = Buffer.from(message!, "base64");
     for (let flips = 0; flips < 2; flips += 1)
       bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
     cluster.kill(0);
-    const { save } = cluster.start(0, [bytes.toString("base64")]);
+    const { save } = cluster.start(0, [`${number} ${mark} ${bytes.toString("base64")}`]);
     for (let key = 0; key < 20; key += 1) await cluster.ask(0, "api", `user:${key}`);
     save();
   }

@@ -2,6 +2,7 @@
 
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
 import { type Header, MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey, NodeState, type Register } from "../../../src/stores/gossip/register.ts";
 import type { Replica } from "../../../src/stores/gossip/replica.ts";
 
@@ -34,7 +35,7 @@ export function readInto(
   now = 0,
   writtenAt: number = now,
 ): void {
-  replica.receive(message, now, () => writtenAt);
+  replica.receive(readMessage(message), now, writtenAt);
 }
 
 /** Fields of a register that a test sets. */

@@ -31,7 +31,8 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   };
   const keyOf = (name: string) => {
     const { keys } = rig.context;
-    return keys.activate(Object.assign(keys.findOrAdd("api", name), { policy: rig.policy }));
+    keys.findOrAdd("api", name).policy = rig.policy;
+    return keys.activate("api", name)!;
   };
   return { ...rig, own, publisher, admit, round, keyOf };
 }

@@ -23,7 +23,7 @@ function createUsage(...args: Parameters<typeof createRig>) {
   const usage = new RemoteUsage(rig.context);
   const add: RemoteUsage["add"] = (register, previous) => {
     usage.startMessage();
-    usage.add(register, previous);
+    return usage.add(register, previous);
   };
   return { ...rig, usage, add };
 }
@@ -180,7 +180,8 @@ test("keys of several policies have expectations within their own limits", () =>
   const { policy, other } = rig;
   const small = createPolicy("small", { limits: [tokenBucket({ capacity: 10, refill: "10/m" })] });
   const { keys } = rig.context;
-  const tiny = keys.activate(Object.assign(keys.findOrAdd("small", "k"), { policy: small }));
+  const tiny = keys.activate("small", "k")!;
+  tiny.counted.policy = small;
   const usage = new RemoteUsage(rig.context);
   usage.startMessage();
   const registers = [

@@ -1,12 +1,19 @@
 // Random histories of joins, stops, crashes and partitions, over hours, with quotas of a month. In the end every node
-// has the exact counts, except for units that a killed node had neither delivered nor saved.
+// has the exact counts, except for units that a killed node had neither delivered nor saved. Histories with an
+// even seed also have reloads, overrides and lists.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../../../../../test/support/seed.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
-import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
+import {
+  calendarWindow,
+  fixedWindow,
+  type Limit,
+  slidingWindow,
+  tokenBucket,
+} from "../../../src/index.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import { Cluster } from "./cluster.ts";
 
@@ -28,6 +35,7 @@ const POLICIES = {
 const COUNTS = Object.keys(POLICIES).flatMap((policy) =>
   ["a", "b", "c"].map((key) => ({ policy, key })),
 );
+const EXTRA = tokenBucket({ name: "extra", capacity: LIMIT, refill: "1/m" });
 const NODES = [0, 1, 2, 3, 4];
 const INTERVAL_MS = 5_000;
 /** Long enough for counts to arrive and for a copy, and too short for registers to be folded. */
@@ -39,11 +47,13 @@ class History {
   /** By count: the units in use, and how many of them a kill may have lost. */
   readonly used = COUNTS.map(() => ({ units: 0, atRisk: 0 }));
   readonly #random: Random;
+  readonly #hasFeatures: boolean;
   readonly #files = new Map<number, string[]>();
 
   constructor(seed: number) {
     const random = createSeededRandom(seed);
     this.#random = random;
+    this.#hasFeatures = seed % 2 === 0;
     const skews = NODES.map(() => below(random, 3) * 600_000_000);
     const regions = below(random, 4) === 0 ? 2 : 1;
     this.cluster = new Cluster({
@@ -84,6 +94,7 @@ class History {
     if (kind === "pass") await this.#pass(pick([1, 1, 10, 40, 40, 200, 800])! * INTERVAL_MS);
     if (kind === "split") this.#split();
     if (node === undefined) return;
+    if (this.#hasFeatures) await this.#useFeature(node);
     if (kind === "ask") await this.#ask(node);
     if (kind === "stop") await this.#stop(node);
     if (this.cluster.weather.sides.length > 0 || this.running.length < 2) return;
@@ -103,6 +114,28 @@ class History {
       this.#files.set(node, this.cluster.nodes[node]!.save());
       this.cluster.nodes[node]!.messages.length = 0;
     }
+  }
+
+  /** Changes one node alone, as in a rolling deploy. The first limit of each policy keeps its count. */
+  async #useFeature(node: number): Promise<void> {
+    const { limiter } = this.cluster.nodes[node]!;
+    const index = below(this.#random, COUNTS.length);
+    const { policy, key } = COUNTS[index]!;
+    const options = POLICIES[policy as keyof typeof POLICIES];
+    const [first, ...others] = options.limits as [Limit, ...Limit[]];
+    const raised = "limit" in first ? { ...first, limit: 2 * LIMIT } : first;
+    const limits = [raised as Limit, ...others, EXTRA];
+    const kind = ["reload", "override", "block", "list", "none"][below(this.#random, 5)];
+    this.log.push(`  ${kind} ${policy} ${key}`);
+    if (kind === "reload") limiter.setPolicy(policy, { ...options, limits });
+    if (kind === "override") limiter.setOverride(policy, key, { limits });
+    if (kind === "block") limiter.setOverride(policy, key, { blocked: true });
+    if (kind !== "list") return;
+    const both = [index, (index + 4) % COUNTS.length];
+    const reservation = await limiter.reserve(both.map((one) => ({ ...COUNTS[one]!, cost: 2 })));
+    if (!reservation.allowed) return;
+    await limiter.settle(reservation, [1, 1]);
+    for (const one of both) this.used[one]!.units += 1;
   }
 
   /** Returns the units taken of each count. */
@@ -187,6 +220,8 @@ for (let number = 0; number < HISTORIES; number += 1) {
     cluster.weather.sides = [];
     for (const node of NODES) if (!history.running.includes(node)) history.start(node);
     await cluster.pass(6 * QUIET_MS);
+    for (const { limiter } of cluster.nodes)
+      for (const { policy, key } of COUNTS) limiter.setOverride(policy, key, undefined);
     for (const [index, count] of COUNTS.entries()) {
       const { units, atRisk } = history.used[index]!;
       const shown = await Promise.all(

@@ -218,11 +218,14 @@ test("nodes converge to the mean of their bucket levels; windows and silent node
   assert.equal(level(), false, "the published level of this node is too old");
 });
 
-test("assumed but unused units are refunded, but not to a window that may have changed", () => {
-  for (const [limits, remaining] of [
-    [[bucket], 70],
-    [[day], 70],
-    [[bucket, day], 50],
+test("assumed but unused units are refunded, but not to a later window", () => {
+  const window = { start: Number.POSITIVE_INFINITY, base: 0, baseBefore: 0 };
+  for (const [limits, remaining, change] of [
+    [[bucket], 70, {}],
+    [[day], 70, {}],
+    [[bucket, day], 70, {}],
+    [[bucket, day], 55, { presumedBefore: 15 }],
+    [[bucket, day], 50, { start: 0 }],
   ] as const) {
     const rig = createRig(limits, { coordination: "gossip", partition: "share" });
     rig.store.addRemoteUnits(rig.policy, rig.key.counted, {
@@ -230,6 +233,7 @@ test("assumed but unused units are refunded, but not to a window that may have c
       before: new Float64Array(2),
     });
     rig.key.presumed = 20;
+    rig.key.windows = [{ ...window, ...change }];
     sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
     assert.equal(rig.remaining(), remaining);
     assert.equal(rig.key.presumed, 0);

@@ -41,10 +41,6 @@ const IDLE_MS = 60_000;
 /** How long close() waits for messages in flight. */
 const FLUSH_MS = 800;
 
-/** Why a peer is away that accepts messages: it does not answer, or this node refuses the answers. */
-const NO_VALID_ANSWER =
-  "the peer receives messages but sends no valid ones: does it have the same secret?";
-
 /** Receives events of a transport. Every method is optional, is called synchronously, and must not throw. */
 export interface HttpTransportTelemetry {
   /** A message to a peer did not arrive, as far as is known. */
@@ -249,7 +245,7 @@ class PeerLinks {
 
   whyAway(address: string): string | undefined {
     const link = this.#links.get(address);
-    return link === undefined ? undefined : (link.reason ?? NO_VALID_ANSWER);
+    return link && (link.reason ?? "the peer has sent no counts lately");
   }
 
   /** Whether the process with this value of NODE_HEADER answers at the end of a link. */

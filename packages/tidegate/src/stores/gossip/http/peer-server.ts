@@ -21,6 +21,7 @@ export const MAX_REQUEST_BYTES = 16_777_216;
 /** Answers a request of the application on another node. If it rejects, the request is refused. */
 export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
+const INVALID = "the peer rejects the messages of this node: does it have the same secret?";
 const MAX_CONNECTIONS = 4_096;
 /** Bytes of all messages that have not arrived as a whole. */
 const MAX_UNFINISHED_BYTES = 67_108_864;
@@ -200,7 +201,8 @@ function createListener(options: PeerServerOptions) {
     } else {
       const message = await read(request);
       if (message === undefined) return;
-      if (target.receive(message) !== false) connections?.trust(socket);
+      if (target.receive(message) === false) return void answer(422, INVALID);
+      connections?.trust(socket);
       answer(204, "received");
     }
   };

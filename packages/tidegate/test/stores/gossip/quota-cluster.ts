@@ -1,0 +1,65 @@
+// Three nodes with a monthly quota, and the steps of their operator.
+
+import assert from "node:assert/strict";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import { calendarWindow } from "../../../src/index.ts";
+import { Cluster, type ClusterOptions } from "./cluster.ts";
+
+export const MINUTE_MS = 60_000;
+export const month = (limit: number) => [calendarWindow({ name: "quota", limit, per: "month" })];
+
+export async function createCluster(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
+  const policies = { api: { limits: month(1_000) } };
+  const cluster = new Cluster({
+    policies,
+    nodes: 3,
+    random: createSeededRandom(7),
+    interval: "1s",
+    ...options,
+  });
+  await cluster.pass(10_000);
+  return cluster;
+}
+
+export async function take(
+  cluster: Cluster,
+  node: number,
+  units: number,
+  key = "k",
+): Promise<void> {
+  for (let left = units, round = 0; left > 0; round += 1) {
+    assert.ok(round < 50, "admitted in the end");
+    left -= await cluster.ask(node, "api", key, left);
+    await cluster.pass(2_000);
+  }
+}
+
+/** Returns the remaining units on each running node. */
+export function remaining({ nodes }: Cluster, key = "k"): Promise<number[]> {
+  const running = nodes.filter(({ isDown }) => !isDown);
+  return Promise.all(
+    running.map(
+      async ({ limiter }) => (await limiter.peek({ policy: "api", key, cost: 0 })).remaining,
+    ),
+  );
+}
+
+/** Stops a node in order, and returns its file. */
+export async function stop(cluster: Cluster, node: number): Promise<string[]> {
+  const closed = cluster.nodes[node]!.limiter.close();
+  await cluster.pass(600);
+  await closed;
+  return cluster.nodes[node]!.save();
+}
+
+export async function restartAll(
+  cluster: Cluster,
+  afterStart = (_node: number) => {},
+): Promise<void> {
+  for (const node of cluster.nodes.keys()) {
+    await stop(cluster, node);
+    cluster.start(node);
+    afterStart(node);
+    await cluster.pass(5_000);
+  }
+}
