@@ -75,7 +75,7 @@ export async function openGossip(
           const status = counts.status();
           if (hasJoined || status?.joined !== true) return;
           hasJoined = true;
-          logJoined(logger, readinessOf(status, sinceOf, whyAway), status);
+          logJoined(logger, readinessOf(status, sinceOf, whyAway), counts);
           endWait();
         };
         const stopChecks = timers.every(CHECK_EVERY_MS, check);
@@ -143,10 +143,13 @@ async function openTransport(
   }
 }
 
-function logJoined(logger: Logger, readiness: GossipReadiness, status: GossipStatus): void {
+function logJoined(logger: Logger, readiness: GossipReadiness, counts: GossipCounts): void {
+  const status = counts.status()!;
   const { address, region, reachable, nodes } = readiness;
   const fields = { address, region: region || undefined, reachable, nodes };
-  const hasMet = status.peers.some(({ instance }) => instance !== "");
+  // Peers may also be known from the files.
+  const hasMet =
+    counts.messages.received > 0 && status.peers.some(({ instance }) => instance !== "");
   if (reachable > 1 && status.lacksCounts)
     logger.warn(fields, "joined without all counts: copying the rest when a peer has them");
   else if (reachable > 1 || nodes === 1)

@@ -1,11 +1,14 @@
 // Real services with one secret: two clusters stay apart, and the list of members can change while they run.
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
+import { freePort } from "../../../../../test/support/free-port.ts";
 import { freeAddresses } from "../../../../../test/support/gossip-node.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
-import { type ClusterNode, withCluster } from "./cluster.ts";
+import { inDirectory } from "../../config/support.ts";
+import { ClusterNode, withCluster } from "./cluster.ts";
 
 const FILE = `
 coordination: gossip
@@ -78,5 +81,42 @@ test("a new node waits until a member lists it, and a rolling change of the list
     for (const node of [a, b, added]) {
       await eventually(async () => assert.equal(await node.used("api"), 12));
     }
+  });
+});
+
+test("nodes that a DNS name gets later are ready only with the counts, and outlast the first one", {
+  skip: onlyLong || process.platform !== "linux",
+}, async (context) => {
+  const files = { "tidegate.yaml": FILE, hosts: "127.0.0.2" };
+  await inDirectory(files, async (directory) => {
+    const port = await freePort();
+    const nodes: ClusterNode[] = [];
+    context.after(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
+    for (const host of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
+      const ports = [await freePort(), await freePort(), await freePort(), port];
+      const node = new ClusterNode(ports, `${directory}/tidegate.yaml`, {
+        NODE_OPTIONS: `--import=${new URL("./hosts-file.ts", import.meta.url)}`,
+        HOSTS_FILE: `${directory}/hosts`,
+        TIDEGATE_PEERS_HOST: host,
+        TIDEGATE_PEERS_DNS: `peers.test:${port}`,
+      });
+      if (nodes.push(node) > 1) continue;
+      await node.waitForReachable(1);
+      assert.equal(await node.check("api", 5), true);
+    }
+    const [first, ...added] = nodes as [ClusterNode, ...ClusterNode[]];
+    for (const node of added) {
+      await eventually(() => assert.ok(node.log(REFUSED).length > 0));
+      assert.equal((await node.ready()).status, 503);
+    }
+    writeFileSync(`${directory}/hosts`, "127.0.0.2 127.0.0.3 127.0.0.4");
+    for (const node of added) {
+      await eventually(async () => assert.equal((await node.ready()).status, 200));
+      assert.equal(await node.used("api"), 5);
+    }
+    await first.kill("SIGTERM");
+    for (const node of added) await node.waitForReachable(2);
+    await eventually(async () => assert.equal(await added[0]!.check("api", 7), true));
+    await eventually(async () => assert.equal(await added[1]!.used("api"), 12));
   });
 });
