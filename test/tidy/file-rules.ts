@@ -129,7 +129,9 @@ export function callProblems(path: string, text: string): string[] {
 
 /** Tests advance a manual clock. Tests on real servers wait through `eventually`, so none sleeps blindly. */
 export function sleepProblems(path: string, text: string): string[] {
-  if (path === "test/support/eventually.ts" || !/(^|\/)test\//.test(path)) return [];
+  // The timers of side-by-side.ts are fake.
+  if (/^test\/support\/(eventually|side-by-side)\.ts$/.test(path) || !/(^|\/)test\//.test(path))
+    return [];
   const imported = importsOf(text).filter(({ specifier }) => TIMER_MODULES.test(specifier));
   const called = /\b(setTimeout|setInterval)\s*\(/.test(readSource(text).code);
   return imported.length > 0 || called

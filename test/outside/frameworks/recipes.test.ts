@@ -1,7 +1,7 @@
 // Follows the pages about other packages word for word, with those packages. One installation serves all pages.
 
 import assert from "node:assert/strict";
-import { symlinkSync } from "node:fs";
+import { copyFileSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -21,6 +21,7 @@ const VERSIONS = {
   "@opentelemetry/api": "1.10.0",
   "@opentelemetry/exporter-prometheus": "0.302.0",
   "@opentelemetry/sdk-metrics": "3.1.2",
+  "@socket.io/redis-adapter": "8.3.0",
   "@trpc/client": "11.25.2",
   "@trpc/server": "11.25.2",
   "better-auth": "1.7.30",
@@ -98,6 +99,15 @@ test("mcp.md leads to its output, with both versions of the SDK", () =>
       assert.equal(output.replace(/in [345]\d /, "in 60 "), block("Sunny. false"));
     }
   }));
+
+// These programs run in the folder of the packages.
+for (const name of ["better-auth", "bullmq", "mcp", "socket-io", "trpc"]) {
+  test(`the claims of the recipes about ${name} are true`, async () => {
+    const file = `${name}.mjs`;
+    copyFileSync(join(import.meta.dirname, "claims", file), join(installed.directory, file));
+    await installed.run(`REDIS_PORT=${redis.port} NODE_PATH=${ROOT}node_modules ${NODE} ${file}`);
+  });
+}
 
 test("opentelemetry.md leads to its output", () =>
   followPage("docs/opentelemetry.md", async (terminal, block) => {

@@ -57,6 +57,20 @@ test("if a hard limit denies, the soft limits beside it take and flag nothing", 
   assert.deepEqual(await check(1), [true, true, "plan", 0]);
 });
 
+test("a leaky bucket in shadow mode reports denials that the real one would not make", async () => {
+  for (const shadow of [false, true]) {
+    const limits = [leakyBucket({ rate: "10/s", queue: 2 })];
+    const { limiter, clock } = createTestLimiter({ api: { limits, shadow } });
+    let denials = 0;
+    for (let time = 0; time < 10; time += 1) {
+      const decision = await limiter.check(a);
+      if (decision.shadow || !decision.allowed) denials += 1;
+      clock.advanceMs(decision.delayMs);
+    }
+    assert.equal(denials, shadow ? 7 : 0);
+  }
+});
+
 test("an excess over a soft bucket is not refunded to it", async () => {
   const limits = [
     tokenBucket({ capacity: 10, refill: "10/h", soft: true, name: "plan" }),

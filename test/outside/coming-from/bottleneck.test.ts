@@ -1,0 +1,222 @@
+// docs/coming-from/bottleneck.md, beside Bottleneck. Both get the same jobs, and the tests compare when they start.
+
+import assert from "node:assert/strict";
+import type { TestContext } from "node:test";
+import { test } from "node:test";
+import { Redis } from "ioredis";
+import {
+  concurrency,
+  fixedWindow,
+  type Limiter,
+  leakyBucket,
+  type Requests,
+  type ScheduleOptions,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
+import { startRedis } from "../../support/redis-server.ts";
+import {
+  ADA,
+  elapsed,
+  fakeTime,
+  inTurn,
+  limiterOf,
+  rowsOf,
+  START_MS,
+  sharedLimiterOf,
+  usePackages,
+} from "../../support/side-by-side.ts";
+
+const require = usePackages("bottleneck@2.19.5");
+const row = rowsOf("docs/coming-from/bottleneck.md");
+const bottleneck = (options: object) => new (require("bottleneck"))(options);
+
+type Submit = (work: () => Promise<void>, index: number) => Promise<unknown>;
+
+const theirs = (options: object, job: object = {}): Submit => {
+  const limiter = bottleneck(options);
+  return (work) => limiter.schedule(job, work);
+};
+const ours = (limiter: Limiter, requests: Requests = ADA, options?: ScheduleOptions): Submit => {
+  return (work) => limiter.schedule(requests, work, options);
+};
+const paced = (queue = 100) => leakyBucket({ rate: "10/s", queue });
+const permits = (limit: number) => concurrency({ limit, ttl: "30s" });
+
+/**
+ * Gives each limiter the same jobs at once, and returns their starts in milliseconds. These are rounded down to 100,
+ * because Bottleneck takes some timers for each step.
+ */
+async function startsOf(t: TestContext, jobs: number, workMs: number, create: () => Submit[]) {
+  const pass = fakeTime(t);
+  const all = create().map((submit) => {
+    const starts: number[] = [];
+    const work = () => {
+      starts.push(100 * Math.floor((Date.now() - START_MS) / 100));
+      return elapsed(workMs);
+    };
+    for (let index = 0; index < jobs; index += 1) submit(work, index).catch(() => undefined);
+    return starts;
+  });
+  await pass(11_000);
+  return all;
+}
+
+test("the example starts its jobs at the same times", async (t) => {
+  const expected = [0, 100, 200, 300, 400, 1_000, 1_100, 1_200];
+  const starts = await startsOf(t, 8, 1_000, () => [
+    theirs({ minTime: 100, maxConcurrent: 5 }),
+    ours(limiterOf([paced(), permits(5)])),
+  ]);
+  assert.deepEqual(starts, [expected, expected]);
+});
+
+row("`minTime: 100`", async (t) => {
+  const starts = await startsOf(t, 4, 0, () => [
+    theirs({ minTime: 100 }),
+    ours(limiterOf([paced(1)])),
+  ]);
+  assert.deepEqual(starts, Array(2).fill([0, 100, 200, 300]));
+});
+
+row("`maxConcurrent: 5`", async (t) => {
+  const starts = await startsOf(t, 7, 1_000, () => [
+    theirs({ maxConcurrent: 5 }),
+    ours(limiterOf([permits(5)])),
+  ]);
+  assert.deepEqual(starts, Array(2).fill([0, 0, 0, 0, 0, 1_000, 1_000]));
+});
+
+row("`reservoir` with `reservoirRefreshInterval`", async (t) => {
+  const [bottlenecks, logs, windows] = await startsOf(t, 5, 0, () => [
+    theirs({ reservoir: 2, reservoirRefreshAmount: 2, reservoirRefreshInterval: 5_000 }),
+    ours(limiterOf([slidingLog({ limit: 2, window: "5s" })])),
+    ours(limiterOf([fixedWindow({ limit: 2, window: "5s" })])),
+  ]);
+  assert.deepEqual([bottlenecks, logs], Array(2).fill([0, 0, 5_000, 5_000, 10_000]));
+  assert.deepEqual(windows, [0, 0, 2_000, 2_000, 7_000], "twice the calls in the first 5 s");
+});
+
+row("`reservoir` with `reservoirIncreaseInterval`", async (t) => {
+  const increase = { reservoirIncreaseAmount: 2, reservoirIncreaseInterval: 1_000 };
+  const starts = await startsOf(t, 7, 0, () => [
+    theirs({ reservoir: 3, reservoirIncreaseMaximum: 3, ...increase }),
+    ours(limiterOf([tokenBucket({ capacity: 3, refill: "2/s" })])),
+  ]);
+  assert.deepEqual(starts, [
+    [0, 0, 0, 1_000, 1_000, 2_000, 2_000],
+    [0, 0, 0, 500, 1_000, 1_500, 2_000],
+  ]);
+});
+
+row("`weight`", async (t) => {
+  const weighed = concurrency({ limit: 6, ttl: "30s", unit: "weight" });
+  const [bottlenecks, byUnit, plain] = await startsOf(t, 3, 1_000, () => [
+    theirs({ minTime: 100, maxConcurrent: 6 }, { weight: 3 }),
+    ours(limiterOf([paced(), weighed]), { ...ADA, cost: { weight: 3 } }),
+    ours(limiterOf([paced(), permits(6)]), { ...ADA, cost: 3 }),
+  ]);
+  assert.deepEqual([bottlenecks, byUnit], Array(2).fill([0, 100, 1_000]));
+  assert.deepEqual(plain, [0, 300, 1_000], "a plain cost slows the pace too");
+});
+
+row("`Bottleneck.Group`", async (t) => {
+  const starts = await startsOf(t, 4, 0, () => {
+    const group = new (require("bottleneck").Group)({ minTime: 100 });
+    const limiter = limiterOf([paced()]);
+    return [
+      (work, index) => group.key(`${index % 2}`).schedule(work),
+      (work, index) => limiter.schedule({ ...ADA, key: `${index % 2}` }, work),
+    ];
+  });
+  assert.deepEqual(starts, Array(2).fill([0, 0, 100, 100]));
+});
+
+row("`chain`", async (t) => {
+  const starts = await startsOf(t, 3, 1_000, () => {
+    const chained = bottleneck({ maxConcurrent: 2 }).chain(bottleneck({ minTime: 100 }));
+    const limiter = limiterOf([permits(2)]);
+    limiter.setPolicy("all", { limits: [paced()] });
+    return [(work) => chained.schedule(work), ours(limiter, [ADA, { policy: "all", key: "all" }])];
+  });
+  assert.deepEqual(starts, Array(2).fill([0, 100, 1_000]));
+});
+
+row('`datastore: "ioredis"`', async (t) => {
+  const redis = await startRedis();
+  const options = { id: "api", datastore: "ioredis", Redis, clientOptions: { port: redis.port } };
+  const bottlenecks = [0, 1].map(() => bottleneck({ ...options, reservoir: 2 }));
+  const limits = [slidingLog({ limit: 2, window: "1h" })];
+  const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, { limits }));
+  t.after(async () => {
+    await Promise.all(bottlenecks.map((one) => one.disconnect()));
+    await redis.stop();
+  });
+  const runs = await inTurn([0, 1, 0], async (node) => {
+    const hasRoom = await bottlenecks[node].check();
+    if (hasRoom) await bottlenecks[node].schedule(async () => undefined);
+    return [hasRoom, (await limiters[node]!.schedule(ADA, () => {}, { retry: false })).allowed];
+  });
+  assert.deepEqual(runs.flat(), [true, true, true, true, false, false]);
+});
+
+row("`updateSettings`", async (t) => {
+  const starts = await startsOf(t, 3, 5_000, () => {
+    const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
+    elapsed(1_000).then(() => {
+      old.updateSettings({ maxConcurrent: 3 });
+      limiter.setPolicy("api", { limits: [permits(3)] });
+    });
+    return [(work) => old.schedule(work), ours(limiter)];
+  });
+  assert.deepEqual(starts[0], [0, 1_000, 1_000]);
+  assert.ok(starts[1]!.length === 3 && starts[1]![2]! <= 2_000, `${starts[1]}`);
+});
+
+row("`highWater`, `strategy`", async (t) => {
+  const { OVERFLOW } = require("bottleneck").strategy;
+  const starts = await startsOf(t, 6, 1_000, () => [
+    theirs({ maxConcurrent: 1, highWater: 2, strategy: OVERFLOW }),
+    ours(limiterOf([permits(1)]), ADA, { maxWait: "2500ms" }),
+  ]);
+  assert.deepEqual(starts, Array(2).fill([0, 1_000, 2_000]));
+});
+
+row("`expiration`", async (t) => {
+  const pass = fakeTime(t);
+  const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
+  // AbortSignal.timeout() does not follow fake timers.
+  const timeout = (ms: number) => {
+    const controller = new AbortController();
+    elapsed(ms).then(() => controller.abort());
+    return controller.signal;
+  };
+  const work = (ms: number, signal: AbortSignal) =>
+    new Promise((resolve, reject) => {
+      elapsed(ms).then(resolve);
+      signal.addEventListener("abort", reject);
+    });
+  const submits = [
+    (ms: number) => old.schedule({ expiration: 500 }, () => elapsed(ms)),
+    (ms: number) => limiter.schedule(ADA, () => work(ms, timeout(500))),
+  ];
+  const ends = submits.map((submit) => Promise.allSettled([400, 400, 600].map(submit)));
+  await pass(2_000);
+  for (const results of await Promise.all(ends))
+    assert.deepEqual(
+      results.map(({ status }) => status),
+      ["fulfilled", "fulfilled", "rejected"],
+    );
+});
+
+row("`stop`", async (t) => {
+  const stoppedMs: number[] = [];
+  const note = (index: number) => () => (stoppedMs[index] = Date.now() - START_MS);
+  const starts = await startsOf(t, 2, 1_000, () => {
+    const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
+    elapsed(500).then(() => [old.stop().then(note(0)), limiter.close().then(note(1))]);
+    return [(work) => old.schedule(work), ours(limiter)];
+  });
+  assert.deepEqual(starts, [[0], [0]]);
+  assert.ok(stoppedMs[0]! >= 1_000 && stoppedMs[1] === 500, `${stoppedMs}`);
+});

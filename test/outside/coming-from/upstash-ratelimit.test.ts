@@ -1,0 +1,237 @@
+// docs/coming-from/upstash-ratelimit.md, beside @upstash/ratelimit with its own client and scripts on a real Redis.
+
+import assert from "node:assert/strict";
+import { after, before, beforeEach, type TestContext } from "node:test";
+import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { freePort } from "../../support/free-port.ts";
+import { type RedisServer, startRedis } from "../../support/redis-server.ts";
+import {
+  ADA,
+  fakeDate,
+  inTurn,
+  limiterOf,
+  rowsOf,
+  sharedLimiterOf,
+  usePackages,
+} from "../../support/side-by-side.ts";
+import { startRestFront, TOKEN } from "../runtimes/rest-front.ts";
+
+const require = usePackages("@upstash/ratelimit@2.2.3", "@upstash/redis@1.41.1");
+// The first two need servers of Upstash.
+const row = rowsOf("docs/coming-from/upstash-ratelimit.md", [
+  "`MultiRegionRatelimit`",
+  "`analytics`",
+]);
+
+let redis: RedisServer;
+let front: Awaited<ReturnType<typeof startRestFront>>;
+before(async () => {
+  redis = await startRedis();
+  // Only the Redis of Upstash has this flag of scripts.
+  const plain = (arg: unknown) => String(arg).replace("#!lua flags=allow-key-locking", "");
+  const call = (command: string, args: unknown[]) => redis.client.call(command, args.map(plain));
+  front = await startRestFront({ client: { call } } as never);
+});
+beforeEach(() => redis.client.flushall());
+after(() => Promise.all([front.stop(), redis.stop()]));
+
+function upstash([algorithm, ...args]: [string, ...unknown[]], options: object = {}) {
+  const { Ratelimit } = require("@upstash/ratelimit");
+  const url = `http://127.0.0.1:${front.port}`;
+  const client = new (require("@upstash/redis").Redis)({
+    url,
+    token: TOKEN,
+    enableAutoPipelining: false,
+  });
+  return new Ratelimit({
+    redis: client,
+    limiter: Ratelimit[algorithm](...args),
+    timeout: 0,
+    ...options,
+  });
+}
+
+const FIXED: [string, ...unknown[]] = ["fixedWindow", 10, "10 s"];
+const TEN = fixedWindow({ limit: 10, window: "10s" });
+const AGES = fixedWindow({ limit: 10, window: "36500d" });
+
+/**
+ * Sends both the same costs, and returns the units left after each, or "no". A pair is a pause in milliseconds before a
+ * cost.
+ */
+async function compare(
+  t: TestContext,
+  [algorithm, limit]: [Parameters<typeof upstash>[0], Limit],
+  steps: (number | [number, number])[],
+) {
+  const pass = fakeDate(t);
+  const [old, limiter] = [upstash(algorithm, { ephemeralCache: false }), limiterOf([limit])];
+  const pairs = await inTurn(steps, async (step) => {
+    const [ms, cost] = typeof step === "number" ? [0, step] : step;
+    pass(ms);
+    const { success, remaining } = await old.limit("ada", { rate: cost });
+    const own = await (cost < 0 ? limiter.refund : limiter.check)({ ...ADA, cost: Math.abs(cost) });
+    return [success ? remaining : "no", own.allowed ? own.remaining : "no"];
+  });
+  t.mock.timers.reset();
+  await redis.client.flushall();
+  return [0, 1].map((side) => pairs.map((pair) => pair[side]));
+}
+
+row(['`fixedWindow(10, "10 s")`', "`success`"], async (t) => {
+  const lefts = await compare(t, [FIXED, TEN], [9, 1, 1, [6_999, 1], [1, 1]]);
+  assert.deepEqual(lefts, Array(2).fill([1, 0, "no", "no", 9]));
+});
+
+row('`slidingWindow(10, "10 s")`', async (t) => {
+  const sliding = slidingWindow({ limit: 10, window: "10s" });
+  const lefts = await compare(
+    t,
+    [["slidingWindow", 10, "10 s"], sliding],
+    [10, 1, [12_000, 1], [500, 1]],
+  );
+  // 4.5 units of the previous window count as 4 there, and as 5 here.
+  assert.deepEqual(lefts, [
+    [0, "no", 4, 4],
+    [0, "no", 4, 3],
+  ]);
+});
+
+row('`tokenBucket(5, "10 s", 20)`', async (t) => {
+  const bucket = tokenBucket({ refill: "5/10s", capacity: 20 });
+  const lefts = await compare(
+    t,
+    [["tokenBucket", 5, "10 s", 20], bucket],
+    [20, [2_000, 1], [8_000, 4]],
+  );
+  assert.deepEqual(lefts, [
+    [0, "no", 1],
+    [0, 0, 0],
+  ]);
+});
+
+row("`limit(id, { rate: 2 })`", async (t) => {
+  const sliding = slidingWindow({ limit: 10, window: "10s" });
+  for (const both of [
+    [FIXED, TEN],
+    [["slidingWindow", 10, "10 s"], sliding],
+  ])
+    assert.deepEqual(await compare(t, both as never, [2, 9, 1]), [
+      [8, "no", "no"],
+      [8, "no", 7],
+    ]);
+});
+
+row("a negative `rate`", async (t) => {
+  assert.deepEqual(await compare(t, [FIXED, TEN], [5, -2, -9]), [
+    [5, 7, 16],
+    [5, 7, 10],
+  ]);
+});
+
+row("`cachedFixedWindow`", async (t) => {
+  fakeDate(t);
+  const olds = [0, 1].map(() => upstash(["cachedFixedWindow", 10, "10 s"]));
+  const policy = { limits: [AGES], coordination: "hybrid" } as const;
+  const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, policy));
+  const admitted = [0, 0];
+  for (let time = 0; time < 30; time += 1) {
+    const { success, pending } = await olds[time % 2].limit("ada");
+    await pending;
+    if (success) admitted[0]! += 1;
+    if ((await limiters[time % 2]!.check(ADA)).allowed) admitted[1]! += 1;
+  }
+  assert.ok(admitted[0] === 19 && admitted[1]! > 0 && admitted[1]! <= 10, `${admitted}`);
+});
+
+row("`prefix`", async (t) => {
+  fakeDate(t);
+  const limiter = limiterOf([TEN]);
+  for (const name of ["a", "b"]) {
+    limiter.setPolicy(name, { limits: [TEN] });
+    assert.equal((await upstash(FIXED, { prefix: name }).limit("ada")).remaining, 9);
+    assert.equal((await limiter.check({ ...ADA, policy: name })).remaining, 9);
+  }
+});
+
+row(["`ephemeralCache`", "`reason`: `timeout`, `cacheBlock`, `denyList`"], async (t) => {
+  fakeDate(t);
+  const [old, limiter] = [upstash(FIXED), sharedLimiterOf(t, redis.url, { limits: [AGES] })];
+  for (const cost of [10, 1]) {
+    await old.limit("ada", { rate: cost });
+    await limiter.check({ ...ADA, cost });
+  }
+  assert.equal((await old.limit("ada")).reason, "cacheBlock");
+  // A denial stays in the cache for a second, which a busy machine may take.
+  const sources = await inTurn([1, 2, 3], async () => (await limiter.check(ADA)).source);
+  assert.ok(sources.includes("cache"), `${sources}`);
+});
+
+row("`timeout`, 5 s by default", async (t) => {
+  const { Ratelimit } = require("@upstash/ratelimit");
+  const silent = { evalsha: () => new Promise(() => {}) };
+  const old = new Ratelimit({ redis: silent, limiter: Ratelimit.fixedWindow(10, "10 s") });
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const answer = old.limit("ada");
+  t.mock.timers.tick(4_999);
+  assert.equal(await Promise.race([answer, settled()]), undefined);
+  t.mock.timers.tick(1);
+  const { success, reason } = await answer;
+  t.mock.timers.reset();
+  const limiter = sharedLimiterOf(t, `redis://127.0.0.1:${await freePort()}`, { limits: [TEN] });
+  const { allowed, source } = await limiter.check(ADA);
+  assert.deepEqual([success, reason, allowed, source], [true, "timeout", true, "fail-open"]);
+});
+
+row("`dynamicLimits`", async (t) => {
+  fakeDate(t);
+  const [old, limiter] = [upstash(FIXED, { dynamicLimits: true }), limiterOf([TEN])];
+  await Promise.all([old.limit("ada"), limiter.check(ADA)]);
+  await old.setDynamicLimit({ limit: 20 });
+  limiter.setPolicy("api", { limits: [{ ...TEN, limit: 20 }] });
+  for (const { remaining } of [await old.limit("ada"), await limiter.check(ADA)])
+    assert.equal(remaining, 18);
+});
+
+row("`enableProtection`", async () => {
+  const prefix = "@upstash/ratelimit";
+  await redis.client.sadd(`${prefix}:denyList:all`, "mallory");
+  // Otherwise it downloads a list of addresses.
+  await redis.client.set(`${prefix}:ipDenyListStatus`, "disabled");
+  const { success, reason } = await upstash(FIXED, { enableProtection: true }).limit("mallory");
+  const limiter = limiterOf([TEN], { overrides: [{ key: "mallory", blocked: true }] });
+  const { allowed, limitName } = await limiter.check({ ...ADA, key: "mallory" });
+  assert.deepEqual([success, reason, allowed, limitName], [false, "denyList", false, "blocked"]);
+});
+
+row(["`getRemaining(id)`", "`resetUsedTokens(id)`", "`reset`, a time", "`pending`"], async (t) => {
+  fakeDate(t);
+  const [old, limiter] = [upstash(FIXED), limiterOf([TEN])];
+  const lefts = async () => [
+    (await old.getRemaining("ada")).remaining,
+    (await limiter.peek({ ...ADA, cost: 0 })).remaining,
+  ];
+  const { reset, pending } = await old.limit("ada", { rate: 4 });
+  await pending;
+  assert.equal(reset, Date.now() + (await limiter.check({ ...ADA, cost: 4 })).resetAfterMs);
+  assert.deepEqual(await lefts(), [6, 6]);
+  await Promise.all([old.resetUsedTokens("ada"), limiter.reset(ADA)]);
+  assert.deepEqual(await lefts(), [10, 10]);
+});
+
+row("`blockUntilReady(id, timeout)`", async (t) => {
+  const pass = fakeDate(t);
+  const [old, limiter] = [upstash(FIXED), limiterOf([TEN])];
+  await Promise.all([old.limit("ada", { rate: 10 }), limiter.check({ ...ADA, cost: 10 })]);
+  assert.equal((await limiter.schedule(ADA, () => {}, { maxWait: "1s" })).allowed, false);
+  pass(6_990);
+  const turns = Promise.all([
+    old.blockUntilReady("ada", 1_000),
+    limiter.schedule(ADA, () => {}, { maxWait: "1s" }),
+  ]);
+  await old.getRemaining("ada");
+  pass(20);
+  const [{ success }, { allowed }] = await turns;
+  assert.deepEqual([success, allowed], [true, true]);
+});

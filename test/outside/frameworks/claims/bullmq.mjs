@@ -1,0 +1,53 @@
+// What docs/recipes/bullmq.md says about BullMQ.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { DelayedError, Queue, Worker } from "bullmq";
+
+const connection = { host: "127.0.0.1", port: Number(process.env.REDIS_PORT) };
+const HOUR_MS = 3_600_000;
+
+/** Adds a job for each customer, and runs `test` with a worker. */
+async function withWorker(name, { customers, pauseMs, work = async () => {}, ...options }, test) {
+  const queue = new Queue(name, { connection });
+  if (pauseMs) await queue.rateLimit(pauseMs);
+  const jobs = await queue.addBulk(customers.map((customer) => ({ name: customer, data: {} })));
+  const worker = new Worker(name, work, { connection, ...options });
+  await test({ queue, worker, jobs });
+  await Promise.all([worker.close(true), queue.close()]);
+}
+
+const limiter = { max: 1, duration: HOUR_MS };
+await withWorker(
+  "whole",
+  { customers: ["ada", "bob"], limiter },
+  async ({ queue, worker, jobs }) => {
+    await once(worker, "completed");
+    assert.ok((await queue.getRateLimitTtl(1)) > 0);
+    assert.equal(await jobs[1].getState(), "waiting", "its limiter counts the whole queue");
+  },
+);
+
+await withWorker("paused", { customers: ["ada"], pauseMs: HOUR_MS }, async ({ worker }) => {
+  // Without the option `limiter`, the job runs during the pause.
+  await once(worker, "completed");
+});
+
+const runs = [];
+async function work(job, token) {
+  if (runs.push(job.name) > 1) return;
+  await job.moveToDelayed(Date.now() + 1, token);
+  throw new DelayedError();
+}
+await withWorker("delayed", { customers: ["first", "second"], work }, async ({ worker }) => {
+  const completed = [];
+  await new Promise((resolve) =>
+    worker.on("completed", (job) => completed.push(job) === 2 && resolve()),
+  );
+  assert.deepEqual(runs, ["first", "second", "first"], "a delayed job loses its place");
+  assert.deepEqual(
+    completed.map((job) => job.attemptsMade),
+    [1, 1],
+    "and uses no attempt",
+  );
+});

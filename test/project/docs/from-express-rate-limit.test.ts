@@ -1,0 +1,252 @@
+// docs/coming-from/express-rate-limit.md, beside express-rate-limit. Two applications get the same requests.
+
+import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import express, { type Request, type RequestHandler, type Response } from "express";
+import { ipKeyGenerator, type Options, rateLimit as theirs } from "express-rate-limit";
+import { parseList } from "structured-headers";
+import { fixedWindow, type Limiter, memoryStore, slidingWindow } from "tidegate";
+import { expressRateLimitStore } from "tidegate/drop-in";
+import { clientAddress, rateLimit } from "tidegate/express";
+import { freePort } from "../../support/free-port.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import {
+  ADA,
+  fakeDate,
+  inTurn,
+  limiterOf,
+  rowsOf,
+  sharedLimiterOf,
+} from "../../support/side-by-side.ts";
+
+type OwnOptions = Partial<Parameters<typeof rateLimit>[0]>;
+
+const row = rowsOf("docs/coming-from/express-rate-limit.md");
+const TWO = { windowMs: 60_000, limit: 2 };
+const two = fixedWindow({ limit: 2, window: "1m" });
+const events = new EventEmitter();
+
+/** Serves a middleware. The path is the status of the answer; "/never" gets none. */
+async function serve(t: TestContext, middleware: RequestHandler) {
+  const app = express().set("trust proxy", 1).set("env", "test").use(middleware);
+  app.get("/never", (_req, res) => void events.emit("arrived", res));
+  app.get("/:status", (req, res) => {
+    res.status(Number(req.params.status)).json(Reflect.get(req, "rateLimit") ?? {});
+  });
+  const server = app.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return (path: number | string = 200, from = "192.0.2.1", signal: AbortSignal | null = null) =>
+    fetch(`${url}/${path}`, { headers: { "x-forwarded-for": from }, signal });
+}
+
+type Get = Awaited<ReturnType<typeof serve>>;
+
+function serveBoth(t: TestContext, old: Partial<Options> = {}, own: OwnOptions = {}) {
+  const ours = rateLimit({ limiter: limiterOf([two]), policy: "api", ...own });
+  return Promise.all([serve(t, theirs({ ...TWO, ...old })), serve(t, ours)]);
+}
+
+/** Returns the statuses of each application, for paths or pairs of a path and an address. */
+function statusesOf(gets: readonly Get[], requests: (number | [number, string])[]) {
+  const statusOf = async (get: Get, one: (typeof requests)[0]) =>
+    (await get(...([one].flat() as [number, string]))).status;
+  return inTurn(gets, (get) => inTurn(requests, (one) => statusOf(get, one)));
+}
+
+async function assertBoth(
+  gets: readonly Get[],
+  ...[requests, expected]: [Parameters<typeof statusesOf>[1], number[]]
+) {
+  assert.deepEqual(await statusesOf(gets, requests), [expected, expected]);
+}
+
+test("with the drop-in store, a window starts with the first request of a client", async (t) => {
+  const pass = fakeDate(t);
+  const store = expressRateLimitStore({
+    store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }),
+  });
+  const gets = [await serve(t, theirs(TWO)), await serve(t, theirs({ ...TWO, store }))];
+  await assertBoth(gets, [200, 200, 200], [200, 200, 429]);
+  pass(59_999);
+  await assertBoth(gets, [200], [429]);
+  pass(1);
+  await assertBoth(gets, [200], [200]);
+});
+
+row("`windowMs`, `limit`", async (t) => {
+  const pass = fakeDate(t);
+  const limiter = limiterOf([slidingWindow({ limit: 2, window: "1m" })]);
+  const gets = [...(await serveBoth(t)), await serve(t, rateLimit({ limiter, policy: "api" }))];
+  assert.deepEqual(await statusesOf(gets, [200, 200, 200]), Array(3).fill([200, 200, 429]));
+  pass(57_000);
+  assert.deepEqual(await statusesOf(gets, [200]), [[429], [200], [429]]);
+  pass(30_000);
+  assert.deepEqual((await statusesOf(gets, [200, 200])).toSpliced(1, 1), [
+    [200, 200],
+    [200, 429],
+  ]);
+});
+
+row("`limit` as a function", async (t) => {
+  fakeDate(t);
+  const limit = (req: Request) => (req.ip === "192.0.2.9" ? 1 : 2);
+  const gets = await serveBoth(t, { limit }, { limits: (req) => [{ ...two, limit: limit(req) }] });
+  await assertBoth(gets, [[200, "192.0.2.9"], [200, "192.0.2.9"], 200, 200], [200, 429, 200, 200]);
+});
+
+row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
+  fakeDate(t);
+  const keyGenerator = (req: Request) => `${req.path} ${ipKeyGenerator(req.ip!)}`;
+  const gets = await serveBoth(
+    t,
+    { keyGenerator },
+    { key: (req) => `${req.path} ${clientAddress(req)}` },
+  );
+  await assertBoth(gets, [200, 200, 200, 201, [200, "192.0.2.9"]], [200, 200, 429, 201, 200]);
+});
+
+row("`ipv6Subnet`, 56 by default", async (t) => {
+  fakeDate(t);
+  const requests = ["1", "2", "3", "100"].map((net): [number, string] => [
+    200,
+    `2001:db8:0:${net}::1`,
+  ]);
+  await assertBoth(await serveBoth(t, {}, { ipv6Prefix: 56 }), requests, [200, 200, 429, 200]);
+  await assertBoth(await serveBoth(t, { ipv6Subnet: 64 }), requests, [200, 200, 200, 200]);
+});
+
+row("`skip`", async (t) => {
+  fakeDate(t);
+  const skip = (req: Request) => req.path === "/201";
+  await assertBoth(
+    await serveBoth(t, { skip }, { skip }),
+    [201, 200, 200, 200, 201],
+    [201, 200, 200, 429, 201],
+  );
+});
+
+/** Sends a request that the client aborts before its answer. */
+async function abort(get: Get): Promise<void> {
+  const controller = new AbortController();
+  const arrived = once(events, "arrived");
+  const failed = get("never", undefined, controller.signal).catch(() => undefined);
+  const closed = once((await arrived)[0], "close");
+  controller.abort();
+  await Promise.all([failed, closed]);
+}
+
+row("`skipFailedRequests`", async (t) => {
+  fakeDate(t);
+  const refundWhen = (_req: Request, res: Response) =>
+    !res.writableFinished || res.statusCode >= 400;
+  const gets = await serveBoth(t, { skipFailedRequests: true }, { refundWhen });
+  await inTurn(gets, abort);
+  await assertBoth(gets, [500, 404, 200, 200, 200], [500, 404, 200, 200, 429]);
+});
+
+row("`skipSuccessfulRequests`", async (t) => {
+  fakeDate(t);
+  const refundWhen = (_req: Request, res: Response) => res.writableFinished && res.statusCode < 400;
+  const gets = await serveBoth(t, { skipSuccessfulRequests: true }, { refundWhen });
+  await inTurn(gets, abort);
+  await assertBoth(gets, [200, 200, 200, 401, 200], [200, 200, 200, 401, 429]);
+});
+
+row("`handler`, `message`, `statusCode`", async (t) => {
+  fakeDate(t);
+  const onDenied = (_req: Request, res: Response) => res.status(503).send("later");
+  const custom = await serveBoth(t, { statusCode: 503, message: "later" }, { onDenied });
+  const answers = await inTurn([...custom, ...(await serveBoth(t))], async (get) => {
+    const response = (await inTurn([200, 200, 200], get))[2]!;
+    return `${response.status} ${await response.text()}`.slice(0, 12);
+  });
+  assert.deepEqual(answers, ["503 later", "503 later", "429 Too many", '429 {"type":']);
+});
+
+row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
+  // Here, the windows of both begin at once.
+  fakeDate(t)(57_000);
+  const limiter = limiterOf([{ ...two, name: "basic" }]);
+  const gets = await serveBoth(t, { standardHeaders: "draft-8", identifier: "basic" }, { limiter });
+  const [old, own] = await inTurn(gets, async (get) => {
+    const { headers } = await get();
+    const [state, policy] = ["ratelimit", "ratelimit-policy"].map((name) =>
+      parseList(headers.get(name)!),
+    );
+    return { state, policy, hadKey: policy![0]![1].delete("pk") };
+  });
+  assert.deepEqual(old, { ...own, hadKey: true });
+  assert.equal(own!.hadKey, false);
+});
+
+row("`legacyHeaders`, on by default", async (t) => {
+  fakeDate(t)(57_000);
+  const gets = [
+    ...(await serveBoth(t, {}, { legacyHeaders: "unix-time" })),
+    (await serveBoth(t, {}, { legacyHeaders: true }))[1],
+    (await serveBoth(t))[1],
+  ];
+  const fields = await inTurn(gets, async (get) => {
+    const { headers } = await get();
+    return ["limit", "remaining", "reset"].map((name) => headers.get(`x-ratelimit-${name}`));
+  });
+  const inUnixTime = ["2", "1", `${Date.now() / 1_000 + 60}`];
+  assert.deepEqual(fields, [inUnixTime, inUnixTime, ["2", "1", "60"], [null, null, null]]);
+});
+
+row("`store`", async (t) => {
+  if (withoutRedis) return t.skip(withoutRedis);
+  const redis = await startRedis();
+  const limits = [{ ...two, window: "36500d" }];
+  const gets = await inTurn([0, 1], () =>
+    serve(t, rateLimit({ limiter: sharedLimiterOf(t, redis.url, { limits }), policy: "api" })),
+  );
+  t.after(() => redis.stop());
+  assert.deepEqual((await statusesOf(gets, [200, 200])).flat(), [200, 200, 429, 429]);
+});
+
+row("`passOnStoreError`", async (t) => {
+  t.mock.method(console, "error", () => {});
+  const url = `redis://127.0.0.1:${await freePort()}`;
+  const failing = () => ({
+    increment: () => Promise.reject(new Error("down")),
+    decrement() {},
+    resetKey() {},
+  });
+  const shared = (options: object): Limiter =>
+    sharedLimiterOf(t, url, { limits: [two], ...options });
+  const gets = [
+    ...(await serveBoth(t, { store: failing() }, { limiter: shared({ onStoreFailure: "deny" }) })),
+    ...(await serveBoth(t, { store: failing(), passOnStoreError: true }, { limiter: shared({}) })),
+  ];
+  assert.deepEqual((await statusesOf(gets, [200])).flat(), [500, 503, 200, 200]);
+});
+
+row("`validate`", async (t) => {
+  const codes: string[] = [];
+  const onWarning = ({ code }: { code: string }) => void codes.push(code);
+  t.mock.method(console, "error", onWarning);
+  const untrusting = (middleware: RequestHandler) =>
+    express().set("trust proxy", false).use(middleware);
+  const ours = rateLimit({ limiter: limiterOf([two]), policy: "api", onWarning });
+  for (const middleware of [theirs(TWO), ours]) await (await serve(t, untrusting(middleware)))();
+  assert.deepEqual(codes, ["ERR_ERL_UNEXPECTED_X_FORWARDED_FOR", "TIDEGATE_FORWARDED_FOR_IGNORED"]);
+});
+
+row(["`resetKey(key)`, `getKey(key)`", "`req.rateLimit.used`, `.resetTime`"], async (t) => {
+  fakeDate(t)(57_000);
+  const [old, limiter] = [theirs(TWO), limiterOf([two])];
+  const gets = [await serve(t, old), await serve(t, rateLimit({ limiter, policy: "api" }))];
+  const [info, own] = await inTurn(gets, async (get) => JSON.parse(await (await get()).text()));
+  assert.equal(info.used, own.limit - own.remaining);
+  assert.equal(Date.parse(info.resetTime), Date.now() + own.resetAfterMs);
+  const client = { ...ADA, key: "192.0.2.1" };
+  assert.equal((await old.getKey(client.key))!.totalHits, 1);
+  assert.equal((await limiter.peek({ ...client, cost: 0 })).remaining, 1);
+  await Promise.all([old.resetKey(client.key), limiter.reset(client)]);
+  await assertBoth(gets, [200, 200, 200], [200, 200, 429]);
+});

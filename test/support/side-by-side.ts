@@ -1,0 +1,89 @@
+// Runs the advice of a page in docs/coming-from beside the tool that the reader comes from, on the same fake time.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { after, before, type TestContext, test } from "node:test";
+import { createLimiter, type Limit, type Limiter, type PolicyOptions } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { ROOT } from "../tidy/repository-files.ts";
+import { Terminal } from "./terminal.ts";
+
+/** Three seconds after a whole hour, so that windows by the clock differ from those by a first request. */
+export const START_MS = Date.UTC(2026, 0, 1, 0, 0, 3);
+
+export const ADA = { policy: "api", key: "ada" };
+
+/**
+ * Returns a function that adds the test of a row in the tables of a page. A row without a test fails.
+ * @param notRun the first cells of rows with nothing to run.
+ */
+export function rowsOf(page: string, notRun: readonly string[] = []) {
+  const text = readFileSync(join(ROOT, page), "utf8");
+  const cells = [...text.matchAll(/^\| (.+?) \|.*\n(?!\|-)/gm)].map(([, cell]) => cell!);
+  const tested = [...notRun];
+  test(`each row of ${page} has a test`, async () => {
+    // Runs when the file has added all its tests.
+    await Promise.resolve();
+    assert.deepEqual(tested.toSorted(), cells.toSorted());
+  });
+  return (own: string | string[], run: (t: TestContext) => Promise<void>) => {
+    tested.push(...[own].flat());
+    test([own].flat().join("; "), run);
+  };
+}
+
+/** Installs packages that the repository lacks. Returns their `require`. */
+export function usePackages(...pins: string[]): NodeJS.Require {
+  const terminal = new Terminal();
+  before(() => terminal.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`));
+  after(() => terminal.close());
+  return createRequire(join(terminal.directory, "package.json"));
+}
+
+/** Stops `Date` and the timers at START_MS. Returns a function that moves them, a millisecond at a time. */
+export function fakeTime(t: TestContext): (ms: number) => Promise<void> {
+  t.mock.timers.enable({ apis: ["Date", "setTimeout", "setInterval"], now: START_MS });
+  return async (ms) => {
+    for (let passed = 0; passed <= ms; passed += 1) {
+      await new Promise((resolve) => setImmediate(resolve));
+      if (passed < ms) t.mock.timers.tick(1);
+    }
+  };
+}
+
+/** Resolves after some milliseconds of fakeTime(). */
+export function elapsed(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/** Stops only `Date`, for tests with real connections. Returns a function that moves it. */
+export function fakeDate(t: TestContext): (ms: number) => void {
+  t.mock.timers.enable({ apis: ["Date"], now: START_MS });
+  return (ms) => t.mock.timers.tick(ms);
+}
+
+/** Creates a limiter in memory with the policy "api", whose clock reads `Date`. */
+export function limiterOf(limits: readonly Limit[], options?: Partial<PolicyOptions>): Limiter {
+  const clock = { now: () => 1_000 * Date.now() };
+  return createLimiter<string>({ clock, policies: { api: { limits, ...options } } });
+}
+
+/** Creates a limiter on a Redis, with a deadline that a busy machine meets. */
+export function sharedLimiterOf(t: TestContext, url: string, api: PolicyOptions): Limiter {
+  const policies = { api: { deadline: "1s", ...api } };
+  const limiter = createLimiter<string>({ store: redisStore({ url }), policies, telemetry: {} });
+  t.after(() => limiter.close());
+  return limiter;
+}
+
+/** Makes calls one after the other, and returns their results. */
+export async function inTurn<Input, Result>(
+  inputs: readonly Input[],
+  call: (input: Input) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const input of inputs) results.push(await call(input));
+  return results;
+}
