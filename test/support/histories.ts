@@ -16,6 +16,7 @@ import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/f
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { PolicyOptions } from "../../packages/tidegate/src/policy/policy-options.ts";
+import { isQuota } from "../../packages/tidegate/src/policy/thresholds.ts";
 import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 import type { Aims } from "./aims.ts";
@@ -367,7 +368,12 @@ export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) 
 
 const writtenOptions = new WeakMap<Policy, PolicyOptions>();
 
-export function policyOf(name: string, options: PolicyOptions, choice = ""): Policy {
+export function policyOf(name: string, drawn: PolicyOptions, choice = ""): Policy {
+  // Windows and logs of an even size have thresholds. That draws no number, so the kept seeds stay valid.
+  const { limits, limitNames } = createPolicy(name, drawn);
+  const watched = limitNames.filter((_, at) => isQuota(limits[at]!) && limits[at]!.limit % 2 === 0);
+  const thresholds = Object.fromEntries(watched.map((own) => [own, [0.5, 1]]));
+  const options = { ...drawn, thresholds };
   const policy = withChoice(createPolicy(name, options), choice);
   writtenOptions.set(policy, options);
   return policy;

@@ -91,11 +91,11 @@ export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
     const answer = await ask(side);
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
-    const { decision, done, receipts, held, lease, usage } = answer as Outcome;
+    const { decision, done, receipts, held, lease, levels, usage } = answer as Outcome;
     // A denial was done at no instant.
     const at = done ? (answer as Outcome).at : undefined;
     const decisions = (answer as Outcome).decisions.map(withoutSource);
-    const more = { held, lease, at, usage: usage && { ...usage, source: undefined } };
+    const more = { held, lease, levels, at, usage: usage && { ...usage, source: undefined } };
     return { ...decision, source: undefined, decisions, done, receipts, ...more };
   } catch (error) {
     return (error as Error).message;

@@ -1,9 +1,11 @@
 // Calls to the processes of a fleet, and their messages.
 
 import type {
+  CheckOptions,
   CheckRequest,
   Decision,
   Held,
+  KeyUsage,
   Limiter,
   Reservation,
   ReserveOptions,
@@ -15,7 +17,8 @@ type Asked = (CheckRequest & ReserveOptions) | readonly CheckRequest[];
 
 /** Methods of a worker: those of its limiter, and work that runs until it is ended. */
 export interface WorkerCalls extends Pick<Limiter, "peek" | "settle" | "extend"> {
-  check(asked: Asked, options?: ReserveOptions): Promise<Decision>;
+  usage(request: CheckRequest): Promise<KeyUsage>;
+  check(asked: Asked, options?: CheckOptions): Promise<Decision>;
   reserve(asked: Asked, options?: ReserveOptions): Promise<Reservation>;
   refund(asked: Asked): Promise<Decision>;
   /** Settles, and returns whether the permit was held. */

@@ -35,7 +35,10 @@ export interface ClientOptions {
   /** Policies for the fallback, until the service has sent its own. They matter if it is down from the start. */
   readonly initialPolicies?: Readonly<Record<string, PolicyOptions>>;
   /** Default: warnings when an address becomes unavailable, and when it is back. */
-  readonly telemetry?: Pick<Telemetry, "decided" | "circuitChanged" | "shed" | "warned">;
+  readonly telemetry?: Pick<
+    Telemetry,
+    "decided" | "crossed" | "circuitChanged" | "shed" | "warned"
+  >;
   /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
   /** Timer for schedule() and for pending settlements. Deadlines always run on real time. */

@@ -21,6 +21,7 @@ import {
   isUnavailable,
   OVERLOADED,
   Resender,
+  reportCrossed,
   SERVICE_TEXTS,
   withDegraded,
 } from "tidegate/internal";
@@ -131,6 +132,8 @@ export class Remote {
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
+    if (this.telemetry.crossed !== undefined)
+      for (const one of [answer.result].flat()) reportCrossed(this.telemetry, Object(one));
     if (answer.url && call.method === "reserve") this.#origins.set(answer.result!, answer.url);
     const { parts } = Object(answer.result) as { parts?: (Decision | null | undefined)[] };
     // JSON has null for undefined.

@@ -15,6 +15,7 @@ import {
   optionError,
   PARTITIONS,
   readPolicy,
+  readShare,
   show,
   validateName,
   validateOverride,
@@ -108,6 +109,11 @@ export const policyName: Schema<string> = checkedText(validateName, {
   pattern: NAME_PATTERN.source,
 });
 
+const share = checked(asWritten<number | string>(readShare), {
+  ...FRACTION,
+  type: ["number", "string"],
+});
+
 /** The entries of a policy. Their values stay as they are written, and the library fills in the defaults. */
 export const policyEntries = {
   limits: described(limits, "a list of 1 to 8 limits"),
@@ -118,11 +124,19 @@ export const policyEntries = {
     description: "`local`, `central`, `hybrid` or `gossip`, for this policy alone",
     otherwise: "that of the file",
   }),
-  nearLimit: optional(checked(option("nearLimit"), { ...FRACTION, type: ["number", "string"] }), {
+  nearLimit: optional(share, {
     description:
       "usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `80%` or `0.8`; above 0, up to 1",
     otherwise: "`80%`",
   }),
+  thresholds: optional(
+    named(policyName, list(share, "a list such as [80%, 100%]"), "{ month: [80%, 100%] }"),
+    {
+      description:
+        "shares of windows and logs by name, such as `{ month: [80%, 100%] }`. One decision and one line " +
+        "of the log [report that a key has reached one](policies.md#thresholds)",
+    },
+  ),
   shadow: optional(flag, {
     description: "`true`: the policy [decides and reports, but never denies](#limits-that-warn)",
     otherwise: "`false`",

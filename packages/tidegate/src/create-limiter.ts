@@ -19,7 +19,7 @@ import type { Gossip } from "./ports/gossip-context.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
 import type { Store } from "./ports/store.ts";
-import type { Telemetry } from "./ports/telemetry.ts";
+import { reportCrossed, type Telemetry } from "./ports/telemetry.ts";
 import type { Timer } from "./ports/timer.ts";
 import { validateClock, withSteady } from "./runtime/steady-clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
@@ -133,7 +133,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       requireOpen();
       return entries.find(policy);
     },
-    decided: telemetry?.decided?.bind(telemetry),
+    decided: decidedOf(telemetry),
     telemetry,
     warn,
     scheduler: options.scheduler ?? systemScheduler,
@@ -166,6 +166,14 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       closing ??= calls.close().then(() => detachAll(stores, telemetry));
       return closing;
     },
+  };
+}
+
+function decidedOf(telemetry: Telemetry | undefined): CallContext["decided"] {
+  if (telemetry?.crossed === undefined) return telemetry?.decided?.bind(telemetry);
+  return (decision, cost, byUnit) => {
+    telemetry.decided?.(decision, cost, byUnit);
+    reportCrossed(telemetry, decision);
   };
 }
 

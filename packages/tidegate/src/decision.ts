@@ -9,6 +9,7 @@ import {
   resetAfterTokenBucket,
 } from "./algorithms/token-bucket/arithmetic.ts";
 import { MAX_UNITS } from "./options/options.ts";
+import type { Crossing } from "./policy/crossings.ts";
 import { BLOCKED, type Policy } from "./policy/policy.ts";
 
 /**
@@ -80,6 +81,8 @@ export interface Decision {
   readonly shadow: boolean;
   /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;
+  /** The `thresholds` that this call has reached, in any of its keys. Absent if there are none, also in `parts`. */
+  readonly crossed?: readonly Crossing[];
   /** Only from `peek`: the numbers of every limit of the policy. */
   readonly limits?: readonly LimitStatus[];
   /**
@@ -247,6 +250,14 @@ export function withLimits(
     };
   });
   return { ...decision, limits, ...(chosen !== "" && policy.choice === "" && { chosen }) };
+}
+
+/** Returns a decision with these crossings in place of its own. */
+export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): Decision {
+  if (crossed?.length) return { ...decision, crossed };
+  if (decision.crossed === undefined) return decision;
+  const { crossed: _, ...rest } = decision;
+  return rest;
 }
 
 /** Creates the decision for an `unlimited` key. Nothing is counted. */

@@ -61,6 +61,7 @@ export {
   type RateLimitHeaders,
   rateLimitHeaders,
 } from "./middleware/core/rate-limit-headers.ts";
+export type { Crossing } from "./policy/crossings.ts";
 export type { Policy } from "./policy/policy.ts";
 export type {
   CoordinationName,

@@ -31,6 +31,7 @@ export {
 } from "./policy/request.ts";
 export { partOfLimit } from "./policy/share.ts";
 export { nameOfPart } from "./ports/parts.ts";
+export { reportCrossed } from "./ports/telemetry.ts";
 export {
   createSystemId,
   microtaskScheduler,

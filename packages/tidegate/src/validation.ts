@@ -77,5 +77,6 @@ export {
   requestError,
   type WaiterHint,
 } from "./policy/request.ts";
+export { readShare } from "./policy/thresholds.ts";
 export { type CountedFeature, type CounterName, listCounters } from "./ports/counters.ts";
 export { DEGRADED_MODES, REMAINING_BOUNDS } from "./ports/telemetry.ts";

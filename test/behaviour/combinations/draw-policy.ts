@@ -140,8 +140,12 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
       ? [...limits, { ...LIMITS.daily(9), name: "daily" }]
       : limits;
   };
+  const limits = drawLimits(features, name, true);
+  // They draw no number, so the kept seeds stay valid.
+  const quotas = limits.filter(({ algorithm }) => /window|log/.test(algorithm));
   return {
-    limits: drawLimits(features, name, true),
+    limits,
+    thresholds: Object.fromEntries(quotas.map((one) => [one.name, [0.5, 1]])),
     plans: {
       pro: drawLimits(features, name),
       // `block` and `reset` reach the units that the policy names.

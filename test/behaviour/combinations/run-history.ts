@@ -11,6 +11,7 @@ import {
   type Step,
 } from "./draw-history.ts";
 import { type Answer, type Hold, Model } from "./model.ts";
+import { judgeCrossed } from "./model-crossings.ts";
 import { CALLS } from "./model-limits.ts";
 import { judgeUsage } from "./model-usage.ts";
 import type { Door, World, WorldKind } from "./world.ts";
@@ -175,7 +176,8 @@ class Runner {
       const hasNewId = first.id !== undefined && this.#tried(requests).length > 0;
       const ask = hasNewId ? { ...first, id: `${first.id}-${tries}` } : first;
       const answer = await this.#decide(ask);
-      const open = this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
+      const take = () => this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
+      const open = this.#judgeCrossed(ask, answer, take);
       const id = answer.id ?? ask.id;
       if (open !== undefined && id !== undefined)
         this.#open.push({
@@ -203,10 +205,14 @@ class Runner {
     if (this.#doorsFor("charge", requests).length === 0) return this.#ask(ask);
     const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));
     this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining]));
-    this.#model.charge(requests, answer);
+    this.#judgeCrossed(ask, answer, () => this.#model.charge(requests, answer));
     this.#candidates.charge(this.#tried(requests), undefined);
     // Until then, other nodes may hold leases from before the debt.
     await this.#world.pass(CALM_MS[this.#kind.coordination]);
+  }
+
+  #judgeCrossed<Result>({ requests }: Pick<Hold, "requests">, answer: object, step: () => Result) {
+    return judgeCrossed(this.#model, { requests, nowMs: this.#world.nowMs() }, answer, step);
   }
 
   #take(ask: Ask, answer: Answer, options: Parameters<Model["take"]>[2]) {
@@ -278,7 +284,8 @@ class Runner {
       const answer = await this.#call("settle", call, (settle) => settle(held, used));
       if (resent !== undefined) await this.#world.finish(resent);
       const settled = resent !== undefined || answer.settled;
-      if (this.#settle(open, used)) assert.ok(settled, "the settlement was lost");
+      if (this.#judgeCrossed(hold, isLost ? {} : answer, () => this.#settle(open, used)))
+        assert.ok(settled, "the settlement was lost");
     } else if (step.kind === "extend") {
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
       if (this.#hasCandidate(tried)) this.#candidates.extend(tried);
@@ -344,5 +351,5 @@ class Runner {
 /** The fields of an answer in the report of a fault. */
 const SHOWN = [
   ..."allowed shadow limitName remaining retryAfterMs delayMs source settled".split(" "),
-  ..."used held plan limits name candidate parts".split(" "),
+  ..."crossed used held plan limits name candidate parts".split(" "),
 ];

@@ -133,6 +133,11 @@ function readDecision(message: Fields): Answer {
     shadow: false,
     ...fields,
     retryAfterMs: retry_after_ms,
+    limitName: fields.limit_name,
+    crossed: (fields.crossed as Fields[] | undefined)?.map((one) => ({
+      ...one,
+      limitName: one.limit_name,
+    })),
     delayMs: fields.delay_ms ?? 0,
     parts: (parts as Fields[] | undefined)?.map(readDecision),
     limits: (limits as Fields[] | undefined)?.map((limit) => ({ remaining: 0, ...limit })),

@@ -66,6 +66,7 @@ const FEATURES: Record<string, Feature> = {
     ...withLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),
     request: { cost: { tokens: 2 } },
   },
+  "`thresholds`": { policy: { thresholds: { day: [0.001] } } },
   "`shadow`": { policy: { shadow: true } },
   "`blockFor`": { policy: { blockFor: "1s" } },
   "`candidate`": { policy: { candidate: [WINDOW] } },

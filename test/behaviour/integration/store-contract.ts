@@ -20,6 +20,7 @@ import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
 import { leasesContract } from "./leases-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
+import { thresholdsContract } from "./thresholds-contract.ts";
 
 /** The resources of a suite. `createStore` opens one more store on the same counts. */
 export interface StoreUnderTest {
@@ -281,7 +282,7 @@ export function storeContract(
       return store;
     }, suite);
 
-    for (const contract of [callsContract, permitsContract]) {
+    for (const contract of [callsContract, permitsContract, thresholdsContract]) {
       contract((policies) => {
         const limiter = createLimiter({ store: under.createStore(), policies: patient(policies) });
         limiters.push(limiter);

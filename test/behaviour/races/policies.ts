@@ -83,6 +83,13 @@ export const SHARED = {
   plans: { heavy: [fairShare({ weight: 4 })] },
 } satisfies PolicyOptions;
 
+export const QUOTA_UNITS = 1_000;
+const quotaOf = (soft: boolean) => ({
+  limits: [fixedWindow({ name: "quota", limit: QUOTA_UNITS, window: AGE, soft })],
+  thresholds: { quota: ["25%", "50%", "80%", "100%"] },
+});
+export const QUOTAS = { quota: quotaOf(false), "soft-quota": quotaOf(true) };
+
 /** Seven budgets of an AI gateway. */
 export const BUDGETS = {
   "ai-user": {

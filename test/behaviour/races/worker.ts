@@ -8,7 +8,7 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
 import type { Answer, Ask, WorkerCalls } from "../../support/worker-calls.ts";
-import { BUDGETS, policies, SHARED } from "./policies.ts";
+import { BUDGETS, policies, QUOTAS, SHARED } from "./policies.ts";
 
 process.on("disconnect", () => process.exit());
 extendDeadlines();
@@ -20,7 +20,7 @@ const endings = new Map<string, () => void>();
 async function connect(): Promise<Limiter> {
   const opened = createLimiter({
     store: redisStore({ url: process.argv[2]! }),
-    policies: patient({ ...policies, ...BUDGETS, shared: SHARED }),
+    policies: patient({ ...policies, ...BUDGETS, ...QUOTAS, shared: SHARED }),
   });
   // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the
   // keys are on all masters.
@@ -51,6 +51,7 @@ const settle: WorkerCalls["settle"] = async (...args) => {
 
 const calls: WorkerCalls = {
   peek: (...args) => limiter.peek(...args),
+  usage: (request) => limiter.usage(request),
   extend: (...args) => limiter.extend(...args),
   check: split("check"),
   reserve: split("reserve"),

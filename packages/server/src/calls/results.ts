@@ -1,6 +1,6 @@
 // The results of the calls, as JSON.
 
-import type { Decision, KeyUsage, LimitStatus, LimitUsage, Source } from "tidegate";
+import type { Crossing, Decision, KeyUsage, LimitStatus, LimitUsage, Source } from "tidegate";
 import * as v from "valibot";
 import { about, count, flag, listOf, optionalOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
@@ -56,7 +56,7 @@ export const decisionEntries = {
       "not counted), fail-closed (denied) or fallback (this node's share of the limits). overload: denied, because " +
       "more calls arrived than the store can answer in time. Later versions may add values",
   ),
-} satisfies EntriesOf<Omit<Decision, "limits" | "parts">>;
+} satisfies EntriesOf<Omit<Decision, "limits" | "parts" | "crossed">>;
 
 const { limit, remaining, resetAfterMs } = decisionEntries;
 
@@ -88,9 +88,23 @@ const parts = v.optional(
   ),
 );
 
+const crossed = v.optional(
+  listOf(
+    resource("Crossing", {
+      policy: text(),
+      key: text(),
+      limitName: text(),
+      threshold: about(v.number(), "The share that was reached: 0.8 for 80%"),
+      limit,
+      used: count("Spent units afterwards. They may exceed the limit"),
+    } satisfies EntriesOf<Crossing>),
+    "The `thresholds` that this call has reached, in any of its keys. Absent from the repeated answer to an `id`",
+  ),
+);
+
 export const decision = resource(
   "Decision",
-  { ...decisionEntries, parts, problem },
+  { ...decisionEntries, crossed, parts, problem },
   "All numbers come from one limit, read at one instant of one clock.",
 );
 
@@ -171,6 +185,7 @@ export const reservation = resource(
 
 export const settlement = resource("Settlement", {
   ...decisionEntries,
+  crossed,
   parts,
   settled: flag(
     "False if the reservation does not exist, has expired or took nothing. An expired estimate stays charged",

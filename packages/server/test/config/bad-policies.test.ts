@@ -65,7 +65,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
-    '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, shadow, ' +
+    '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, ' +
+      "thresholds, shadow, " +
       "blockFor, idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
       "regions, candidate, overridesFile",
   ],

@@ -1,9 +1,10 @@
 // Combines the decisions of a call's parts into one decision, and reports it.
 
 import { HELD_RETRY_US } from "../algorithms/claims.ts";
-import { type Decision, isCounted } from "../decision.ts";
+import { type Decision, isCounted, withCrossed } from "../decision.ts";
 import { combineDecisions } from "../decisions/combine.ts";
 import type { Cost } from "../limiter.ts";
+import type { Crossing } from "../policy/crossings.ts";
 import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
 import { withoutUnit } from "../ports/parts.ts";
@@ -14,6 +15,17 @@ import type { Resolved } from "./resolve.ts";
 
 /** Returns the decision of a call whose parts have theirs. */
 export function decisionOf(list: PartList): Decision {
+  let crossed: Crossing[] | undefined;
+  // Only the whole has the crossings, because several requests may share a part.
+  for (const part of list.parts) {
+    if (part.decision?.crossed === undefined) continue;
+    crossed = [...(crossed ?? []), ...part.decision.crossed];
+    part.decision = withCrossed(part.decision);
+  }
+  return withCrossed(combineRequests(list), crossed);
+}
+
+function combineRequests(list: PartList): Decision {
   const { requests } = list;
   if (!list.isList) return decisionOfRequest(requests[0]!, list)!;
   const parts = requests.map((one) => decisionOfRequest(one, list));

@@ -20,6 +20,7 @@ import {
   validateUnits,
 } from "../policy/request.ts";
 import type { CallPart, HeldCommand, Outcome } from "../ports/store.ts";
+import { reportCrossed } from "../ports/telemetry.ts";
 import { createAnswer, validateSettleOptions } from "./adapting.ts";
 import { type CallContext, type Eventual, onceThere } from "./call-context.ts";
 import { groupsOf, inGroups, runAll } from "./groups.ts";
@@ -75,7 +76,9 @@ export function createSend(
       // Also during an override: it may have begun after the candidate was charged.
       list.shadow(settleTried);
       const settled = outcomes.some(({ done }) => done) || isUnlimited(list);
-      return { ...decisionOf(list), settled, pending: false };
+      const decision = decisionOf(list);
+      reportCrossed(list.context.telemetry, decision);
+      return { ...decision, settled, pending: false };
     });
   };
 }

@@ -16,6 +16,7 @@ import {
   type PolicyOptions,
   readBase,
 } from "./policy-options.ts";
+import { isQuota, validateThresholds } from "./thresholds.ts";
 
 /** A policy as a node applies it. */
 export interface CompiledPolicy {
@@ -49,6 +50,10 @@ export function readPolicy(
     readLimits(name, path("limits"), options.limits, options.limits),
   );
   const plans = createPlans(limits, options.plans);
+  const quotas = [limits, ...[...plans.values()].map(({ assigned }) => assigned)].flatMap((set) =>
+    set.names.filter((_, index) => isQuota(set.limits[index]!)),
+  );
+  validateThresholds(base, quotas);
   const overrides = new OverrideTable(name, (field, override) => {
     const compiled = compileOverride(field, override, limits, plans);
     if (coordination === "gossip" && override.limits !== undefined)
@@ -58,7 +63,7 @@ export function readPolicy(
   if (options.overrides !== undefined) overrides.fill(options.overrides);
   const tried = {
     ...origin,
-    base: { ...base, settings: { ...options, shadow: false } },
+    base: { ...base, settings: { ...options, shadow: false, thresholds: {} } },
     count: name + CANDIDATE,
   };
   const candidate =

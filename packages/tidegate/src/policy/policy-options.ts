@@ -51,6 +51,11 @@ export interface PolicyOptions {
   readonly overrides?: readonly OverrideOptions[];
   /** Decisions have `nearLimit` once this share of a limit is used: "80%", or a number up to 1; default 0.8. */
   readonly nearLimit?: number | string;
+  /**
+   * Shares of windows and logs, by name of the limit: `{ month: ["80%", "100%"] }`. The call with which a key reaches
+   * one has it in `crossed`. They also apply to the limits of these names in plans, overrides and requests.
+   */
+  readonly thresholds?: Readonly<Record<string, readonly (number | string)[]>>;
   /** Decides, counts and reports, but admits every request at once. */
   readonly shadow?: boolean;
   /**
@@ -119,6 +124,7 @@ export const POLICY_OPTIONS: Record<keyof PolicyOptions, readonly CoordinationNa
   coordination: COORDINATIONS,
   overrides: COORDINATIONS,
   nearLimit: COORDINATIONS,
+  thresholds: COORDINATIONS,
   shadow: COORDINATIONS,
   // Elsewhere a node also denies units that other nodes hold. That must not block a caller who keeps the limit.
   blockFor: ["central", "local"],

@@ -11,7 +11,6 @@ import { parseDuration, validateDuration } from "../options/duration.ts";
 import { validateFlag, validateNumber, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
 import { completeShares } from "./fair-shares.ts";
-import { validateNearLimit } from "./near-limit.ts";
 import {
   FAILURE_ANSWERS,
   type OnStoreFailure,
@@ -24,6 +23,7 @@ import {
 } from "./policy-options.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
+import { readShare, thresholdsOf } from "./thresholds.ts";
 
 /** The limits of a policy that are counted together, checked. `limitNames[i]` names `limits[i]`. */
 export interface Policy {
@@ -63,6 +63,8 @@ export interface Policy {
   readonly isAdaptive: boolean;
   /** By limit: the highest number of remaining units that counts as near the limit. */
   readonly nearRemaining: readonly number[];
+  /** By limit: the shares whose crossing is reported, ascending. Undefined if there are none. */
+  readonly thresholds: readonly (readonly number[])[] | undefined;
   readonly shadow: boolean;
   readonly idTtlUs: number;
   readonly deadlineMs: number;
@@ -125,10 +127,11 @@ export function readLimits(
 
 /** Checks the settings of a policy, and reduces limits to the part of the region. */
 export function policyOf(
-  { name, settings, region }: PolicyBase,
+  base: PolicyBase,
   whole: NamedLimits,
   count: Pick<Policy, "name"> & Partial<Pick<Policy, "suffix" | "unit" | "choice">>,
 ): Policy {
+  const { name, settings, region } = base;
   const { suffix = "", unit, choice = "" } = count;
   const part = validateRegions(["policies", name, "regions"], settings.regions, region);
   const limits: CompiledLimit[] = whole.limits.map((named) => {
@@ -137,10 +140,12 @@ export function policyOf(
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
   });
   const limitNames = [...whole.names];
-  const { blockFor } = settings;
+  const { blockFor, nearLimit = 0.8 } = settings;
   const blockUs =
     blockFor === undefined ? 0 : 1_000 * parseDuration(["policies", name, "blockFor"], blockFor);
-  const near = validateNearLimit(["policies", name, "nearLimit"], settings.nearLimit);
+  const near = readShare(["policies", name, "nearLimit"], nearLimit);
+  const shares = limits.map((limit, index) => thresholdsOf(base, limitNames[index]!, limit));
+  const thresholds = shares.flat().length > 0 ? shares : undefined;
   const shadow = validateFlag(["policies", name, "shadow"], settings.shadow);
   const idTtlUs = recordUs(["policies", name, "idTtl"], settings.idTtl, DEFAULT_ID_TTL_MS);
   const rules = rulesOf(limits);
@@ -162,6 +167,7 @@ export function policyOf(
       near,
       shadow,
       blockUs,
+      ...(thresholds ?? []),
     ]),
     blockUs,
     width: limits.reduce((sum, { width }) => sum + width, 0),
@@ -172,6 +178,7 @@ export function policyOf(
     fairShare: limits.find((limit) => limit.algorithm === "fair-share"),
     isAdaptive: limits[0]!.algorithm === "adaptive",
     nearRemaining: limits.map(({ limit }) => Math.floor(limit - near * limit + 1e-6)),
+    thresholds,
     shadow,
     idTtlUs,
     ...within(["policies", name], () => readSharing(settings)),
@@ -180,12 +187,12 @@ export function policyOf(
 }
 
 /** The last share of each policy. */
-const shares = new WeakMap<Policy, { readonly nodes: number; readonly share: Policy }>();
+const lastShares = new WeakMap<Policy, { readonly nodes: number; readonly share: Policy }>();
 
 /** Returns the policy for a node that decides alone: each limit is divided by the number of nodes. */
 export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   if (nodes === 1) return policy;
-  const last = shares.get(policy);
+  const last = lastShares.get(policy);
   if (last?.nodes === nodes) return last.share;
   const limits = policy.limits.map((limit) => partOfLimit(limit, 1, nodes));
   const rules = rulesOf(limits);
@@ -197,8 +204,9 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
     fairShare: limits.find((limit) => limit.algorithm === "fair-share"),
     identity: JSON.stringify([policy.identity, rules, limits.map(variantOf)]),
     nearRemaining: policy.nearRemaining.map((near) => Math.floor(near / nodes)),
+    thresholds: undefined,
   });
-  shares.set(policy, { nodes, share });
+  lastShares.set(policy, { nodes, share });
   return share;
 }
 

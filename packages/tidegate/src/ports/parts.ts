@@ -25,6 +25,10 @@ export function nameOfKey({ policy, key }: Part): string {
   return `${withoutUnit(policy.name)}:${key}`;
 }
 
+export function hasThresholds({ policy }: Pick<Part, "policy">): boolean {
+  return policy.thresholds !== undefined;
+}
+
 export function partsOf(command: Command): readonly Part[] {
   return "parts" in command ? command.parts : [command.part];
 }

@@ -6,6 +6,7 @@ import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
 import type { LimitUsage } from "../decisions/usage.ts";
 import type { KeyUsage } from "../limiter.ts";
+import type { KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Priority } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
@@ -356,6 +357,8 @@ export interface Outcome {
   readonly at: number;
   /** Only for "usage". */
   readonly usage?: PartUsage;
+  /** Only if a part has thresholds: the levels of each part afterwards. */
+  readonly levels?: readonly KeyLevels[];
   /** Only for a lease. */
   readonly lease?: LeaseGrant;
   /** Only for a take whose permit was already held, so that nothing was taken: its units and the rest of its ttl. */

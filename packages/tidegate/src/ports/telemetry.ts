@@ -1,5 +1,6 @@
 import type { Adaptation } from "../algorithms/adaptive/arithmetic.ts";
 import type { Decision, Source } from "../decision.ts";
+import type { Crossing } from "../policy/crossings.ts";
 import type { Cost } from "../policy/request.ts";
 
 /** Receives events. All methods are optional, are called synchronously and must not throw. */
@@ -9,6 +10,11 @@ export interface Telemetry {
    * that denied, or else for the first limit with a unit; `byUnit` is the whole.
    */
   decided?(decision: Decision, cost: number, byUnit?: Cost): void;
+  /**
+   * A key has reached one of the `thresholds` of its policy. Also called if no decision has the crossing: the store
+   * answered late, a settlement was sent again, or the units came from a peer.
+   */
+  crossed?(crossing: Crossing): void;
   /** A list took units of this key too, besides the key of its decision. */
   alsoCharged?(policy: string, key: string, cost: number): void;
   /** The candidate of a policy decided a request. The caller got the decision of the enforced limits. */
@@ -49,6 +55,14 @@ export interface Telemetry {
    * Called once for each problem.
    */
   warned?(warning: Warning): void;
+}
+
+/** Passes the crossings of a decision to the telemetry. */
+export function reportCrossed(
+  telemetry: Pick<Telemetry, "crossed"> | undefined,
+  { crossed }: Pick<Decision, "crossed">,
+): void {
+  if (crossed !== undefined) for (const crossing of crossed) telemetry?.crossed?.(crossing);
 }
 
 /** A warning, with a stable code to look up and a message that names the remedy. */

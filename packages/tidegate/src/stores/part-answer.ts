@@ -10,7 +10,8 @@ import { markOf } from "../algorithms/dispatch.ts";
 import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { createHinted, type Decision, EARLIEST_US, type Source } from "../decision.ts";
+import { createHinted, type Decision, EARLIEST_US, type Source, withCrossed } from "../decision.ts";
+import { crossingsOf, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
@@ -133,6 +134,20 @@ export function outcomeOf(
     receipts,
     at,
   };
+}
+
+/** Adds the crossings of its parts to an outcome, from their levels before and after the command. */
+export function withCrossings(
+  outcome: Outcome,
+  parts: readonly Part[],
+  before: readonly KeyLevels[],
+  levels: readonly KeyLevels[],
+): Outcome {
+  const decisions = parts.map(({ policy, key }, at) => {
+    return withCrossed(outcome.decisions[at]!, crossingsOf(policy, key, before[at]!, levels[at]!));
+  });
+  const decision = decisions[outcome.decisions.indexOf(outcome.decision)] ?? outcome.decision;
+  return { ...outcome, decision, decisions, levels };
 }
 
 /** Like outcomeOf(), for a command that took nothing. */

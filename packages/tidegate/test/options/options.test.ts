@@ -190,7 +190,8 @@ const table: Rejected[] = [
     "policy option unknown",
     () => createLimiter({ policies: { api: { ...api, onFailure: "deny" } as never } }),
     'unknown option "onFailure" of policies.api; known are limits, plans, coordination, ' +
-      "overrides, nearLimit, shadow, blockFor, idTtl, deadline, onStoreFailure, syncInterval, leaseFraction, " +
+      "overrides, nearLimit, thresholds, " +
+      "shadow, blockFor, idTtl, deadline, onStoreFailure, syncInterval, leaseFraction, " +
       "maxOvershoot, partition, regions, candidate",
   ],
   [

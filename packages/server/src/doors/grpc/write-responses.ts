@@ -3,6 +3,7 @@
 
 import type {
   CheckRequest,
+  Crossing,
   Decision,
   KeyStatus,
   KeyUsage,
@@ -58,6 +59,17 @@ export function writeDecision(decision: Decision): void {
   // A part without a decision is an empty message.
   if (decision.parts !== undefined)
     for (const part of decision.parts) writer.nested(15, () => part && writeDecision(part));
+  if (decision.crossed !== undefined)
+    for (const crossing of decision.crossed) writer.nested(21, () => writeCrossing(crossing));
+}
+
+function writeCrossing(crossing: Crossing): void {
+  writer.string(1, crossing.policy);
+  writer.string(2, crossing.key);
+  writer.string(3, crossing.limitName);
+  writer.double(4, crossing.threshold);
+  writer.int64(5, crossing.limit);
+  writer.int64(6, crossing.used);
 }
 
 /** Writes a GetStatusResponse. */

@@ -41,6 +41,11 @@ class WireWriter {
     this.#varint(value);
   }
 
+  double(field: number, value: number): void {
+    this.#tag(8 * field + 1);
+    this.#position = this.#buffer.writeDoubleLE(value, this.#position);
+  }
+
   /** Writes a message with a number in its first field, such as a Duration or a UInt32Value. */
   wrappedInt64(field: number, value: number): void {
     this.nested(field, () => this.int64(1, value));

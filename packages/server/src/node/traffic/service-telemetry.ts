@@ -6,6 +6,7 @@ import type {
   CircuitChange,
   CoordinationName,
   Cost,
+  Crossing,
   Decision,
   GossipMessage,
   GossipStatus,
@@ -307,6 +308,10 @@ export class ServiceTelemetry implements Telemetry {
 
   warned({ code, message }: Warning): void {
     this.#listeners.logger?.warn({ code }, message);
+  }
+
+  crossed(crossing: Crossing): void {
+    this.#listeners.logger?.info(crossing, "a key has reached a threshold");
   }
 
   answeredLate(decision: Decision): void {

@@ -83,6 +83,7 @@ for (const version of ["v1", "v1alpha"] as const) {
         [13, "shadow", false],
         [15, "parts", false],
         [20, "only_held", false],
+        [21, "crossed", false],
       ],
     );
     const status = messageOf(limiter!, "GetStatusResponse").field;

@@ -52,6 +52,7 @@ function onTheWire(given: Decision): object {
   const message = {
     ...rest,
     only_held: onlyHeld,
+    crossed: [],
     parts: parts.map((part) =>
       part ? onTheWire(part) : decode("CheckLimitResponse", Buffer.alloc(0)),
     ),
@@ -101,7 +102,7 @@ test("protobufjs reads a written status with all its limits", () => {
       text(300),
       (given, limits, plan, override) => {
         const status = { ...given, limits, plan, override };
-        const { parts: _, ...own } = onTheWire(given) as { parts: unknown };
+        const { parts: _, crossed, ...own } = onTheWire(given) as Record<string, unknown>;
         const written = limits.map(({ resetAfterMs, ...same }) => ({
           ...same,
           reset_after_ms: resetAfterMs,

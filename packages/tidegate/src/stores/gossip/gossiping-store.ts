@@ -72,7 +72,7 @@ export class GossipingStore implements Store {
     this.#keys = context.keys;
     const own = new NodeState(instance);
     Object.assign(own, { address: transport.address, region, version: 1 });
-    const usage = new RemoteUsage(context);
+    const usage = new RemoteUsage(context, telemetry);
     this.#usage = usage;
     this.#shares = new Shares(context);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
@@ -129,6 +129,8 @@ export class GossipingStore implements Store {
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
+    if (policy.thresholds !== undefined)
+      return this.#take({ kind: "take", parts: [{ policy, key, cost }] }).decision;
     // A cost of 1 fits every limit.
     if (cost > 1 && isNever(policy, cost)) return this.#store.decide(policy, key, cost, true);
     const counted = this.#findOrAddKey(policy, key);

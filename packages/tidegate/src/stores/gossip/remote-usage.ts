@@ -1,7 +1,9 @@
 // Counts the units that other nodes admitted: the difference between the new and the old total of a register.
 
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
+import { crossingsOf, type KeyLevels } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
+import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { ActiveKey, Register } from "./register.ts";
 import { assignToWindows, createRemoteUnits, isWindow } from "./remote-units.ts";
@@ -12,12 +14,14 @@ export class RemoteUsage {
   /** Units beyond the largest possible debt, in total. They are never repaid. */
   forgivenUnits = 0;
   readonly #context: NodeContext;
+  readonly #telemetry: Telemetry | undefined;
   readonly #units = createRemoteUnits(MAX_LIMITS);
   readonly #used = new Float64Array(MAX_LIMITS);
   /** When the present message arrived. */
   readonly #moment = { now: 0, steadyNow: 0 };
 
-  constructor(context: NodeContext) {
+  constructor(context: NodeContext, telemetry?: Telemetry) {
+    this.#telemetry = telemetry;
     this.#context = context;
   }
 
@@ -73,8 +77,13 @@ export class RemoteUsage {
     assignToWindows(policy.limits, register.windows, units, this.#moment, this.#units);
     const isLate = node.isAway && this.#moment.steadyNow - node.asOf > retentionUs;
     if (units > 0 && (isInitial || isLate)) this.#leaveOutRefilled(register, policy, isInitial);
+    const before = policy.thresholds && this.#levelsOf(policy, key.name);
     const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
     this.forgivenUnits += forgiven;
+    if (before)
+      reportCrossed(this.#telemetry, {
+        crossed: crossingsOf(policy, key.name, before, this.#levelsOf(policy, key.name)),
+      });
     const isLost = forgiven > 0 && !policy.limits.every(isWindow);
     if (isLost) active = keys.activate(key.policyName, key.name);
     if (active === undefined) return;
@@ -83,6 +92,10 @@ export class RemoteUsage {
     // The remaining units change by a full limit and a full debt at most, however large the total is.
     const most = 2 * policy.limits.reduce((largest, { limit }) => Math.max(largest, limit), 0);
     active.expectedRemaining -= Math.min(Math.max(units, -most), most);
+  }
+
+  #levelsOf(policy: Policy, key: string): KeyLevels {
+    return this.#context.store.commands.keys.levelsOf({ policy, key, cost: 0 }, this.#moment.now);
   }
 
   /**

@@ -1,7 +1,7 @@
 // Caches denials, so that a key under attack costs the store a call now and then instead of one per request. The cache
 // never admits a request. Each answer is one decision of the store, never a mix of several.
 
-import { type Decision, EARLIEST_US } from "../../decision.ts";
+import { type Decision, EARLIEST_US, withCrossed } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 
@@ -64,7 +64,13 @@ export class DenialCache {
       if (ageUs >= 0 && ageUs < FLIGHT_US) return;
     }
     const own = ownCopy(key);
-    this.#set(own, { policy, cost, decision: { ...decision, key: own }, askedAt, until });
+    this.#set(own, {
+      policy,
+      cost,
+      decision: { ...withCrossed(decision), key: own },
+      askedAt,
+      until,
+    });
   }
 
   /**

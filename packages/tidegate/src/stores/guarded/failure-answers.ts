@@ -1,6 +1,6 @@
 // Decides requests by their policy's `onStoreFailure`, when the store does not answer, and those that are shed.
 
-import type { Decision } from "../../decision.ts";
+import { type Decision, withCrossed } from "../../decision.ts";
 import { combineDecisions } from "../../decisions/combine.ts";
 import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
@@ -157,7 +157,8 @@ function isLocal({ onStoreFailure }: Policy): boolean {
 function asFallback(decision: Decision, retryMs: number | null): Decision {
   const beyond = decision.retryAfterMs === null && retryMs !== null;
   return {
-    ...decision,
+    // The count of this node is not that of the key.
+    ...withCrossed(decision),
     retryAfterMs: beyond ? retryMs || RETRY_MS : decision.retryAfterMs,
     source: "fallback",
   };

@@ -4,6 +4,7 @@
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf } from "../../ports/parts.ts";
 import type { Command, LeaseCommand, Outcome, Store } from "../../ports/store.ts";
+import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
 import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit, Circuits } from "./circuit.ts";
 import type { DenialCache } from "./denial-cache.ts";
@@ -13,6 +14,7 @@ import { PatientReads } from "./patient-reads.ts";
 export interface GuardedChangesOptions {
   readonly store: Store;
   readonly clock: Clock;
+  readonly telemetry: Telemetry | undefined;
   readonly circuits: Circuits;
   readonly denials: DenialCache;
   readonly answers: FailureAnswers;
@@ -58,6 +60,10 @@ export class GuardedChanges {
     isUrgent: ({ command }) =>
       command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
     fallback: throwUnavailable,
+    // The settlement that is sent again has no effect, and so no crossings.
+    late: (_, { decisions }) => {
+      for (const one of decisions) reportCrossed(this.#options.telemetry, one!);
+    },
   };
 
   readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {

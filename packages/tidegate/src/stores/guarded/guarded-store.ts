@@ -2,7 +2,7 @@
 // policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache. Overload
 // is no failure: calls wait in the queue of their server, and are denied if they find no turn.
 
-import type { Decision } from "../../decision.ts";
+import { type Decision, withCrossed } from "../../decision.ts";
 import { OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
@@ -16,7 +16,7 @@ import type {
   StoreContext,
   TakeCommand,
 } from "../../ports/store.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
 import { takeGroups } from "../shared-calls/take-groups.ts";
 import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
@@ -88,6 +88,7 @@ export class GuardedStore implements Store {
     this.#changes = new GuardedChanges({
       store,
       clock,
+      telemetry: options.telemetry,
       circuits: this.#circuits,
       denials: this.#denials,
       answers: this.#answers,
@@ -192,6 +193,7 @@ export class GuardedStore implements Store {
 
   /** Reports units that the store took after the deadline. */
   reportLate(decision: Decision): void {
+    reportCrossed(this.#options.telemetry, decision);
     this.#options.telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
   }
 
@@ -286,10 +288,11 @@ export class GuardedStore implements Store {
         this.#denials.add(policy, key, cost, decisions[index]!, startedAt);
       }
     },
-    late: ({ command: take, wasDenied = false }, { decision, receipts }) => {
+    late: ({ command: take, wasDenied = false }, { decision, decisions, receipts }) => {
       const settlement = this.#late.arrived(take, wasDenied);
+      for (const one of decisions) reportCrossed(this.#options.telemetry, one ?? {});
       if (!receipts.some((receipt) => receipt !== undefined && receipt.cost > 0)) return;
-      this.reportLate(decision);
+      this.reportLate(withCrossed(decision));
       if (settlement !== undefined) this.#changes.undo(settlement);
     },
   };

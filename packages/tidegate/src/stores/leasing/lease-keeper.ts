@@ -10,7 +10,7 @@ import type { Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Outcome } from "../../ports/store.ts";
-import type { LeaseEvent, Telemetry } from "../../ports/telemetry.ts";
+import { type LeaseEvent, reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
 import type { Timing } from "../guarded/deadline.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
 import type { Lease, LeaseWaiter, SentLeaseRequest } from "./lease.ts";
@@ -223,6 +223,9 @@ export class LeaseKeeper {
     this.#report(lease, "granted", outcome.lease!.units);
     for (const { units } of request.ask.backs) this.#report(lease, "returned", units);
     lease.receive(request, outcome, now, this.#options.random.next());
+    // No decision has these: the units of other nodes have kept a crossing, or a debt has made it.
+    if (lease.policy.thresholds !== undefined)
+      reportCrossed(this.#options.telemetry, { crossed: lease.takeCrossed(now) });
     this.#passOnUnserved(lease);
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();

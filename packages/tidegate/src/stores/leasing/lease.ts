@@ -1,7 +1,8 @@
 // The state of one key on one node: units to spend, demand, waiting checks, debt, and the store's last answer.
 
-import type { Decision } from "../../decision.ts";
+import { type Decision, withCrossed } from "../../decision.ts";
 import { createFailOpen } from "../../decisions/store-failure.ts";
+import { type Crossing, stillReached, unitsAt } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { LeaseRequest, Outcome } from "../../ports/store.ts";
 import type { PendingCall } from "../guarded/deadline.ts";
@@ -69,6 +70,7 @@ export interface SentLeaseRequest {
 
 /** Shared by all leases without waiting checks. Do not write to it. */
 const NO_CHECKS: LeaseWaiter[] = [];
+const NO_CROSSINGS: readonly Crossing[] = [];
 
 export class Lease {
   readonly policy: Policy;
@@ -94,6 +96,8 @@ export class Lease {
   #answer: LastAnswer | undefined;
   /** Units held after the last grant or admission. If fewer are held now, some have expired or were returned. */
   #unspent = 0;
+  /** Thresholds that the store's count has reached by this lease, and that are not reported yet. */
+  #crossed: readonly Crossing[] = NO_CROSSINGS;
 
   /** @param before the lease that this one replaces. Both share one debt. */
   constructor(policy: Policy, key: string, now: number, before?: Lease) {
@@ -162,7 +166,18 @@ export class Lease {
   /** Creates the decision for a cost that was just spent. */
   admitted(now: number): Decision {
     this.#unspent = this.held.unitsAt(now);
-    return this.#answer!.admission(this.#unspent, now);
+    const decision = this.#answer!.admission(this.#unspent, now);
+    return this.#crossed.length === 0 ? decision : withCrossed(decision, this.takeCrossed(now));
+  }
+
+  /** Removes and returns the crossings that the key has reached even without the units that this node holds. */
+  takeCrossed(now: number): Crossing[] {
+    const held = this.held.unitsAt(now);
+    const isDue = ({ used, threshold, limit }: Crossing) =>
+      used - held >= unitsAt(threshold, limit);
+    const due = this.#crossed.filter(isDue);
+    this.#crossed = this.#crossed.filter((one) => !isDue(one));
+    return due.map((one) => ({ ...one, used: one.used - held }));
   }
 
   /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */
@@ -260,6 +275,14 @@ export class Lease {
     this.held.low = Math.max((soon / HORIZON_S) * LOW_S, units * LOW_SHARE);
     if (units > 0) this.held.add(grantOf(request, outcome, answer.resetUs));
     if (ask.want > 0) this.#unspent = this.held.unitsAt(now);
+    // Returned units may have undone earlier crossings.
+    const { levels, decision } = outcome;
+    if (levels)
+      this.#crossed = stillReached(
+        [...this.#crossed, ...(decision.crossed ?? [])],
+        this.policy,
+        levels[0]!,
+      );
     this.#serve(isShort, now);
   }
 

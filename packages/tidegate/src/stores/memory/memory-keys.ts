@@ -2,8 +2,15 @@
 // redis/lua/key-state.lua.
 
 import { sameRules } from "../../algorithms/changed-limits.ts";
-import { type ClaimChange, changeClaims, heldOf, type KeyClaim } from "../../algorithms/claims.ts";
+import {
+  type ClaimChange,
+  changeClaims,
+  heldOf,
+  type KeyClaim,
+  startOf,
+} from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
+import { consumed } from "../../algorithms/dispatch.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
   chargeTo,
@@ -18,7 +25,8 @@ import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
-import { createState, type State } from "../../algorithms/state.ts";
+import { createState, mapLimits, type State } from "../../algorithms/state.ts";
+import type { KeyLevels } from "../../policy/crossings.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
@@ -114,6 +122,15 @@ export class MemoryKeys {
     const claims =
       takenAt > history.resetAt ? changeClaims(history.claims, change, now) : history.claims;
     this.histories.remember({ ...history, claims }, change.held > 0 ? change.until - now : 0, now);
+  }
+
+  /** Lua twin: levels.lua. */
+  levelsOf(part: Part, now: number): KeyLevels {
+    if (part.policy.thresholds === undefined) return [];
+    const reserved = this.claimsOf(part, now).filter(({ node }) => node === "");
+    return mapLimits(part.policy.limits, this.look(part, 0, now).state, (limit, state) => {
+      return Math.max(consumed(limit, state) - heldOf(reserved, now, startOf(limit, state)), 0);
+    });
   }
 
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */

@@ -15,7 +15,7 @@ import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import type { Priority } from "../../policy/request.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
-import { withoutUnit } from "../../ports/parts.ts";
+import { hasThresholds, partsOf, withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -23,6 +23,7 @@ import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning, memoryFull } from "../../runtime/warnings.ts";
+import { withCrossings } from "../part-answer.ts";
 import { grantLease } from "./grant-lease.ts";
 import { KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
@@ -160,6 +161,8 @@ export class InMemory implements MemoryStore {
     consume: boolean,
     priority?: Priority,
   ): Decision {
+    if (policy.thresholds !== undefined && consume && cost > 0)
+      return this.run({ kind: "take", parts: [{ policy, key, cost }] }).decision;
     const now = this.now();
     // The general path, in algorithms/key-state.ts, also answers looks, blocks, soft limits, logs and permits.
     if (!policy.plain || !consume || cost === 0)
@@ -193,6 +196,14 @@ export class InMemory implements MemoryStore {
 
   run(command: Command): Outcome {
     const now = this.now();
+    const parts = partsOf(command);
+    if (!parts.some(hasThresholds)) return this.#run(command, now);
+    const levels = () => parts.map((part) => this.commands.keys.levelsOf(part, now));
+    const before = levels();
+    return withCrossings(this.#run(command, now), parts, before, levels());
+  }
+
+  #run(command: Command, now: number): Outcome {
     if (command.kind !== "lease") return this.commands.run(command, now);
     this.keys.sweep(command.part.policy, now);
     return this.#grant!(this.commands.keys, command, now);

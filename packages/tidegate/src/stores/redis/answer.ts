@@ -1,12 +1,21 @@
 // Reads the answers to commands besides plain checks. lua/main.lua documents their numbers.
 
 import { longestWait } from "../../algorithms/decide.ts";
+import { consumed } from "../../algorithms/dispatch.ts";
 import { leftOf, windowLeft } from "../../algorithms/lease.ts";
-import { createState } from "../../algorithms/state.ts";
+import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import { createDecision, withLimits } from "../../decision.ts";
 import { usageOf } from "../../decisions/usage.ts";
+import { type Crossing, crossingsOf, type KeyLevels } from "../../policy/crossings.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
-import { type NumberReader, next, outcomeOf, readPart, standingOf } from "../part-answer.ts";
+import {
+  type NumberReader,
+  next,
+  outcomeOf,
+  readPart,
+  standingOf,
+  withCrossings,
+} from "../part-answer.ts";
 
 const DONE = 1;
 const REUSED_ID = 2;
@@ -31,6 +40,35 @@ export function readNote(reply: NumberReader): typeof NO_NOTE {
 
 /** Reads the next answer. Undefined if the command's id already belongs to a different request. */
 export function readAnswer(
+  kind: AnswerKind,
+  parts: readonly Part[],
+  reply: NumberReader,
+): Outcome | undefined {
+  const outcome = readOutcome(kind, parts, reply);
+  const levels = readLevels(parts, reply);
+  return outcome && levels ? withCrossings(outcome, parts, ...levels) : outcome;
+}
+
+/** Reads the levels after an answer, if it has any: those of each part before the command, and after it. */
+function readLevels(
+  parts: readonly Part[],
+  reply: NumberReader,
+): [before: KeyLevels[], after: KeyLevels[]] | undefined {
+  if ((reply.numbers[reply.position] as unknown) !== "!") return undefined;
+  reply.position += 1;
+  const read = () => parts.map(({ policy }) => policy.thresholds?.map(() => next(reply)) ?? []);
+  return [read(), read()];
+}
+
+/** Returns the crossings of a plain check that took `cost` units. Without claims, the state has the levels. */
+export function readCrossed(part: Part, state: State, reply: NumberReader): Crossing[] {
+  const { policy, key, cost } = part;
+  const levels = readLevels([part], reply);
+  const after = levels?.[1][0] ?? mapLimits(policy.limits, state, consumed);
+  return crossingsOf(policy, key, levels?.[0][0] ?? after.map((used) => used - cost), after);
+}
+
+function readOutcome(
   kind: AnswerKind,
   parts: readonly Part[],
   reply: NumberReader,

@@ -3,13 +3,13 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { createState } from "../../algorithms/state.ts";
-import { createHinted, type Decision, withLimits } from "../../decision.ts";
+import { createHinted, type Decision, withCrossed, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
-import { NO_NOTE, readAnswer, readNote } from "./answer.ts";
+import { NO_NOTE, readAnswer, readCrossed, readNote } from "./answer.ts";
 import {
   idOf,
   isShortLease,
@@ -309,5 +309,7 @@ function readCheck(
     throw new Error("the script denied a request within the limits");
   const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
   const decision = createHinted(policy, key, state, verdict, held);
-  return consume ? decision : withLimits(decision, policy, state, chosen);
+  const crossed =
+    policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
+  return consume ? withCrossed(decision, crossed) : withLimits(decision, policy, state, chosen);
 }

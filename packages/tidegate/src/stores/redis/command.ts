@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import type { Decision } from "../../decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
+import { hasOnlyPermits, hasThresholds, isPlainTake, partsOf } from "../../ports/parts.ts";
 import type {
   Command,
   LeaseCommand,
@@ -96,7 +96,11 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
       const { permit = "", freshPermit = false, receiptUs = 0 } = command;
       if (command.chargeDenied) return ["c"];
       if (isPlainTake(command))
-        return [command.parts.every(({ policy, cost }) => policy.plain && cost > 0) ? "T" : "t"];
+        return [
+          command.parts.every(({ policy, cost }) => policy.plain && !policy.thresholds && cost > 0)
+            ? "T"
+            : "t",
+        ];
       const record = writeRecord(command, recordOf);
       const start = ["t", escapeText(permit), freshPermit, receiptUs > 0 && receiptUs];
       const holds = command.record?.holds === true;
@@ -178,7 +182,12 @@ function hashOf(text: string): string {
 
 /** Whether a command is a lease request that neither returns nor owes units. It has a short form. */
 export function isShortLease(command: Command | undefined): command is LeaseCommand {
-  return command?.kind === "lease" && command.ask.owed === 0 && command.ask.backs.length === 0;
+  return (
+    command?.kind === "lease" &&
+    !hasThresholds(command.part) &&
+    command.ask.owed === 0 &&
+    command.ask.backs.length === 0
+  );
 }
 
 /** Returns a lease request as lua/leases.lua reads it. */

@@ -33,6 +33,7 @@ export function writePolicy(policy: Policy, hour: number): PolicyText {
     if (limit.soft) values.push("soft");
   }
   if (blockUs > 0) values.push("block", blockUs);
+  if (policy.thresholds !== undefined) values.push("watch");
   return {
     hour,
     before: `${JSON.stringify(`${headerOf(policy)}|`)},`,

@@ -1,8 +1,9 @@
 // Takes the parts of a call that are in several stores or Cluster slots, all or nothing. If one group denies, the units
 // taken in the others are given back. No limit is ever exceeded, but other requests may be denied meanwhile.
 
-import { type Decision, denialTtlUs, isCounted } from "../../decision.ts";
+import { type Decision, denialTtlUs, isCounted, withCrossed } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
+import { stillReached } from "../../policy/crossings.ts";
 import { MAX_ID_LENGTH } from "../../policy/request.ts";
 import { noteDecisions } from "../../ports/parts.ts";
 import type {
@@ -73,7 +74,12 @@ async function takeAll(
     await Promise.allSettled(returns);
   }
   if (errors.length > 0) throw refusal ?? errors[0];
-  if (isUndone) dropUndone(groups, outcomes as Outcome[]);
+  if (isUndone) {
+    const crossed = whole.flatMap(({ decision }) => decision?.crossed ?? []);
+    dropUndone(groups, outcomes as Outcome[]);
+    for (const part of whole)
+      part.decision &&= withCrossed(part.decision, part.decision.allowed ? [] : crossed.splice(0));
+  }
   return outcomes as Outcome[];
 }
 
@@ -132,7 +138,16 @@ function giveBack(
   }
   const holdsPermit = parts.some(({ policy }, index) => policy.hasPermits && receipts[index]);
   if (holdsPermit && permit !== undefined) commands.push({ kind: "settle", parts, id: permit });
-  return commands.map(async (command) => first.store.run(command));
+  return commands.map(async (command) => {
+    const { levels } = await first.store.run(command);
+    if (command.kind !== "give" || levels === undefined) return;
+    // Other calls may have added units meanwhile. The crossing then stands, and none of them has reported it.
+    const part = command.part as CallPart;
+    part.decision = withCrossed(
+      part.decision!,
+      stillReached(part.decision!.crossed ?? [], part.policy, levels[0]!),
+    );
+  });
 }
 
 /** Returns the id under which a charge is given back only once. It is longer than any id of a caller. */

@@ -1,7 +1,7 @@
 // Nodes that gossip in virtual time, over a network that loses, repeats, delays and cuts off.
 
 import { createLoop, VirtualTime } from "../../../../simulator/src/world/virtual-time.ts";
-import type { GossipMessage } from "../../../src/index.ts";
+import type { GossipMessage, Telemetry } from "../../../src/index.ts";
 import {
   createLimiter,
   type GossipStatus,
@@ -44,6 +44,7 @@ export interface ClusterOptions {
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly nodes: number;
   readonly random: Random;
+  readonly telemetry?: Pick<Telemetry, "crossed">;
   readonly interval?: string;
   readonly regionInterval?: string;
   readonly region?: (node: number) => string;
@@ -167,6 +168,7 @@ export class Cluster {
       scheduler: loop,
       random,
       telemetry: {
+        ...this.#options.telemetry,
         gossipWatched: (status) => {
           node.status = status;
         },

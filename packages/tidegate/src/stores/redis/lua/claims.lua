@@ -24,14 +24,14 @@ local function changeClaim(state, since, ends, ttlUs, units)
   history.claims = kept
 end
 
--- Returns the units of a key that are held. Calls `each`, if there is one, with the instant and units of each claim.
+-- Returns the units of a key that are held. Calls `each`, if there is one, with instant, units and node of each claim.
 local function heldOf(state, each)
   local claims, total = state.history and state.history.claims or '', 0
   for position = 1, #claims, CLAIM_SIZE do
-    local at, _, held, ends = unpackNumbers(CLAIM, claims, position)
+    local at, _, held, ends, node = unpackNumbers(CLAIM, claims, position)
     if ends > now and held > 0 and held < LARGEST then
       total = total + held
-      if each then each(at, held) end
+      if each then each(at, held, node) end
     end
   end
   return total
@@ -47,4 +47,4 @@ local function latestStart(state)
   return latest
 end
 
-return changeClaim, heldOf, latestStart
+return NO_NODE, changeClaim, heldOf, latestStart

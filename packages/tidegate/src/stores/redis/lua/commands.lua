@@ -5,7 +5,7 @@ local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPoli
   grantOf, claimOf, changeClaim, heldOf, reply, NEVER, drop, NO_EXTRAS, blockedFor, block, placeTaken, historyOf,
   states, stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
-  settle, extend = ...
+  settle, extend, addLevels, pushLevels = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -21,7 +21,7 @@ end
 local function checkAny(position, costs)
   for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
     local state = (cost > 0 and stateOf or lookAt)(position)
-    local s, ats = state.s, state.policy.ats
+    local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and addLevels(nil, position)
     local isTaken = peek(state, cost) == 0 and cost >= 0
     pushNote(state, cost < 0, not isTaken and state.history and heldOf(state) or 0)
     if isTaken then takeFrom(state, cost) end
@@ -29,6 +29,7 @@ local function checkAny(position, costs)
       push(2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0))
       for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do push(s[at]) end
     end
+    if levels then pushLevels(addLevels(levels, position)) end
   end
 end
 
@@ -118,10 +119,11 @@ end
 
 -- Runs the commands that plain-checks.lua has left, then those of the list, and writes the keys.
 local function runCommands()
-  local from = 1
+  local from, isWatched = 1, false
   while given[from] do
     local first, policy = #policyOf + 1, readPolicy(from)
     if policy.limits[1].kind == 'fs' then readCommon(policy, first) end
+    isWatched = isWatched or policy.isWatched
     from = from + given[from + 2] + given[from + 1]
   end
   for position = nextKey or 1, nextKey and #policyOf or 0 do
@@ -137,7 +139,11 @@ local function runCommands()
       or (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
       or letter == 'e' and extend or letter == 'g' and give or letter == 'l' and leaseListed or letter == 'z' and reset
       or letter == 'b' and blockKey or letter == 'u' and readUsage or look
+    local levels
+    for i = first, isWatched and last or 0, 3 do levels = addLevels(levels, list[i]) end
     run(first, last, unpack(list, last + 3, at - 1))
+    for i = first, levels and last or 0, 3 do addLevels(levels, list[i]) end
+    if levels then pushLevels(levels) end
   end
   for position = 1, #policyOf do
     if states[position] then writeState(states[position]) end

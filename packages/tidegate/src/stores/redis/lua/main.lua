@@ -11,7 +11,7 @@
 --           sw      window in us                  cw, cp  three boundaries of windows, in seconds
 --           sl, cc  window or ttl in us, suffix   fs  units and period in us, weight, units and period of the guarantee
 --           The suffix turns a policy key into the key of its log or permits.
---         "block" and its `blockFor` in us, if it has one;
+--         "block" and its `blockFor` in us, if it has one; "watch" if it has thresholds;
 --         for each key:
 --           5, [1,5,-1]  checks of plain limits by their costs; -1 only peeks;
 --           true         one check of cost 1, which Redis reads faster than a number;
@@ -53,6 +53,8 @@
 --         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.
 --         From 3 on, three numbers follow the status: the instant of the answer (for 3 the end of the record), and the
 --         units and the remaining us of the permit, or 0.
+--       With "watch", levels follow each answer of the second stage: "!", then a number for each limit of each such
+--         part before the command, and the same after it. See policy/crossings.ts.
 --       If now is more than an hour from the second argument, the script returns only now and changes nothing.
 --
 -- Redis runs a script from its first line in each call, and defining a function takes as long as running it several

@@ -10,7 +10,8 @@ local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply
 -- a block, another choice or other limits, or if it is malformed. With `isLease`, the reply has the form for leases,
 -- and the new value no history; it then also returns the units that were left, and the position of the old history.
 local function decideKey(from, value, cost, isTaking, isCheck, isLease)
-  local header, at, last = given[from], from + 3, from + given[from + 2]
+  -- Each limit has several values, so a single one at the end is "watch".
+  local header, at, last = given[from], from + 3, from + given[from + 2] - 1
   local size, offset, room = value and #value, #header + 1, NEVER
   local new, isAdmitted, old, later = (not value or find(value, header, 1, true) == 1) and header, true, 0, now
   while new and at < last do
@@ -64,7 +65,7 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
 end
 
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
--- or if a check is denied while units may be held.
+-- or if units may be held, and a check is denied or has thresholds.
 local function checkKey(from, position, costs)
   local stored, n, cost = values[position], 1, costs == true and 1 or costs
   local value, isWhole, isList, begin, before, unused = stored, true, false, filled, nil, nil
@@ -72,7 +73,8 @@ local function checkKey(from, position, costs)
   while cost do
     local start, isTaking = filled, cost > 0 and isWhole
     local new, isAdmitted, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false)
-    if not new or (not isAdmitted or cost < 0) and value and #value >= offset + 24 then
+    local hasClaims = new and value and #value >= offset + 24
+    if not new or hasClaims and (not isAdmitted or cost < 0 or given[from + given[from + 2] - 1] == 'watch') then
       filled, value = begin, nil
       break
     elseif isTaking and not isAdmitted and new ~= value then

@@ -24,6 +24,8 @@ local function readPolicy(from)
   while at < last do
     if given[at] == 'soft' then
       limits[i].soft, at = true, at + 1
+    elseif given[at] == 'watch' then
+      policy.isWatched, at = true, at + 1
     elseif given[at] == 'block' then
       policy.blockUs, at = given[at + 1], at + 2
     else

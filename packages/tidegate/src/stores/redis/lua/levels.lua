@@ -1,0 +1,29 @@
+-- The levels of keys whose policies have thresholds. Twin of levelsOf() in memory/memory-keys.ts.
+
+local max, policyOf, lookAt, peek, heldOf, NO_NODE, push = ...
+
+-- Appends the levels of a key to a list, or to a new one, and returns it; nil if there are none so far.
+local function addLevels(levels, position)
+  if not policyOf[position].isWatched then return levels end
+  local state = lookAt(position)
+  peek(state, 0)
+  levels = levels or {}
+  for i, limit in ipairs(state.limits) do
+    local at, kind = state.policy.ats[i], limit.kind
+    local since = (kind == 'fw' or kind == 'cw' or kind == 'cp') and state.s[at] or 0
+    local used = state.policy.kinds[i].consumed(limit, state.s, at)
+    heldOf(state, function(instant, held, node)
+      if node == NO_NODE and instant >= since then used = used - held end
+    end)
+    levels[#levels + 1] = max(used, 0)
+  end
+  return levels
+end
+
+-- Appends levels to the reply: those before a command, and then those after it.
+local function pushLevels(levels)
+  push('!')
+  for _, level in ipairs(levels) do push(level) end
+end
+
+return addLevels, pushLevels

@@ -1,0 +1,151 @@
+// `thresholds` beyond the contract of the stores: the option, the hook, failures, leases and gossip.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  type Crossing,
+  createLimiter,
+  fixedWindow,
+  type PolicyOptions,
+  tokenBucket,
+} from "tidegate";
+import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
+import { unitsAt } from "../../src/policy/crossings.ts";
+import { Cluster } from "../stores/gossip/cluster.ts";
+import { createHybridNodes } from "../stores/leasing/hybrid-nodes.ts";
+import { createManualClock } from "../support/manual-clock.ts";
+import { settled } from "../support/manual-timer.ts";
+import { createSharedStore } from "../support/shared-store.ts";
+
+const quota = fixedWindow({ name: "quota", limit: 100, window: "1d" });
+const API = { limits: [quota], thresholds: { quota: ["80%"] } };
+const k = { policy: "api", key: "k" };
+
+/** Returns a telemetry, and the `used` of the crossings that it has received. */
+function listen() {
+  const used: number[] = [];
+  return { used, telemetry: { crossed: (one: Crossing) => void used.push(one.used) } };
+}
+
+test("thresholds must name a window or a log, and have shares", () => {
+  const limits = [quota, tokenBucket({ name: "burst", capacity: 5, refill: "1/s" })];
+  const create = (thresholds: unknown) =>
+    createLimiter({
+      policies: {
+        api: { limits, plans: { pro: [{ ...quota, name: "extra" }] }, thresholds } as PolicyOptions,
+      },
+    });
+  create({ extra: [1] });
+  for (const [thresholds, field] of [
+    [["80%"], ""],
+    [{ qouta: [1] }, ".qouta"],
+    [{ burst: [1] }, ".burst"],
+    [{ quota: "80%" }, ".quota"],
+    [{ extra: [1, 80] }, ".extra[1]"],
+  ]) {
+    assert.throws(() => create(thresholds), { field: `policies.api.thresholds${field}` });
+  }
+});
+
+test("each whole percentage is reached at its exact number of units", () => {
+  for (const limit of [1, 7, 100, 10_000, 999_999, 10 ** 12]) {
+    for (let percent = 1; percent <= 100; percent += 1)
+      assert.equal(unitsAt(percent / 100, limit), Math.ceil((percent * limit) / 100));
+  }
+});
+
+test("the hook receives the crossing of each call once, and none of a candidate", async () => {
+  const { used, telemetry } = listen();
+  const clock = createManualClock();
+  const limiter = createLimiter<string>({
+    policies: { api: API, tried: { ...API, candidate: [quota] } },
+    telemetry,
+    clock,
+  });
+  await limiter.check({ ...k, cost: 80 });
+  limiter.checkNow({ policy: "tried", key: "k", cost: 81 });
+  await limiter.check([{ ...k, key: "list", cost: 82 }, k]);
+  await limiter.schedule({ ...k, key: "work", cost: 83 }, () => {});
+  clock.advanceMs(86_400_000);
+  await limiter.check({ ...k, cost: 84 });
+  assert.deepEqual(used, [80, 81, 82, 83, 84]);
+});
+
+test("a list that is undone across slots reports a crossing that other calls have kept", async () => {
+  const store = createSharedStore(createManualClock(), { slots: true });
+  const limiter = createLimiter<string>({ policies: { api: API }, store, telemetry: {} });
+  await limiter.check({ ...k, cost: 79 });
+  const list = [k, { ...k, key: "other", cost: 101 }];
+  assert.equal((await limiter.check(list)).crossed, undefined);
+  const [denied, check] = await Promise.all([limiter.check(list), limiter.check(k)]);
+  assert.deepEqual(
+    [denied.allowed, denied.crossed?.[0]?.used, check.crossed],
+    [false, 80, undefined],
+  );
+});
+
+test("the hook receives the crossing of a late answer, and none of a fallback", async () => {
+  const { used, telemetry } = listen();
+  const settings = { ...API, coordination: "central", onStoreFailure: "local" } as const;
+  const { limiter, store, timer, close } = createHybridNodes([quota], settings, { telemetry });
+  const held = await limiter.reserve({ ...k, key: "held" });
+  store.set("hung");
+  const answers = Promise.all([
+    limiter.check({ ...k, cost: 80 }),
+    limiter.check({ ...k, key: "id", cost: 81 }, { id: "a" }),
+    limiter.settle(held, 82),
+  ]);
+  await timer.advanceMs(100);
+  for (const { crossed } of await answers) assert.equal(crossed, undefined);
+  store.set("up");
+  store.thaw();
+  await timer.advanceMs(5_000);
+  assert.deepEqual(used.sort(), [80, 81, 82]);
+  await close();
+});
+
+for (const pauseMs of [1, 3_000]) {
+  test(`under hybrid, one node reports a crossing at its unit, with ${pauseMs} ms between checks`, async () => {
+    const { used, telemetry } = listen();
+    const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
+    for (let time = 1; time <= 90; time += 1) {
+      assert.equal((await check("k")).crossed?.[0]?.used, time === 80 ? 80 : undefined, `${time}`);
+      await timer.advanceMs(pauseMs);
+    }
+    await close();
+    assert.deepEqual(used, [80]);
+  });
+}
+
+test("under hybrid, a node that returns its lease reports a crossing that another node has kept", async () => {
+  const { used, telemetry } = listen();
+  const { check, timer, close } = createHybridNodes([quota], API, { telemetry, count: 2 });
+  await check("k", 75);
+  await timer.advanceMs(5_000);
+  await check("k", 1);
+  await check("k", 10, 1);
+  await settled();
+  assert.deepEqual(used, []);
+  await timer.advanceMs(5_000);
+  assert.equal(used.length, 1);
+  await close();
+});
+
+test("under gossip, each node reports a crossing once", async () => {
+  const { used, telemetry } = listen();
+  const random = createSeededRandom(17);
+  const startUs = Date.UTC(2026, 0, 1, 12) * 1_000;
+  const cluster = new Cluster({ policies: { api: API }, nodes: 3, random, startUs, telemetry });
+  await cluster.pass(1_000);
+  for (let time = 0; time < 90; time += 1) {
+    assert.equal(await cluster.ask(time % 3, "api", "k", 1), 1);
+    await cluster.pass(100);
+    if (time === 78) assert.deepEqual(used, []);
+  }
+  assert.deepEqual(
+    used.map((units) => units >= 80),
+    [true, true, true],
+  );
+  await cluster.pass(1_000);
+  assert.equal((await cluster.nodes[0]!.limiter.peek({ ...k, cost: 0 })).remaining, 10);
+});

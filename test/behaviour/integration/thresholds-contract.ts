@@ -1,0 +1,100 @@
+// The contract of every store for `thresholds`: one decision reports each crossing, whichever call makes it.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Decision, fixedWindow, tokenBucket } from "tidegate";
+import { AGES, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
+
+const thresholds = { quota: ["80%", "100%"] };
+const quota = fixedWindow({ name: "quota", limit: 100, window: AGES });
+const sharesOf = ({ crossed = [] }: Decision) => crossed.map(({ threshold }) => threshold);
+
+/** @param suite separates the policies of stores that share a server. */
+export function thresholdsContract(open: OpenLimiter, suite: number): void {
+  const limiterOf = policiesOf(open, `thresholds${suite}`);
+
+  test("of concurrent checks, one reports each threshold of a window or a log", async () => {
+    for (const limit of limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"))) {
+      const burst = tokenBucket({ name: "burst", capacity: 11, refill: "1/1d" });
+      const { limiter, request } = limiterOf([burst, { ...limit, name: "quota" }], { thresholds });
+      const decisions = await Promise.all(Array.from({ length: 12 }, () => limiter.check(request)));
+      const crossing = { ...request, limitName: "quota", limit: 10 };
+      assert.deepEqual(
+        decisions.flatMap(({ crossed }, index) => (crossed ? [[index + 1, ...crossed]] : [])),
+        [
+          [8, { ...crossing, threshold: 0.8, used: 8 }],
+          [10, { ...crossing, threshold: 1, used: 10 }],
+        ],
+        limit.algorithm,
+      );
+    }
+  });
+
+  test("a look and a repeated id report no crossing", async () => {
+    const { limiter, request } = limiterOf([quota], { thresholds });
+    const asked = { ...request, cost: 80 };
+    assert.deepEqual(sharesOf(await limiter.peek(asked)), []);
+    assert.deepEqual(sharesOf(await limiter.check(asked, { id: "a" })), [0.8]);
+    assert.deepEqual(sharesOf(await limiter.check(asked, { id: "a" })), []);
+    assert.deepEqual(sharesOf(await limiter.settle({ ...asked, id: "a" }, 100)), [1]);
+  });
+
+  test("an estimate crosses no threshold, and its settlement does so once", async () => {
+    const { limiter, request } = limiterOf([quota], { thresholds });
+    const estimate = await limiter.reserve({ ...request, cost: 90 });
+    assert.deepEqual(sharesOf(estimate), []);
+    assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 10 })), []);
+    assert.deepEqual(sharesOf(await limiter.settle(estimate, 1)), []);
+    const [first, second] = [
+      await limiter.reserve({ ...request, cost: 69 }),
+      await limiter.reserve(request),
+    ];
+    assert.deepEqual(sharesOf(await limiter.settle(first)), [0.8]);
+    assert.deepEqual(sharesOf(await limiter.settle(first)), []);
+    const { crossed } = await limiter.settle(second, 500);
+    assert.deepEqual(crossed, [
+      { ...request, limitName: "quota", threshold: 1, limit: 100, used: 580 },
+    ]);
+  });
+
+  test("a check beside an open reservation reports its crossing", async () => {
+    const { limiter, request } = limiterOf([quota], { thresholds });
+    await limiter.reserve({ ...request, cost: 20 });
+    assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 79 })), []);
+    assert.deepEqual(sharesOf(await limiter.check(request)), [0.8]);
+  });
+
+  test("a soft limit and a charge afterwards report all thresholds that they pass", async () => {
+    for (const soft of [true, false]) {
+      const { limiter, request } = limiterOf([{ ...quota, soft }], { thresholds });
+      const asked = { ...request, cost: 150 };
+      assert.deepEqual(sharesOf(await limiter.check(asked, { chargeDenied: !soft })), [0.8, 1]);
+      assert.deepEqual(sharesOf(await limiter.check(asked)), [], "nor does a cached denial");
+    }
+  });
+
+  test("a list reports the crossings of all its keys and units, and none if it is denied", async () => {
+    const tokens = { ...quota, name: "tokens", unit: "tokens" };
+    const { limiter, policy } = limiterOf([quota, tokens], {
+      thresholds: { quota: [0.02], tokens: [0.8] },
+    });
+    const of = (key: string, tokens: number) => ({ policy, key, cost: { tokens } });
+    assert.equal((await limiter.check([of("a", 80), of("b", 101)])).crossed, undefined);
+    const { crossed, parts } = await limiter.check([of("a", 40), of("a", 40), of("b", 80)]);
+    const names = crossed!.map((one) => `${one.policy === policy} ${one.key} ${one.limitName}`);
+    assert.deepEqual(names.sort(), ["true a quota", "true a tokens", "true b tokens"]);
+    assert.deepEqual(
+      parts!.flatMap((part) => sharesOf(part!)),
+      [],
+    );
+  });
+
+  test("a threshold is crossed again after a refund or a raise", async () => {
+    const plans = { pro: [{ ...quota, limit: 200 }] };
+    const { limiter, request } = limiterOf([quota], { thresholds, plans });
+    await limiter.check({ ...request, cost: 80 });
+    assert.deepEqual(sharesOf(await limiter.refund(request)), []);
+    assert.deepEqual(sharesOf(await limiter.check(request)), [0.8]);
+    assert.deepEqual(sharesOf(await limiter.check({ ...request, plan: "pro", cost: 80 })), [0.8]);
+  });
+}

@@ -1,0 +1,67 @@
+// Eight processes spend the quotas of the same keys, by all calls that spend units.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import type { Decision } from "tidegate";
+import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
+import { withoutRedis } from "../../support/redis-server.ts";
+import { createSeededRandom } from "../../support/seeded-random.ts";
+import { sized } from "../../support/size.ts";
+import { QUOTA_UNITS } from "./policies.ts";
+
+describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
+  let fleet: Fleet;
+  useFleet((started) => ({ fleet } = started));
+  const random = createSeededRandom(45);
+  const place = () => random.below(FLEET_SIZE);
+
+  /** Spends `cost` units of a key by a random call. Returns all answers, and the units that were spent. */
+  async function spend(policy: string, key: string, id: string): Promise<[Decision[], number]> {
+    const cost = random.between(1, 9);
+    const request = { policy, key, cost };
+    const twice = (call: () => Promise<Decision>) => Promise.all([call(), call()]);
+    const kind = random.pick(["check", "list", "id", "afterwards", "reserve"]);
+    if (kind === "reserve") {
+      const held = await fleet.call(place(), "reserve", { ...request, cost: 20, ttl: "1h" });
+      if (!held.allowed) return [[held], 0];
+      return [[held, ...(await twice(() => fleet.call(place(), "settle", held, cost)))], cost];
+    }
+    // The record of a denial ends, so a repeated id may be admitted later.
+    const answers =
+      kind === "id"
+        ? await twice(() => fleet.call(place(), "check", { ...request, id }))
+        : [
+            await fleet.call(
+              place(),
+              "check",
+              kind === "list" ? [request, { policy: "endpoint", key: id }] : request,
+              {
+                chargeDenied: kind === "afterwards",
+              },
+            ),
+          ];
+    return [answers, kind === "afterwards" || answers.some(({ allowed }) => allowed) ? cost : 0];
+  }
+
+  for (const policy of ["quota", "soft-quota"]) {
+    test(`each crossing is reported once, and \`used\` equals the callers' own count: ${policy}`, async () => {
+      for (let round = 0; round < sized(100); round += 1) {
+        const key = `customer-${round}`;
+        const told: number[] = [];
+        let spent = 0;
+        const caller = async (_: unknown, index: number) => {
+          for (let call = 0; spent < 1.1 * QUOTA_UNITS; call += 1) {
+            const [answers, units] = await spend(policy, key, `${key}-${index}-${call}`);
+            spent += units;
+            for (const { crossed = [] } of answers)
+              told.push(...crossed.map((one) => one.threshold));
+          }
+        };
+        await Promise.all(Array.from({ length: 32 }, caller));
+        assert.deepEqual(told.sort(), [0.25, 0.5, 0.8, 1]);
+        const { limits } = await fleet.call(place(), "usage", { policy, key });
+        assert.deepEqual([limits[0]!.used, limits[0]!.held], [spent, 0]);
+      }
+    });
+  }
+});
