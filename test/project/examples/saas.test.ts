@@ -1,0 +1,101 @@
+// The small SaaS of docs/recipes/plans.md: on a manual clock without a store, and as a process on a real Redis.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { manualClock } from "tidegate";
+import { type Customer, createSaas } from "../../../examples/saas/app.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+/** Returns the calls of a customer. */
+function visit(url: string, token: string) {
+  const call = (path: string, method = "GET") =>
+    fetch(url + path, { method, headers: { authorization: `Bearer ${token}` } });
+  const page = async () => (await (await call("/")).text()).replaceAll(/<.*?>/g, "");
+  async function admitted(times: number, path = "/api/forecast", method?: string) {
+    let count = 0;
+    for (let time = 0; time < times; time += 1) count += Number((await call(path, method)).ok);
+    return count;
+  }
+  return { call, page, admitted };
+}
+
+async function open(context: TestContext) {
+  const clock = manualClock(new Date("2026-03-31T23:00:00Z"));
+  const ada: Customer = { id: "ada", token: "a", plan: "free", credits: 2 };
+  const mails: string[] = [];
+  const saas = createSaas({
+    customers: [ada, { id: "grace", token: "g", plan: "pro", credits: 1 }],
+    sendMail: (customer, text) => void mails.push(`${customer}: ${text}`),
+    clock,
+  });
+  const server = saas.app.listen(0, "127.0.0.1");
+  context.after(() => server.close());
+  await once(server, "listening");
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { ...saas, ...visit(url, "a"), url, clock, ada, mails };
+}
+
+test("a month: two mails, an upgrade, and the total in the next month", async (context) => {
+  const { admitted, page, clock, ada, mails, lastMonth } = await open(context);
+  assert.equal(await admitted(90), 90);
+  clock.advanceMs(60_000);
+  assert.equal(await admitted(15), 10);
+  assert.deepEqual(mails, [
+    "ada: You have used 80 of 100 requests.",
+    "ada: You have used 100 of 100 requests.",
+  ]);
+  ada.plan = "pro";
+  assert.equal(await admitted(1), 1);
+  assert.match(await page(), /101 of 100,000 used since March 1, 2026/);
+  clock.advanceMs(3_600_000);
+  assert.match(await page(), /\s0 of 100,000 .*renews on May 1, 2026. Last month: 101/s);
+  assert.deepEqual(Object.fromEntries(await lastMonth()), { ada: 101, grace: 0 });
+});
+
+test("credits never refill, and a purchase adds to them", async (context) => {
+  const { admitted, call, page, clock } = await open(context);
+  assert.equal(await admitted(3, "/exports", "POST"), 2);
+  clock.advanceMs(10 * 365 * 86_400_000);
+  assert.equal(await admitted(1, "/exports", "POST"), 0);
+  await call("/credits", "POST");
+  assert.equal(await admitted(1, "/exports", "POST"), 1);
+  assert.match(await page(), /9 left, 3 used/);
+});
+
+test("the customer comes from the login, and from no other header", async (context) => {
+  const { url } = await open(context);
+  assert.equal((await fetch(url, { headers: { "x-customer": "ada" } })).status, 401);
+  const login = await fetch(`${url}/login/g`, { redirect: "manual" });
+  const cookie = login.headers.get("set-cookie")!.split(";")[0]!;
+  assert.match(await (await fetch(url, { headers: { cookie } })).text(), /Usage of grace/);
+});
+
+test("on Redis, the page shows the true count, or none during an outage", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const file = fileURLToPath(new URL("../../../examples/saas/server.ts", import.meta.url));
+  const child = spawn(process.execPath, ["--conditions=@tidegate/source", file, "0", redis.url]);
+  context.after(() => child.kill("SIGKILL"));
+  let said = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (said += text));
+  const [, url, token] = await eventually(() => /(\S+)\/login\/(\S+)/.exec(said) ?? assert.fail(said));
+  const { call, page } = visit(url!, token!);
+  // On a busy machine, a request may miss its deadline, and pass without a count.
+  await eventually(async () => {
+    for (let time = 0; time < 10; time += 1) await call("/api/forecast");
+    assert.match(await page(), /([89]\d|100) of 100 used/);
+    assert.match(said, /Mail to ada: You have used 80 of 100/);
+  });
+  await redis.stop();
+  const response = await call("/");
+  assert.equal(response.status, 503);
+  assert.doesNotMatch(await response.text(), /used/);
+  await eventually(() => assert.match(said, /TIDEGATE_STORE_UNAVAILABLE/));
+});
