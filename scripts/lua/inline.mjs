@@ -142,8 +142,9 @@ function branchOf({ numbers, members }, body) {
         results,
       );
     });
+  const state = ["s1", "s2", "s3", "s4"].slice(0, numbers.get("width"));
   return block
-    .replace(/local s = \{(.*)\}/, "local s1, s2, s3, s4 =$1")
+    .replace(/local s = \{.*\}/, `local ${state} = ${state.map(() => 0)}`)
     .replaceAll(/\bs\[(\d)\]/g, "s$1")
     .replaceAll(/\blimit\.(\w+)/g, (_all, name) => variables.get(name) ?? "nil")
     .replaceAll(/\bkind\.(\w+)/g, (_all, name) => numbers.get(name))

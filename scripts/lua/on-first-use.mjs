@@ -13,8 +13,8 @@ const MAX_VARIABLES = 60;
 const GROUPS = [
   "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
   "take peekAll takeFrom",
-  "partText writeRecord keepRefunds",
-  "loadHistory historyOf",
+  "partText writeRecord keepRefunds latestStart",
+  "loadHistory historyOf changeClaim",
   "settle eachReserved settlePart release readPart changeRecord receiptOf",
   "tokenBucket takeBucket consumedOfBucket",
   "answerStanding lookAt",

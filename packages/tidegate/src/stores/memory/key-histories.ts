@@ -38,12 +38,11 @@ export class KeyHistories {
   }
 
   /** Returns an empty history, which is not stored yet. */
-  create(policy: Policy, key: string, expiresAt: number): KeyHistory {
+  create(policy: Policy, key: string): KeyHistory {
     const name = recordName(policy.name, key, "");
     return {
       ...NONE,
       name,
-      expiresAt,
       rules: policy.rules,
       refunds: refundsOf(policy, this.noRefundsUs),
     };
@@ -70,7 +69,14 @@ export class KeyHistories {
   }
 }
 
-const NONE = { resetAt: 0, claims: [], bytes: 0, before: undefined, after: undefined };
+const NONE = {
+  expiresAt: 0,
+  resetAt: 0,
+  claims: [],
+  bytes: 0,
+  before: undefined,
+  after: undefined,
+};
 
 /**
  * Adapts a history to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a
@@ -82,6 +88,6 @@ function carry(history: KeyHistory, policy: Policy): KeyHistory {
 }
 
 /** Returns refunds for each limit, with this sum in microseconds. */
-export function refundsOf({ limits }: Policy, passed: number): Refunds[] {
+function refundsOf({ limits }: Policy, passed: number): Refunds[] {
   return limits.map(() => ({ passed, places: [], sizes: [] }));
 }

@@ -149,10 +149,7 @@ export class KeySpace {
     if (!other) return undefined;
     const state = carryOver(other.table.limitsOf(other.slot), stateAt(other, now), policy.limits);
     other.table.remove(other.slot);
-    return {
-      table,
-      slot: table.insert(key, policy.limits, state, other.table.receiptsUntil(other.slot)),
-    };
+    return this.insert(policy, key, state);
   }
 
   /**

@@ -62,10 +62,8 @@ export class KeyTable {
   readonly keys: (CountName | undefined)[] = [undefined];
   readonly #chunks: Float64Array[] = [];
   /** 1 if the key's last request was denied. */
-  readonly #denied = new SlotNumbers(Uint8Array);
+  readonly #denied = new SlotNumbers();
   #deniedCount = 0;
-  /** The instant until which receipts may be used. See MemoryKeys.keepRefunds(). */
-  readonly #receipts = new SlotNumbers(Float64Array);
   readonly #free: number[] = [];
   #hand = 0;
 
@@ -197,21 +195,8 @@ export class KeyTable {
     if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
   }
 
-  receiptsUntil(slot: number): number {
-    return this.#receipts.get(slot);
-  }
-
-  setReceiptsUntil(slot: number, instant: number): void {
-    this.#receipts.set(slot, instant);
-  }
-
   /** Adds a key with a copy of its state. The caller has made room. */
-  insert(
-    name: CountName,
-    limits: readonly CompiledLimit[],
-    state: State,
-    receiptsUntil = 0,
-  ): number {
+  insert(name: CountName, limits: readonly CompiledLimit[], state: State): number {
     const key = typeof name === "string" ? ownCopy(name) : name;
     let slot = this.#free.pop();
     if (slot === undefined) {
@@ -225,7 +210,6 @@ export class KeyTable {
     this.#usage.bytes += this.#bytesOf(key);
     if (this.mixed) this.#define(slot, limits);
     this.#write(slot, state);
-    this.setReceiptsUntil(slot, receiptsUntil);
     return slot;
   }
 
@@ -260,8 +244,6 @@ export class KeyTable {
       const key = this.wholeOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, step));
       this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), step));
-      if (this.receiptsUntil(slot) > 0)
-        this.setReceiptsUntil(slot, this.receiptsUntil(slot) + step.us);
     }
   }
 
@@ -275,7 +257,6 @@ export class KeyTable {
       if (this.#hand >= this.keys.length) this.#hand = 1;
       const slot = this.#hand;
       if (this.keys[slot] === undefined || this.resetAfter(slot, now) > 0) continue;
-      if (now < this.receiptsUntil(slot)) continue;
       this.remove(slot);
       // Only if half of it stays free, so that a table of steady size does not shrink and grow in turn.
       if (this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2) this.#shrink();
@@ -290,18 +271,17 @@ export class KeyTable {
       const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
       const limits = this.limitsOf(slot);
       this.remove(slot);
-      return { name, limits, state, denied, until: this.receiptsUntil(slot) };
+      return { name, limits, state, denied };
     });
     for (const list of [this.keys, this.#chunks]) list.length = 1;
     this.#denied.clear();
-    this.#receipts.clear();
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
     this.#extras = undefined;
     this.#hand = 0;
     this.shrinks += 1;
-    for (const { name, limits, state, denied, until } of copies) {
-      this.markDenied(this.insert(name, limits, state, until), denied);
+    for (const { name, limits, state, denied } of copies) {
+      this.markDenied(this.insert(name, limits, state), denied);
     }
   }
 

@@ -23,7 +23,7 @@ import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.t
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { takeParts } from "./memory-take.ts";
-import { nameOfRecord, Recorded, type RecordedPart, shortName } from "./recorded-answers.ts";
+import { nameOfRecord, Recorded, type RecordedPart } from "./recorded-answers.ts";
 import { Records } from "./records.ts";
 
 type GiveCommand = Extract<Command, { kind: "give" }>;
@@ -121,15 +121,7 @@ export class MemoryCommands {
       const ttlUs = allowed
         ? record.ttlUs
         : Math.min(record.ttlUs, heldUs, denialTtlUs(retryAfterMs));
-      // Not for the id of a client, who could choose numbers that collide in the map.
-      const isShort =
-        command.freshPermit === true && this.records.find(shortName(record.id), now) === undefined;
-      const recorded = new Recorded(
-        record.id,
-        { asked: asked!, parts, ttlUs, isShort },
-        answers,
-        now,
-      );
+      const recorded = new Recorded(record.id, { asked: asked!, parts, ttlUs }, answers, now);
       if (!allowed) recorded.status = "denied";
       this.records.set(recorded, now);
     }
@@ -144,8 +136,7 @@ export class MemoryCommands {
   }
 
   findRecord(first: Part, id: string, now: number): Recorded | undefined {
-    const record = this.records.find(shortName(id), now);
-    return record?.isOf(first, id) ? record : this.records.find(nameOfRecord(first, id), now);
+    return this.records.find(nameOfRecord(first, id), now);
   }
 
   #chargeAll({ parts, deniedUs }: TakeCommand, now: number): Outcome {

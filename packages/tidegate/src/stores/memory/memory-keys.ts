@@ -24,7 +24,7 @@ import {
 import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
-import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
+import type { Refunds } from "../../algorithms/refunds.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import type { KeyLevels } from "../../policy/crossings.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
@@ -32,7 +32,7 @@ import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { CommonBuckets } from "./common-buckets.ts";
-import { KeyHistories, type KeyHistory, refundsOf } from "./key-histories.ts";
+import { KeyHistories, type KeyHistory } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
 
@@ -68,43 +68,17 @@ export class MemoryKeys {
     this.waiters = new OldestWaiters(maxBytes / 8, sweeps);
   }
 
-  /**
-   * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if there are none.
-   * Most keys never get one, so their `place` only notes the time: a history would take three times the key's memory.
-   */
-  keepRefunds(
-    part: Part,
-    us: number,
-    now: number,
-    place?: KeyPlace,
-  ): readonly Refunds[] | undefined {
+  /** Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if it has a token bucket. */
+  keepRefunds(part: Part, us: number, now: number): readonly Refunds[] | undefined {
     if (!hasBucket(part.policy)) return undefined;
-    const { noRefundsUs } = this.histories;
-    // A history that has ended must be replaced, or a step back of the clock would revive it.
-    if (place && !isShared(place) && !this.histories.find(part.policy, part.key, 0)) {
-      const { table, slot } = place;
-      table.setReceiptsUntil(slot, Math.max(table.receiptsUntil(slot), now + us));
-      return noRefundsUs === 0 ? undefined : refundsOf(part.policy, noRefundsUs);
-    }
     const history = this.historyOf(part, now);
     this.histories.remember(history, us, now);
     return history.refunds;
   }
 
-  /** Finds a key's history, or creates one that takes over the time of the key's receipts. Remember it afterwards. */
-  historyOf(part: Part, now: number): KeyHistory {
-    const { policy, key } = part;
-    const history =
-      this.histories.find(policy, key, now) ??
-      this.histories.create(policy, key, this.#receiptsUntil(part));
-    const place = this.space.findAnywhere(policy, key);
-    place?.table.setReceiptsUntil(place.slot, 0);
-    return history;
-  }
-
-  #receiptsUntil({ policy, key }: Part): number {
-    const place = this.space.findAnywhere(policy, key);
-    return place?.table.receiptsUntil(place.slot) ?? 0;
+  /** Finds a key's history, or creates one. Remember it afterwards. */
+  historyOf({ policy, key }: Part, now: number): KeyHistory {
+    return this.histories.find(policy, key, now) ?? this.histories.create(policy, key);
   }
 
   claimsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyClaim[] {
@@ -139,19 +113,12 @@ export class MemoryKeys {
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
     if (history !== undefined && returned.takenAt <= history.resetAt) return false;
-    const { noRefundsUs } = this.histories;
-    const refunds =
-      history?.refunds ??
-      (now < this.#receiptsUntil(part) ? refundsOf(policy, noRefundsUs) : undefined);
     const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
     if (policy.fairShare) this.commons.join(policy, state);
-    giveBack(policy.limits, state, returned, refunds);
+    giveBack(policy.limits, state, returned, history?.refunds);
     if (policy.fairShare) this.commons.publish(policy, state);
     this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
-    // A key gets a history only once a refund has moved the marks of receipts that are still in use.
     if (history !== undefined) this.histories.remember(history, 0, now);
-    else if (refunds?.some((one) => totalOf(one) !== noRefundsUs))
-      this.histories.remember({ ...this.historyOf(part, now), refunds }, 0, now);
     return true;
   }
 

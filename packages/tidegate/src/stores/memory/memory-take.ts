@@ -67,10 +67,7 @@ function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now
   const { place, state } = one;
   // Without a permit, concurrency limits give nothing.
   const isCharged = cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
-  const refunds =
-    receiptUs > 0
-      ? keys.keepRefunds(part, receiptUs, now, isCharged ? place : undefined)
-      : undefined;
+  const refunds = receiptUs > 0 ? keys.keepRefunds(part, receiptUs, now) : undefined;
   one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
   const name = one.holdsPermit
     ? permitName(place, key, freshPermit ? permit : ownCopy(permit))

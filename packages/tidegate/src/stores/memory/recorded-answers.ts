@@ -21,7 +21,6 @@ interface RecordedRequest {
 interface NewRecord extends RecordedRequest {
   readonly parts: readonly Part[];
   readonly ttlUs: number;
-  readonly isShort?: boolean;
 }
 
 /** A part of a record, with its answer. */
@@ -40,23 +39,9 @@ export function nameOfRecord({ policy, key }: Part, id: string): string {
   return recordName(ownerOf(policy), key, id);
 }
 
-/**
- * Returns the name of the record under a random id, unless another record has it. With a small number in place of a
- * text, a reservation takes a sixth less time.
- */
-export function shortName(id: string): number {
-  let name = 0;
-  for (let index = Math.min(id.length, 8) - 1; index >= 0; index -= 1)
-    name = (name * 37 + id.charCodeAt(index)) & 0x3fffffff;
-  return name;
-}
-
 /** An answer stored under a request id. It has few fields, because there may be millions. */
 export class Recorded {
-  readonly name: string | number;
-  /** The id and the first key, if the name is short. */
-  readonly id: string | undefined;
-  readonly key: string | undefined;
+  readonly name: string;
   before: Recorded | undefined;
   after: Recorded | undefined;
   status: RecordStatus = "admitted";
@@ -67,11 +52,9 @@ export class Recorded {
 
   /** @param answers by part. Their states must not have changed since `now`. */
   constructor(id: string, request: NewRecord, answers: readonly PartAnswer[], now: number) {
-    const { asked, parts, ttlUs, isShort } = request;
+    const { asked, parts, ttlUs } = request;
     const first = parts[0]!;
-    this.name = isShort ? shortName(id) : nameOfRecord(first, id);
-    this.id = isShort ? id : undefined;
-    this.key = isShort ? ownCopy(first.key) : undefined;
+    this.name = nameOfRecord(first, id);
     const numbers = [now + ttlUs, ttlUs, now];
     for (const [index, { policy, cost }] of parts.entries()) {
       numbers.push(cost);
@@ -82,16 +65,6 @@ export class Recorded {
     const copy = ({ policy, key }: Part) => ({ policy, key: ownCopy(key) });
     this.#request =
       asked === `${first.cost}` ? first.policy : { asked: ownCopy(asked), parts: parts.map(copy) };
-  }
-
-  /** Whether a record with a short name belongs to this policy, key and id. */
-  isOf({ policy, key }: Part, id: string): boolean {
-    const own = "asked" in this.#request ? this.#request.parts[0]!.policy : this.#request;
-    return (
-      id === this.id &&
-      key === this.key &&
-      (own.name === policy.name || ownerOf(own) === ownerOf(policy))
-    );
   }
 
   get expiresAt(): number {
@@ -116,10 +89,8 @@ export class Recorded {
 
   get bytes(): number {
     const request = this.#request;
-    const characters =
-      typeof this.name === "string" ? this.name.length : this.id!.length + this.key!.length;
     // A character takes 1 or 2 bytes.
-    let bytes = RECORD_BYTES + 2 * characters + 8 * this.#numbers.length;
+    let bytes = RECORD_BYTES + 2 * this.name.length + 8 * this.#numbers.length;
     if (!("asked" in request)) return bytes + CHOICE_BYTES * request.choice.length;
     for (const { policy, key } of request.parts) {
       bytes += PART_BYTES + 2 * key.length + CHOICE_BYTES * policy.choice.length;

@@ -5,8 +5,8 @@ import { type Linked, LinkedList } from "../../algorithms/linked-list.ts";
 
 /** A record that expires at `expiresAt`, in microseconds. */
 export interface Remembered<Value> extends Linked<Value> {
-  /** From recordName(), or a number. */
-  readonly name: string | number;
+  /** From recordName(). */
+  readonly name: string;
   expiresAt: number;
   /** Its size in memory, in bytes. It must not change while the record is stored. */
   readonly bytes: number;
@@ -19,7 +19,7 @@ const SWEEP = 2;
 export class Records<Value extends Remembered<Value>> {
   readonly #maxBytes: number;
   readonly #sweeps: boolean;
-  readonly #values = new Map<string | number, Value>();
+  readonly #values = new Map<string, Value>();
   #bytes = 0;
   /**
    * The oldest comes first. An iterator of the map is no substitute: a new one would step over every entry dropped
@@ -37,7 +37,7 @@ export class Records<Value extends Remembered<Value>> {
   }
 
   /** Finds a record that has not expired. */
-  find(name: string | number, now: number): Value | undefined {
+  find(name: string, now: number): Value | undefined {
     const value = this.#values.get(name);
     return value !== undefined && now < value.expiresAt ? value : undefined;
   }

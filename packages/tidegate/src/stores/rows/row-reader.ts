@@ -69,7 +69,7 @@ export class RowReader {
     }
   }
 
-  #key([, name, key, index, numbers, receiptsUntil, entries, extras]: KeyRow, now: number): void {
+  #key([, name, key, index, numbers, entries, extras]: KeyRow, now: number): void {
     const policy = storedPolicy(name, index === undefined ? [] : this.#limits[index]!);
     const before = this.#memory.keys.findAnywhere(policy, key);
     before?.table.remove(before.slot);
@@ -77,7 +77,7 @@ export class RowReader {
     const state = briefState(policy.width, now, this.#entries(policy.limits, entries));
     state.numbers.set(numbers, state.at);
     const whole = extras ? { ...state, extras: this.#extras(extras) } : state;
-    this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole, receiptsUntil);
+    this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole);
   }
 
   #plainKeys([, name, names, index, packed]: PlainKeysRow, now: number): void {
@@ -93,7 +93,6 @@ export class RowReader {
         const own = table.stateOf(slot, now);
         for (let next = 0; next < policy.width; next += 1)
           own.numbers[own.at + next] = numbers[at + next]!;
-        table.setReceiptsUntil(slot, 0);
         continue;
       }
       const before = (slot !== undefined || keys.hasWidths) && keys.findAnywhere(policy, key);

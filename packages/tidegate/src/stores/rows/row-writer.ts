@@ -109,7 +109,7 @@ export class RowWriter {
       const key = table.keys[slot];
       if (key === undefined) continue;
       const state = table.wholeOf(slot, 0);
-      if (state.entries || state.extras || table.receiptsUntil(slot) > 0) {
+      if (state.entries || state.extras) {
         this.#key(policy, key, { table, slot });
         continue;
       }
@@ -129,10 +129,8 @@ export class RowWriter {
     const numbers: number[] = [];
     pushNumbers(numbers, limits, state);
     const row: KeyRow = ["k", policy, key, this.#indexOf(limits), numbers];
-    const receiptsUntil = table.receiptsUntil(slot);
-    if (receiptsUntil > 0 || state.entries || state.extras)
-      row.push(receiptsUntil, this.#entries(state.entries));
-    if (state.extras) row[7] = this.#extras(extrasOf(state));
+    if (state.entries || state.extras) row[5] = this.#entries(state.entries);
+    if (state.extras) row[6] = this.#extras(extrasOf(state));
     this.#add(row);
   }
 
@@ -159,8 +157,7 @@ export class RowWriter {
 
   record(record: Recorded): void {
     const { name, status, at, ttlUs, expiresAt, asked } = record;
-    const [firstKey, id] =
-      typeof name === "string" ? splitRecordName(name) : [record.key!, record.id!];
+    const [firstKey] = splitRecordName(name);
     const parts = record.parts(firstKey);
     const saved = parts.map(({ policy, key, cost, answer }): SavedPart => {
       const numbers: number[] = [];
@@ -169,7 +166,7 @@ export class RowWriter {
       return [[policy.name, limits, policy.identity, policy.choice], key, cost, numbers];
     });
     const times: [number, number, number] = [at, ttlUs, expiresAt];
-    this.#add(["r", nameOfRecord(parts[0]!, id), [status, times, asked, saved]], 12 * parts.length);
+    this.#add(["r", name, [status, times, asked, saved]], 12 * parts.length);
   }
 
   /** Adds the common bucket of a policy, if it has one. */

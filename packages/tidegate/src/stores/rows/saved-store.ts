@@ -128,7 +128,7 @@ export class SavedStore implements MemoryStore, SavedLines {
       const now = this.#memory.now();
       yield chunkAt(from).filter((slot) => {
         if (table.keys[slot] === undefined) return false;
-        return !this.#sweeps || table.resetAfter(slot, now) > 0 || now < table.receiptsUntil(slot);
+        return !this.#sweeps || table.resetAfter(slot, now) > 0;
       });
     }
   }

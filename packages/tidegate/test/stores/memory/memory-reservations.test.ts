@@ -1,4 +1,4 @@
-// A reservation in memory has a short name, and its key has no history until a refund needs one.
+// Reservations in memory: their records, and the refunds in the history of their key.
 
 import assert from "node:assert/strict";
 import { it } from "node:test";

@@ -7,7 +7,7 @@ local NO_NODE = '        '
 
 -- Adds units to the claim of a reservation that ends at `ends`; below 0, removes them.
 local function changeClaim(state, since, ends, ttlUs, units)
-  local history, kept = historyOf(state), ''
+  local history, kept = state.history or historyOf(state), ''
   local claims, last = history.claims, ends + -ends % ttlUs
   for position = 1, #claims, CLAIM_SIZE do
     local at, _, held, own, node = unpackNumbers(CLAIM, claims, position)
