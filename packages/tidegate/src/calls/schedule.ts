@@ -205,7 +205,9 @@ export class Turns {
   }
 
   /** @param deniedUs the instant of its first denial. */
-  #hintOf({ waiter, sinceUs }: Job, { keepMs }: Pace, deniedUs: number | undefined): WaiterHint {
+  #hintOf(job: Job, pace: Pace, deniedUs: number | undefined): WaiterHint {
+    const { waiter, sinceUs } = job;
+    const keepMs = Math.max(Math.min(pace.keepMs, this.#leftMs(job)), 0);
     this.#id ??= createSystemId();
     const nowUs = this.#clock.now();
     const deniedMs = deniedUs === undefined ? undefined : (nowUs - deniedUs) / 1_000;

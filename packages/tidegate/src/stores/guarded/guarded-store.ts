@@ -300,7 +300,7 @@ export class GuardedStore implements Store {
   /** Returns a cached denial of any part. Undefined if the store may have a record, or must charge or note a waiter. */
   #denialOf(take: TakeCommand, away: boolean): Outcome | undefined {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
-    if ((take.chargeDenied || take.waiter) && !away) return undefined;
+    if ((take.chargeDenied || take.parts.some(({ keepUs }) => keepUs)) && !away) return undefined;
     const now = this.#clock.now();
     const denials = take.parts.map(({ policy, key, cost }) =>
       this.#denials.find(policy, key, cost, now, away),
