@@ -286,5 +286,5 @@ test("a page of this version stays readable, and one of another version is refus
   const page = `["fixed-window fw,3600000000 2"],[${rows}]]`;
   restarting.saved.reader().read(`[1,${page}`);
   assert.deepEqual([take("a").remaining, take("b").remaining], [0, 0]);
-  assert.throws(() => restarting.saved.reader().read(`[3,${page}`), /its format is 3, not 2/);
+  assert.throws(() => restarting.saved.reader().read(`[2,${page}`), /its format is 2, not 1/);
 });

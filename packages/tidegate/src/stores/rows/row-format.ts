@@ -8,7 +8,7 @@ import type { CountName } from "../memory/key-table.ts";
 import type { Recorded } from "../memory/recorded-answers.ts";
 
 /** Raise it with each change of the rows, or of the meaning of an algorithm's numbers under the same rule. */
-export const VERSION = 2;
+export const VERSION = 1;
 
 /** Rows refer to limits by their index in `limits`, which has texts of writeLimits(). */
 export type Page = [version: number, limits: string[], rows: SavedRow[], piecesBefore?: number];
@@ -29,6 +29,7 @@ export type KeyRow = [
   key: CountName,
   limits?: number,
   numbers?: number[],
+  unused?: number,
   entries?: SavedEntries,
   extras?: SavedExtras,
 ];

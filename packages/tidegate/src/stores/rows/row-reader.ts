@@ -69,7 +69,7 @@ export class RowReader {
     }
   }
 
-  #key([, name, key, index, numbers, entries, extras]: KeyRow, now: number): void {
+  #key([, name, key, index, numbers, , entries, extras]: KeyRow, now: number): void {
     const policy = storedPolicy(name, index === undefined ? [] : this.#limits[index]!);
     const before = this.#memory.keys.findAnywhere(policy, key);
     before?.table.remove(before.slot);

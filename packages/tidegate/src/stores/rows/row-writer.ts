@@ -129,8 +129,8 @@ export class RowWriter {
     const numbers: number[] = [];
     pushNumbers(numbers, limits, state);
     const row: KeyRow = ["k", policy, key, this.#indexOf(limits), numbers];
-    if (state.entries || state.extras) row[5] = this.#entries(state.entries);
-    if (state.extras) row[6] = this.#extras(extrasOf(state));
+    if (state.entries || state.extras) row.push(0, this.#entries(state.entries));
+    if (state.extras) row[7] = this.#extras(extrasOf(state));
     this.#add(row);
   }
 
