@@ -39,7 +39,7 @@ export interface LimiterOptions<Name extends string = string> {
   readonly coordination?: CoordinationName | undefined;
   /**
    * Hooks for your metrics and logs. Default: process warnings when a shared store becomes unavailable, is back, or
-   * needs another setting.
+   * needs another setting. With `crossed` as the only hook, these warnings stay.
    */
   readonly telemetry?: Telemetry;
   /**
@@ -118,7 +118,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   const { timer = systemTimer } = options;
   // All parts use one clock, because they compare its readings.
   const clock = withSteady(options.clock ?? createSystemClock());
-  const telemetry = options.telemetry ?? options.store?.defaultTelemetry?.(clock);
+  const telemetry = telemetryOf(options, clock);
   const { entries, stores } = openPolicies(options, clock, telemetry);
   let closing: Promise<void> | undefined;
   const requireOpen = () => {
@@ -167,6 +167,13 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       return closing;
     },
   };
+}
+
+/** An application that only sends mails must not lose the warnings about outages. */
+function telemetryOf({ telemetry, store }: LimiterOptions, clock: SteadyClock) {
+  if (telemetry && Object.keys(telemetry).join() !== "crossed") return telemetry;
+  const standard = store?.defaultTelemetry?.(clock);
+  return standard ? { ...standard, ...telemetry } : telemetry;
 }
 
 function decidedOf(telemetry: Telemetry | undefined): CallContext["decided"] {

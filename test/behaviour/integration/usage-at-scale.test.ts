@@ -11,8 +11,12 @@ import { patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const quota = { limits: [fixedWindow({ limit: 10_000, window: "36500d" })] };
-const requests = Array.from({ length: 20_000 }, (_, index) => ({ policy: "api", key: `c${index}` }));
-const usedIn = (usages: readonly KeyUsage[]) => new Set(usages.map(({ limits }) => limits[0]!.used));
+const requests = Array.from({ length: 20_000 }, (_, index) => ({
+  policy: "api",
+  key: `c${index}`,
+}));
+const usedIn = (usages: readonly KeyUsage[]) =>
+  new Set(usages.map(({ limits }) => limits[0]!.used));
 
 async function charge(limiter: Limiter): Promise<void> {
   for (let from = 0; from < requests.length; from += 200)
@@ -31,7 +35,10 @@ async function readAll(limiter: Limiter): Promise<void> {
   }
   assert.deepEqual(usedIn((await all).flat()), new Set([100]));
   assert.ok(decisions.length >= 10, `${decisions.length} checks had a turn`);
-  assert.deepEqual(decisions.filter(({ allowed }) => !allowed), []);
+  assert.deepEqual(
+    decisions.filter(({ allowed }) => !allowed),
+    [],
+  );
 }
 
 describe("usage on Redis", { skip: withoutRedis }, () => {

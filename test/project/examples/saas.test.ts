@@ -85,7 +85,9 @@ test("on Redis, the page shows the true count, or none during an outage", {
   context.after(() => child.kill("SIGKILL"));
   let said = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (said += text));
-  const [, url, token] = await eventually(() => /(\S+)\/login\/(\S+)/.exec(said) ?? assert.fail(said));
+  const [, url, token] = await eventually(
+    () => /(\S+)\/login\/(\S+)/.exec(said) ?? assert.fail(said),
+  );
   const { call, page } = visit(url!, token!);
   // On a busy machine, a request may miss its deadline, and pass without a count.
   await eventually(async () => {
