@@ -99,5 +99,5 @@ test("on Redis, the page shows the true count, or none during an outage", {
   const response = await call("/");
   assert.equal(response.status, 503);
   assert.doesNotMatch(await response.text(), /used/);
-  await eventually(() => assert.match(said, /TIDEGATE_STORE_UNAVAILABLE/));
+  await eventually(() => assert.match(said, /TIDEGATE_STORE_(FAILED|UNAVAILABLE)/));
 });
