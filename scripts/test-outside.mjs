@@ -50,6 +50,8 @@ const GO = [
   "github.com/compose-spec/compose-go/v2/cmd@v2.16.2",
   "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible",
   "github.com/bojand/ghz/cmd/ghz@v0.93.0",
+  // Its program is named service_cmd.
+  "github.com/envoyproxy/ratelimit/src/service_cmd@v1.4.1-0.20260122083618-3fb702589d36",
 ];
 /** For the tests of clients/python. */
 const PYTHON_CLIENT =
