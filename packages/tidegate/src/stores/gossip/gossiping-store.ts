@@ -129,8 +129,6 @@ export class GossipingStore implements Store {
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
-    if (policy.thresholds !== undefined)
-      return this.#take({ kind: "take", parts: [{ policy, key, cost }] }).decision;
     // A cost of 1 fits every limit.
     if (cost > 1 && isNever(policy, cost)) return this.#store.decide(policy, key, cost, true);
     const counted = this.#findOrAddKey(policy, key);
@@ -141,7 +139,7 @@ export class GossipingStore implements Store {
     const { allowance, units } = counted;
     const decision = this.#store.decide(policy, key, cost, true);
     if (decision.allowed && !decision.shadow) {
-      // If the store converts the key to other limits, #addCharge() has counted the cost already.
+      // With thresholds, or if the store converts the key to other limits, #addCharge() has counted the cost already.
       counted.allowance = allowance - cost;
       counted.units = units + cost;
     }
