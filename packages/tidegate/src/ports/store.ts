@@ -6,7 +6,6 @@ import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
 import type { LimitUsage } from "../decisions/usage.ts";
 import type { KeyUsage } from "../limiter.ts";
-import type { KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Priority } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
@@ -357,8 +356,8 @@ export interface Outcome {
   readonly at: number;
   /** Only for "usage". */
   readonly usage?: PartUsage;
-  /** Only if a part has thresholds: the levels of each part afterwards. */
-  readonly levels?: readonly KeyLevels[];
+  /** Only if a part has thresholds: by part and limit, the units in use that no reservation holds. */
+  readonly levels?: readonly (readonly number[])[];
   /** Only for a lease. */
   readonly lease?: LeaseGrant;
   /** Only for a take whose permit was already held, so that nothing was taken: its units and the rest of its ttl. */
