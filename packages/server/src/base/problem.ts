@@ -12,7 +12,7 @@ export const PROBLEMS = {
   unauthenticated: [401, "unauthenticated", "The caller is not identified"],
   forbidden: [403, "permissionDenied", "The caller lacks the right"],
   "unknown-policy": [404, "notFound", "There is no such policy"],
-  "not-found": [404, "notFound", "Unknown path"],
+  "not-found": [404, "notFound", "The path or the resource does not exist"],
   "method-not-allowed": [405, "unimplemented", "The path does not support this method"],
   "request-timeout": [408, "deadlineExceeded", "The request took too long to arrive"],
   conflict: [409, "aborted", "The change conflicts with the current state"],

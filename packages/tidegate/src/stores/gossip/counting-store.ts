@@ -36,6 +36,11 @@ const unused = (now: number) => createState(zeros.fill(0), now);
 export function countingStore(options: MemoryStoreOptions = {}) {
   const memory = new InMemory(options);
   const { keys } = memory;
+  // Peers get one number for all limits. That of the longest limit, because an error there would last longest.
+  memory.commands.keys.usedOf = ({ limits }, key) => {
+    const longest = limits.reduce((most, one) => (one.windowUs > most.windowUs ? one : most));
+    return consumed(longest, stateOfLimit(limits, key, limits.indexOf(longest)));
+  };
 
   function find(policy: Policy, key: KeySlot, now: number): State | undefined {
     const table = keys.tableOf(policy);

@@ -32,7 +32,7 @@ export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "pa
   readonly isAnswer: boolean;
   /** The sender's version of each instance. */
   readonly versions: ReadonlyMap<string, number>;
-  /** Whether the message contained all counts that its sender has. */
+  /** Whether the message contained all counts that its sender has, and there was room for them here. */
   readonly isComplete: boolean;
 }
 
@@ -97,11 +97,13 @@ export class Replica {
   receive(message: Message, now: number, writtenAt: number): ReceivedMessage {
     const { header, digest, deltas, isTruncated, page } = message;
     const isAnswer = writtenAt !== Number.NEGATIVE_INFINITY;
-    const isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
+    let isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
+    let isNews = false;
     for (const delta of isAnswer ? deltas : []) {
-      const isNews = this.#mergeDelta(delta, now, writtenAt, header.hasJoined);
-      if (isNews && !isComplete) this.grownAt = now;
+      isNews = this.#mergeDelta(delta, now, writtenAt, header.hasJoined) || isNews;
+      isComplete &&= (this.#nodes.get(delta.instance)?.version ?? 0) >= delta.to;
     }
+    if (isNews && !isComplete) this.grownAt = now;
     if (isAnswer && !isComplete) this.behindAt = now;
     // A copy that is as complete as the sender's is also as recent.
     for (const { instance, version, floor, ageUs, knownAgeUs } of digest) {

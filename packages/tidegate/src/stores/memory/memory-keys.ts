@@ -21,7 +21,6 @@ import {
   type Returned,
   type releasePermit,
 } from "../../algorithms/key-state.ts";
-import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
@@ -60,6 +59,8 @@ export class MemoryKeys {
   readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
+  /** Measures the units that were given back, for `onCharge`. */
+  usedOf: ((policy: Policy, key: State) => number) | undefined;
 
   /** @param maxBytes maximum size of all histories and waiters. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
@@ -113,11 +114,11 @@ export class MemoryKeys {
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
     if (history !== undefined && returned.takenAt <= history.resetAt) return false;
-    const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
+    const before = this.usedOf?.(policy, state);
     if (policy.fairShare) this.commons.join(policy, state);
     giveBack(policy.limits, state, returned, history?.refunds);
     if (policy.fairShare) this.commons.publish(policy, state);
-    this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
+    this.onCharge?.(policy, key, this.usedOf!(policy, state) - before!);
     if (history !== undefined) this.histories.remember(history, 0, now);
     return true;
   }

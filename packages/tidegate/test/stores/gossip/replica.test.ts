@@ -303,3 +303,14 @@ test("a node has left after it announced it, unless it continues to send changes
   receive(messageOf([[node, 2]]));
   assert.equal(copy().hasLeft, true);
 });
+
+test("a message is incomplete if there is no room for its registers", () => {
+  const writer = nodeStateOf(A);
+  for (let key = 0; key < 10; key += 1) writeRegister(writer, { policy: "api", name: `k${key}` });
+  const message = readMessage(messageOf([[writer, 0]]));
+  const results = [1_000, 100_000].map((maxBytes) => {
+    const replica = new Replica(nodeStateOf(B), new CountedKeys(maxBytes), () => {});
+    return replica.receive(message, 0, 0).isComplete;
+  });
+  assert.deepEqual(results, [false, true]);
+});

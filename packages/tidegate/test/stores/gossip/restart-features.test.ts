@@ -97,6 +97,18 @@ test("units from just before a change of limits reach a peer that was cut off", 
   assert.deepEqual(await remaining(cluster), [983, 983, 983]);
 });
 
+test("a settlement returns units to the quota on all nodes, although the burst limit is full again", async () => {
+  const limits = [tokenBucket({ name: "burst", capacity: 500, refill: "500/s" }), ...API.limits];
+  const cluster = await createCluster({ policies: { api: { limits } } });
+  const { limiter } = cluster.nodes[0]!;
+  const reservation = await limiter.reserve({ ...K, cost: 200 });
+  await cluster.pass(10_000);
+  await limiter.settle(reservation, 30);
+  await cluster.pass(10_000);
+  for (const node of cluster.nodes)
+    assert.equal((await node.limiter.peek({ ...K, cost: 0 })).limits[1]!.remaining, 970);
+});
+
 const DURING_PARTITION: Record<string, (cluster: Cluster) => unknown> = {
   "nothing else": () => undefined,
   "a change of limits": ({ nodes }) =>
