@@ -91,7 +91,7 @@ export class KeyTable {
   }
 
   /** Like find(), but tries an earlier slot of the key first. */
-  findAt(key: string, slot: number): number | undefined {
+  findAt(key: CountName, slot: number): number | undefined {
     return slot !== NO_SLOT && this.keys[slot] === key ? slot : this.find(key);
   }
 

@@ -85,9 +85,11 @@ export class RowReader {
     const policy = storedPolicy(name, this.#limits[index]!);
     const numbers = unpackNumbers(packed);
     const table = keys.tableOf(policy);
-    for (let count = 0; count < names.length; count += 1) {
+    for (let count = 0, last = 0; count < names.length; count += 1) {
       const [key, at] = [names[count]!, count * policy.width];
-      const slot = table.find(key);
+      // A second snapshot has the keys in the order of their slots. The search for them took a seventh of a start.
+      const slot = table.findAt(key, last + 1);
+      last = slot ?? 0;
       if (slot !== undefined && !table.mixed) {
         // Half of a file may be later rows of the same keys. To remove and insert them takes three times as long.
         const own = table.stateOf(slot, now);
