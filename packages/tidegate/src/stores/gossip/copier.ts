@@ -133,7 +133,7 @@ export class Copier {
   /** Handles an ack. Returns whether to ask its sender again at once. */
   receive(received: ReceivedMessage, now: number): boolean {
     const { header, page, isComplete } = received;
-    const { replica } = this.#options;
+    const { replica, states } = this.#options;
     if (!replica.lacksCounts) return false;
     this.#lacksSince = Math.min(this.#lacksSince, now);
     if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.grownAt = now;
@@ -149,7 +149,7 @@ export class Copier {
     if (!this.#isKnownTo(received.versions)) return false;
     copy.replaces &&= header.hasAllCounts;
     const offsetUs = Math.round(this.#context.wall() - page.date);
-    this.#options.states.apply(received, { replaces: copy.replaces, offsetUs, writtenAt: now });
+    states.apply(received, { replaces: copy.replaces, offsetUs, writtenAt: now });
     this.pages += 1;
     replica.grownAt = now;
     for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);

@@ -15,8 +15,6 @@ import {
   addRemoteUnits,
   measureAvailability,
   type RemoteUnits,
-  raiseUsage,
-  type SeenUsage,
 } from "./remote-units.ts";
 import type { KeyCount } from "./state-page.ts";
 
@@ -51,11 +49,7 @@ export function countingStore(options: MemoryStoreOptions = {}) {
     return table.stateOf(slot, now);
   }
 
-  function findOrAdd(policy: Policy, key: KeySlot, now = memory.now()): State {
-    // Registers take room too.
-    if (keys.freeBytes < 0) keys.trim(policy, [], now);
-    const found = find(policy, key, now);
-    if (found !== undefined) return found;
+  function add(policy: Policy, key: KeySlot, now: number): State {
     key.slot = keys.add(policy, key.name, unused(now)).slot;
     return keys.tableOf(policy).stateOf(key.slot, now);
   }
@@ -82,11 +76,11 @@ export function countingStore(options: MemoryStoreOptions = {}) {
       measureAvailability(policy.limits, findOrUnused(policy, key), spanUs, into);
     },
     /** @param now the store's time, to read the clock once for many calls. */
-    addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now?: number): number {
-      return addRemoteUnits(policy.limits, findOrAdd(policy, key, now), units);
-    },
-    raiseUsage(policy: Policy, key: KeySlot, usage: SeenUsage): void {
-      raiseUsage(policy.limits, findOrAdd(policy, key), usage);
+    addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = memory.now()): number {
+      // Registers take room too.
+      if (keys.freeBytes < 0) keys.trim(policy, [], now);
+      const state = find(policy, key, now) ?? add(policy, key, now);
+      return addRemoteUnits(policy.limits, state, units);
     },
   });
 }
@@ -112,9 +106,8 @@ function copyingOf(memory: InMemory) {
       return { limits, numbers, extras: extrasOf(state) };
     },
     /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
-    setCount(policy: string, key: string, count: KeyCount | undefined, now: number): void {
+    setCount(policy: string, key: string, count: KeyCount, now: number): void {
       keys.remove(policyOf(policy), key);
-      if (count === undefined) return;
       const state = stateOfCopy(count, now);
       peek(count.limits, state, 0);
       if (longestReset(count.limits, state) === 0 && extrasOf(state).absentUntil <= now) return;

@@ -9,7 +9,6 @@ import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers.ts";
 import type { Publisher } from "./publisher.ts";
 import { readMessage } from "./read-message.ts";
-import type { Register } from "./register.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
 import { RequestQueue } from "./request-queue.ts";
 import type { SignedTransport } from "./signed-transport.ts";
@@ -294,10 +293,8 @@ export class Gossiper {
     const emptyLength = writer.bytes.length + 1;
     const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
       // A region has the latest counts of its running nodes, and needs none for limits that are split by region.
-      return (
-        !isFar ||
-        ((node.region !== header.region || node.isAway || node.isObsolete) && !isRegional(register))
-      );
+      const isTheirs = node.region === header.region && !node.isAway && !node.isObsolete;
+      return !isFar || !(isTheirs || register?.key.policy?.isRegional);
     });
     if (kind === "ack" && isComplete) copier.writePage(writer, header, this.#context.steady());
     if (kind === "ack" || writer.bytes.length > emptyLength) {
@@ -391,8 +388,4 @@ export class Gossiper {
     await waitAtMost(LEAVE_MS, timer, this.#departure.promise);
     for (const cancel of cancels) cancel();
   }
-}
-
-function isRegional(register: Register | undefined): boolean {
-  return register?.key.policy?.isRegional === true;
 }

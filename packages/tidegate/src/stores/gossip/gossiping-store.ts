@@ -40,8 +40,6 @@ export interface GossipingOptions extends GossipContext {
 
 /** Smallest size of a key's counts in a message, in bytes. */
 const BYTES_OF_KEY = 8;
-/** Policies of peers that this node does not have, and whose names it keeps. */
-const MAX_UNKNOWN_POLICIES = 1_000;
 /** An idle register is kept for at least this time if there are few. */
 const RETENTION_US = 30_000_000;
 
@@ -76,10 +74,8 @@ export class GossipingStore implements Store {
     this.#usage = usage;
     this.#shares = new Shares(context);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
-    const replica: Replica = new Replica(own, this.#keys, (register, previous) => {
-      if (this.#saved?.isLoading || usage.add(register, previous)) return;
-      const { unknownPolicies } = replica;
-      if (unknownPolicies.size < MAX_UNKNOWN_POLICIES) unknownPolicies.add(register.key.policyName);
+    const replica = new Replica(own, this.#keys, (register, previous) => {
+      return this.#saved?.isLoading || usage.add(register, previous);
     });
     replica.isEmpty = true;
     this.#replica = replica;

@@ -23,7 +23,7 @@ import type { KeyCount, KeyState } from "./state-page.ts";
 /** The keys of some policies at one moment. */
 export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
 
-export interface ApplyOptions {
+interface ApplyOptions {
   /** Whether the page replaces the states here. Otherwise each key gets the higher of the two counts. */
   readonly replaces: boolean;
   /** How far the date here is ahead of the sender's, in microseconds. */

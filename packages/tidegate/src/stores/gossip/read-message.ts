@@ -116,7 +116,8 @@ function readRegister(reader: ByteReader, version: number, id: number): Received
   const head = reader.byte();
   const names = id === version ? readNames(reader, version) : undefined;
   const ageUs = head % 2 === 1 ? readAge(reader) : 0;
-  const units = readUnits(reader);
+  const units = reader.signed();
+  if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
   const demand = reader.byte();
   const levels = new Array<number>((Math.floor(head / 4) % 8) + 1);
   for (let index = 0; index < levels.length; index += 1) levels[index] = reader.byte();
@@ -139,12 +140,6 @@ function readNames(reader: ByteReader, first: number): ReceivedNames {
   const policy = reader.repeatedText(MAX_POLICY);
   const key = reader.text(MAX_COUNTED);
   return { policy, key, version: first + readVersion(reader), life: reader.byte() };
-}
-
-function readUnits(reader: ByteReader): number {
-  const units = reader.signed();
-  if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
-  return units;
 }
 
 function readVersion(reader: ByteReader): number {

@@ -8,7 +8,6 @@ import {
   charge,
   consumed,
   give,
-  raise,
   windowEnd,
 } from "../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../algorithms/state.ts";
@@ -168,32 +167,4 @@ export function addRemoteUnits(
 function mostRepaid({ algorithm, limit }: CompiledLimit): number {
   if (algorithm === "sliding-window") return MAX_COUNT;
   return algorithm === "token-bucket" ? 2 * limit : limit;
-}
-
-/** The units in use on another node. */
-export interface SeenUsage {
-  /** By limit. */
-  readonly used: Float64Array;
-  /** Microseconds since the other node counted them. */
-  readonly ageUs: number;
-  /** Largest number of units to add here. */
-  readonly most: number;
-}
-
-/** Raises the units in use of buckets to at least those of another node, less the refill since. */
-export function raiseUsage(
-  limits: readonly CompiledLimit[],
-  key: State,
-  { used, ageUs, most }: SeenUsage,
-): void {
-  for (let index = 0; index < limits.length; index += 1) {
-    const limit = limits[index]!;
-    const state = stateOfLimit(limits, key, index);
-    if (limit.algorithm !== "token-bucket") continue;
-    advance(limit, state);
-    const back = (ageUs * limit.units) / limit.periodUs;
-    const present = consumed(limit, state);
-    const units = Math.min(Math.ceil(used[index]! - back), 2 * limit.limit, present + most);
-    if (units > present) raise(limit, state, units);
-  }
 }

@@ -1,6 +1,8 @@
 // Counts the units that other nodes admitted: the difference between the new and the old total of a register.
 
+import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
+import { stateOfLimit } from "../../algorithms/state.ts";
 import { crossingsOf, type KeyLevels } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
@@ -16,7 +18,6 @@ export class RemoteUsage {
   readonly #context: NodeContext;
   readonly #telemetry: Telemetry | undefined;
   readonly #units = createRemoteUnits(MAX_LIMITS);
-  readonly #used = new Float64Array(MAX_LIMITS);
   /** When the present message arrived. */
   readonly #moment = { now: 0, steadyNow: 0 };
 
@@ -55,11 +56,15 @@ export class RemoteUsage {
     key.forgiven = 0;
     key.forgivenOf = undefined;
     this.startMessage();
+    const { store } = this.#context;
+    const state = store.stateOf(policy, counted);
+    this.#units.before.fill(0);
     policy.limits.forEach((limit, index) => {
-      this.#used[index] = (register.levelOf(index) * limit.limit) / 100;
+      const used = state ? consumed(limit, stateOfLimit(policy.limits, state, index)) : 0;
+      const units = Math.ceil(this.#inUse(register, limit, index)) - used;
+      this.#units.present[index] = isWindow(limit) ? 0 : Math.min(Math.max(units, 0), most);
     });
-    const ageUs = Math.max(this.#moment.steadyNow - register.updatedAt, 0);
-    this.#context.store.raiseUsage(policy, counted, { used: this.#used, ageUs, most });
+    store.addRemoteUnits(policy, counted, this.#units);
   }
 
   #addUnits(register: Register, policy: Policy, grown: number, isInitial: boolean): void {
@@ -104,16 +109,23 @@ export class RemoteUsage {
    */
   #leaveOutRefilled(register: Register, { limits }: Policy, isInitial: boolean): void {
     const { present } = this.#units;
-    const { steadyNow } = this.#moment;
     limits.forEach((limit, index) => {
-      if (limit.algorithm !== "token-bucket") return;
-      const refillSince = (time: number) =>
-        (Math.max(steadyNow - time, 0) * limit.units) / limit.periodUs;
-      const level = register.levelOf(index);
-      const inUse = (level * limit.limit) / 100 - refillSince(register.updatedAt);
-      if (level >= 100 && inUse > 0 && !isInitial) return;
-      const unreturned = present[index]! - refillSince(register.node.asOf);
+      if (isWindow(limit)) return;
+      const inUse = this.#inUse(register, limit, index);
+      if (register.levelOf(index) >= 100 && inUse > 0 && !isInitial) return;
+      const unreturned = present[index]! - this.#refillSince(limit, register.node.asOf);
       present[index] = Math.min(present[index]!, Math.ceil(Math.max(inUse, unreturned, 0)));
     });
+  }
+
+  /** Returns the units of a bucket that are still in use, by the level in a register. */
+  #inUse(register: Register, limit: CompiledLimit, index: number): number {
+    const used = (register.levelOf(index) * limit.limit) / 100;
+    return used - this.#refillSince(limit, register.updatedAt);
+  }
+
+  #refillSince(limit: CompiledLimit, time: number): number {
+    const us = Math.max(this.#moment.steadyNow - time, 0);
+    return limit.algorithm === "token-bucket" ? (us * limit.units) / limit.periodUs : 0;
   }
 }

@@ -12,8 +12,8 @@ import {
 } from "./message.ts";
 import { NodeState, type Register } from "./register.ts";
 
-/** Largest number of nodes, with earlier runs of them. */
-const MAX_NODES = 2_048;
+/** Largest number of nodes, with earlier runs of them, and of unknown policies. */
+const MAX_NAMES = 2_048;
 
 /** State of a register before an update. */
 export interface PreviousCount {
@@ -23,8 +23,8 @@ export interface PreviousCount {
   readonly isInitial: boolean;
 }
 
-/** Called after each update. */
-export type OnUpdate = (register: Register, previous: PreviousCount) => void;
+/** Called after each update. Returns false if this node does not have the policy of the register. */
+export type OnUpdate = (register: Register, previous: PreviousCount) => unknown;
 
 /** The parts of a message that its answer depends on. */
 export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "page"> {
@@ -209,7 +209,7 @@ export class Replica {
     if (hasLeft && known !== undefined) known.hasLeft = true;
     if (from > (known?.version ?? 0)) return undefined;
     if (known !== undefined) return known;
-    if (this.#nodes.size >= MAX_NODES) this.remove(this.#leastUseful());
+    if (this.#nodes.size >= MAX_NAMES) this.remove(this.#leastUseful());
     const isForgotten = asOf <= this.forgottenAsOf;
     const node = Object.assign(new NodeState(instance), { address, region, hasLeft, isForgotten });
     this.#nodes.set(instance, node);
@@ -242,7 +242,9 @@ export class Replica {
     register.windows = node.shareWindows(
       windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before })),
     );
-    this.#onUpdate(register, { units, resets, isInitial: names !== undefined && this.lacksCounts });
+    const previous = { units, resets, isInitial: names !== undefined && this.lacksCounts };
+    if (this.#onUpdate(register, previous) === false && this.unknownPolicies.size < MAX_NAMES)
+      this.unknownPolicies.add(register.key.policyName);
   }
 
   /** Returns the node to remove if there are too many: an obsolete one, or else the one with the oldest counts. */
