@@ -51,6 +51,7 @@ export class Publisher {
 
   /** Records a reset of a key at once, without waiting for the next round. */
   reset(key: ActiveKey, policy: Policy, now: number): void {
+    this.startWindows(key, policy);
     key.units = 0;
     key.resets += 1;
     key.presumed = 0;

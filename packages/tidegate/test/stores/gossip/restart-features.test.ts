@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { tokenBucket } from "../../../src/index.ts";
+import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { Cluster } from "./cluster.ts";
 import {
   createCluster,
@@ -107,6 +107,18 @@ test("a settlement returns units to the quota on all nodes, although the burst l
   await cluster.pass(10_000);
   for (const node of cluster.nodes)
     assert.equal((await node.limiter.peek({ ...K, cost: 0 })).limits[1]!.remaining, 970);
+});
+
+test("units after the reset of an idle key reach the peers, although its register spans two windows", async () => {
+  const limits = [fixedWindow({ limit: 1_000, window: "20s" })];
+  const cluster = await createCluster({ policies: { api: { limits } }, interval: "100ms" });
+  await take(cluster, 0, 50);
+  await cluster.pass(8_500);
+  await take(cluster, 0, 5);
+  await cluster.pass(5_000);
+  await cluster.nodes[0]!.limiter.reset(K);
+  await take(cluster, 0, 4);
+  assert.deepEqual(await remaining(cluster), [996, 996, 996]);
 });
 
 const DURING_PARTITION: Record<string, (cluster: Cluster) => unknown> = {
