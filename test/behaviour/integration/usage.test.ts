@@ -160,6 +160,25 @@ inEveryWorld("usage", (world) => {
     await world.pass(1);
     assert.deepEqual(await totals(), [0, 0]);
   });
+
+  test("an estimate that is settled after its period leaves the total of that period, and no other", async () => {
+    const limiter = open(world, calendarWindow({ limit: 100, per: "day", keepPrevious: true }));
+    const totals = async () => {
+      const { used, previous } = (await limiter.usage(key)).limits[0]!;
+      return [used, previous];
+    };
+    const reserve = () => limiter.reserve({ ...key, cost: 48 }, { ttl: "1d" });
+    await passEnd(world, limiter, -1);
+    const [early, late] = [await reserve(), await reserve()];
+    await world.pass(DAY_MS / 2);
+    await limiter.check({ ...key, cost: 7 });
+    await limiter.settle(early, 1);
+    assert.deepEqual(await totals(), [7, 49]);
+    await limiter.extend(late);
+    await passEnd(world, limiter, 0);
+    assert.equal((await limiter.settle(late, 1)).settled, true);
+    assert.deepEqual(await totals(), [0, 7]);
+  });
 });
 
 inEveryWorld("held units", (world) => {

@@ -8,7 +8,11 @@ import {
   remainingAdaptive,
   waitAdaptive,
 } from "./adaptive/arithmetic.ts";
-import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window/arithmetic.ts";
+import {
+  advanceCalendarWindow,
+  type CalendarWindowLimit,
+  givePrevious,
+} from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
@@ -221,6 +225,7 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
     case "fixed-window":
     case "calendar-window":
       giveCount(state, units, mark);
+      givePrevious(limit, state, units, mark);
       break;
     case "sliding-window":
       giveSlidingWindow(limit, state, units, mark);

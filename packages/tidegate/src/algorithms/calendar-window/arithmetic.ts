@@ -43,12 +43,26 @@ export function advanceCalendarWindow(
   numbers[at + 2] = boundaries[2]!;
 }
 
+/** No window is a quarter longer than the one before or after it. */
+const LONGEST = 1.25;
+
+/** With `keepPrevious`, removes units from the total of the window before, if they were taken in it. */
+export function givePrevious(
+  { width }: LimitBase,
+  { numbers, at }: State,
+  units: number,
+  takenAt: number,
+): void {
+  const beforeUs = numbers[at]! - takenAt;
+  if (width > 3 && beforeUs > 0 && beforeUs < LONGEST * (numbers[at + 2]! - numbers[at]!))
+    numbers[at + 3] = Math.max(numbers[at + 3]! - units, 0);
+}
+
 /** Returns the microseconds for which a state with `keepPrevious` must be kept; at most 0 for all other limits. */
 export function keptForPrevious(limit: LimitBase & { algorithm: string }, state: State): number {
   if (limit.algorithm !== "calendar-window" || limit.width === 3) return 0;
   const { numbers, at, now } = state;
   const end = numbers[at + 2]!;
-  // No window is a quarter longer than the one before.
-  if (numbers[at + 1]! > 0) return end + 1.25 * (end - numbers[at]!) - now;
+  if (numbers[at + 1]! > 0) return end + LONGEST * (end - numbers[at]!) - now;
   return numbers[at + 3]! > 0 ? end - now : 0;
 }

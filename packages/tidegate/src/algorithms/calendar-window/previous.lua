@@ -1,6 +1,6 @@
 -- The calendar window with `keepPrevious`. Its fourth number is the total of the window before. Twin of arithmetic.ts.
 
-local now, chargeCount, giveCount, takeCount, countOf, waitCalendar = ...
+local now, max, chargeCount, giveCount, takeCount, countOf, waitCalendar = ...
 
 local function calendarWithPrevious()
   return {
@@ -20,7 +20,11 @@ local function calendarWithPrevious()
     wait = waitCalendar,
     take = takeCount,
     charge = chargeCount,
-    give = giveCount,
+    give = function(limit, s, at, units, takenAt)
+      giveCount(limit, s, at, units, takenAt)
+      local before = s[at] - takenAt
+      if before > 0 and before < 1.25 * (s[at + 2] - s[at]) then s[at + 3] = max(s[at + 3] - units, 0) end
+    end,
     consumed = countOf,
     unusedFrom = function(_, s, at)
       return s[at + 1] > 0 and s[at + 2] + 1.25 * (s[at + 2] - s[at]) or s[at + 3] > 0 and s[at + 2] or 0

@@ -80,3 +80,15 @@ test("schedule keeps a job whose units another node has leased", async () => {
   assert.equal((await job).allowed, true);
   await nodes.close();
 });
+
+test("a lease that ends with its period leaves the total of that period", async () => {
+  const limits = [calendarWindow({ limit: 40_000, per: "month", keepPrevious: true })];
+  const nodes = createHybridNodes(limits);
+  const read = async () => (await nodes.limiter.usage({ policy: "api", key: "k" })).limits[0]!;
+  nodes.clock.advanceMs(Date.parse((await read()).periodEnd!) - nodes.clock.now() / 1_000 - 100);
+  await nodes.check("k", 5_000);
+  assert.ok((await read()).held > 0);
+  await nodes.timer.advanceMs(1_300);
+  assert.equal((await read()).previous, 5_000);
+  await nodes.close();
+});
