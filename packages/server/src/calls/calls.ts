@@ -16,6 +16,7 @@ import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Right } from "../access/caller.ts";
+import { withinOpenReads } from "./open-reads.ts";
 import {
   blockRequest,
   type CallInput,
@@ -61,7 +62,9 @@ export const CALLS = {
     "check",
     usageRequest,
     (limiter, input): Promise<KeyUsage | KeyUsage[]> =>
-      limiter.usage(oneOrList(input) as CheckRequest),
+      withinOpenReads(limiter, requestsOf(input).length, () =>
+        limiter.usage(oneOrList(input) as CheckRequest),
+      ),
   ),
   reserve: call("hold", reserveRequest, (limiter, { ttl, waiter, awaitsPermit, newId, ...input }) =>
     (limiter.reserve as HintedReserve)(

@@ -1,0 +1,31 @@
+// Bounds the keys whose usage is being read. Reads have no deadline while they wait for their turn, and go on after
+// their caller has gone. So a caller that never waits for its answers could fill the memory.
+
+import type { Limiter } from "tidegate";
+import { ProblemError } from "../base/problem.ts";
+
+/** Each takes up to 2 kB. */
+export const MAX_OPEN_READS = 25_000;
+
+const TOO_MANY = new ProblemError(
+  "overloaded",
+  `The usage of ${MAX_OPEN_READS} keys is being read; try again, with fewer calls at once.`,
+);
+
+const openOf = new WeakMap<Limiter, number>();
+
+/** Runs a read of `keys` keys. Rejects at once if the limiter has too many open. */
+export async function withinOpenReads<Result>(
+  limiter: Limiter,
+  keys: number,
+  read: () => Promise<Result>,
+): Promise<Result> {
+  const open = (openOf.get(limiter) ?? 0) + keys;
+  if (open > MAX_OPEN_READS) throw TOO_MANY;
+  openOf.set(limiter, open);
+  try {
+    return await read();
+  } finally {
+    openOf.set(limiter, openOf.get(limiter)! - keys);
+  }
+}
