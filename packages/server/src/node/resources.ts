@@ -254,6 +254,7 @@ export const explanation = resource("Explanation", {
   summary: text("The decision that a request would get now, in one sentence"),
   ...outlook.entries,
   admittedAt: v.nullable(time("When the request is admitted; null if no wait helps")),
+  onlyHeld: v.optional(flag("The missing units are only held, so admittedAt is a hint")),
   definitions: listOf(limitData, "The limits of this key, as a start for an override"),
   override: v.optional(overrideEntry),
   candidate: v.optional(outlook),

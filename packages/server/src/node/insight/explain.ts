@@ -74,6 +74,7 @@ export async function explain(
     summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
     ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(node.date.nowMs() + retryAfterMs),
+    onlyHeld: decision.onlyHeld,
     definitions: limits,
     override,
     candidate:
@@ -115,6 +116,8 @@ function summarize(decision: Decision, reason: string): string {
   const { allowed, shadow, retryAfterMs } = decision;
   if (allowed) return `Admitted${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
   if (!isCounted(decision)) return `Denied: ${reason}.`;
+  if (decision.onlyHeld)
+    return `Denied: ${reason}. The missing units are only held, and may come back at any time.`;
   const wait =
     retryAfterMs === null
       ? "Waiting does not help"

@@ -144,3 +144,18 @@ test("metrics, explain and the status show the requests that a candidate would d
     { allowed: 5, denied: 0, mostCandidateDenied: [{ key: "a", count: 3 }] },
   ]);
 });
+
+test("explain promises no time if the missing units are only held", async (context) => {
+  const node = await startNode(context);
+  const query = { policy: "login", key: "user:1" };
+  await createHttpClient(node.service.addresses.http.port)("POST", "/v1/reserve", {
+    ...query,
+    cost: 2,
+  });
+  const { summary, onlyHeld } = await node.explain(query);
+  assert.match(
+    summary,
+    /0 of 2 left. The missing units are only held, and may come back at any time.$/,
+  );
+  assert.equal(onlyHeld, true);
+});

@@ -64,7 +64,7 @@ export function KeyPage({ query }) {
 
 /** @param {{ explanation: Explanation }} props */
 function Answer({
-  explanation: { policy, key, allowed, summary, admittedAt, recent, historyNote, source },
+  explanation: { policy, key, allowed, summary, admittedAt, onlyHeld, recent, historyNote, source },
 }) {
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
@@ -76,7 +76,7 @@ function Answer({
     ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
     <p>
       ${lead && html`Now · <span>${summary} </span>`}
-      ${!allowed && admittedAt && source !== "fail-closed" && `The wait ends on ${localTime(admittedAt)}.`}
+      ${!allowed && admittedAt && !onlyHeld && source !== "fail-closed" && `The wait ends on ${localTime(admittedAt)}.`}
     </p>
     ${historyNote && html`<p>${historyNote}</p>`}
   </section>`;
