@@ -89,6 +89,13 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
     );
   });
 
+  test("a settlement reports no limit that is no longer in force", async () => {
+    const { limiter, policy, request } = limiterOf([{ ...quota, unit: "tokens" }], { thresholds });
+    const held = await limiter.reserve({ ...request, cost: { tokens: 90 } });
+    limiter.setOverride(policy, "k", { limits: [{ ...quota, name: "calls" }], only: true });
+    assert.deepEqual(sharesOf(await limiter.settle(held)), []);
+  });
+
   test("a threshold is crossed again after a refund or a raise", async () => {
     const plans = { pro: [{ ...quota, limit: 200 }] };
     const { limiter, request } = limiterOf([quota], { thresholds, plans });

@@ -19,7 +19,9 @@ export function decisionOf(list: PartList): Decision {
   // Only the whole has the crossings, because several requests may share a part.
   for (const part of list.parts) {
     if (part.decision?.crossed === undefined) continue;
-    crossed = [...(crossed ?? []), ...part.decision.crossed];
+    // A settlement also has parts for units whose limits are not in force.
+    if (list.requests.some(({ parts }) => parts.includes(part)))
+      crossed = [...(crossed ?? []), ...part.decision.crossed];
     part.decision = withCrossed(part.decision);
   }
   return withCrossed(combineRequests(list), crossed);
