@@ -88,7 +88,10 @@ async function settle(
   const local = await remote.inFallback((limiter) => limiter.settle(held, used, answer));
   const body = { ...held, used, ...answer };
   const send = () => remote.send<Settlement>({ method: "settle", body }, { held: reservation });
-  return local ?? remote.resender.settle(held, send, () => failOpen(listIn(held)[0]!));
+  return (
+    local ??
+    remote.resender.settle(held, send, { parts: [], decide: () => failOpen(listIn(held)[0]!) })
+  );
 }
 
 /** Leaves out the requests of a list that were admitted without a count. They would seem to be lost. */

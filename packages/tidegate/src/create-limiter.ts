@@ -118,7 +118,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   const { timer = systemTimer } = options;
   // All parts use one clock, because they compare its readings.
   const clock = withSteady(options.clock ?? createSystemClock());
-  const telemetry = telemetryOf(options, clock);
+  const telemetry = options.store?.telemetryOf?.(options.telemetry, clock) ?? options.telemetry;
   const { entries, stores } = openPolicies(options, clock, telemetry);
   let closing: Promise<void> | undefined;
   const requireOpen = () => {
@@ -137,6 +137,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     telemetry,
     warn,
     scheduler: options.scheduler ?? systemScheduler,
+    shared: options.store?.sharedCalls ?? stores.get("gossip")?.sharedCalls,
     resender: options.store?.createResender?.({ ...time, warn }),
   };
   const calls = createCalls(context, time);
@@ -167,13 +168,6 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       return closing;
     },
   };
-}
-
-/** An application that only sends mails must not lose the warnings about outages. */
-function telemetryOf({ telemetry, store }: LimiterOptions, clock: SteadyClock) {
-  if (telemetry && Object.keys(telemetry).join() !== "crossed") return telemetry;
-  const standard = store?.defaultTelemetry?.(clock);
-  return standard ? { ...standard, ...telemetry } : telemetry;
 }
 
 function decidedOf(telemetry: Telemetry | undefined): CallContext["decided"] {
@@ -281,14 +275,14 @@ function storeOpener(
 ): (coordination: CoordinationName) => Store {
   const { store, gossip, region = "", expectedNodes = 1, maxBytes } = options;
   const { timer = systemTimer, scheduler = systemScheduler, random = systemRandom } = options;
-  const context = { telemetry, clock, timer, scheduler, random, maxBytes };
-  const openShared = store?.open?.({ ...context, expectedNodes });
+  const context = { telemetry, clock, timer, scheduler, random, maxBytes, expectedNodes };
+  const openShared = store?.open?.(context);
   // Only a test has a manual clock. Without this exception, it would need other policies than production.
   const isTest = !store && !gossip && "advanceMs" in (options.clock ?? {});
   let memory = openShared === undefined ? store : undefined;
   return (coordination) => {
     if (coordination === "local" || isTest) {
-      memory ??= new InMemory({ clock, random, maxBytes });
+      memory ??= store?.createMemory?.(context) ?? new InMemory(context);
       return memory;
     }
     if (coordination !== "gossip") {

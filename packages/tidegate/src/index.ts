@@ -70,10 +70,19 @@ export type {
   Partition,
   PolicyOptions,
 } from "./policy/policy-options.ts";
+export type { WaiterHint } from "./policy/request.ts";
 export type { Clock, SteadyClock } from "./ports/clock.ts";
+export type { Eventual } from "./ports/eventual.ts";
 export type { Random } from "./ports/random.ts";
-export type { ResenderOptions, SettlementSender } from "./ports/resending.ts";
 export type { Scheduler } from "./ports/scheduler.ts";
+export type {
+  Places,
+  ResenderOptions,
+  SettlementSender,
+  SharedCalls,
+  Unanswered,
+  WaiterPlace,
+} from "./ports/shared-calls.ts";
 export type {
   CallPart,
   Command,

@@ -6,6 +6,7 @@ import {
   createLimiter,
   fixedWindow,
   type Limiter,
+  memoryStore,
   type Store,
   type Timer,
 } from "tidegate";
@@ -65,7 +66,7 @@ export async function openLimiter(
   const { logger, timers, metrics, budget } = around;
   const { store, name: storeName } = around.store
     ? { store: around.store, name: "the store" }
-    : await openStore(configuration, saved?.store);
+    : await openStore(configuration, saved?.store, around.clock);
   const isShared = store?.open !== undefined;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
@@ -125,9 +126,17 @@ export async function openLimiter(
   return { ...watched, readiness, limiter, date, telemetry, overload, close };
 }
 
-/** Without `saved`, the limiter creates a store in memory. The section `redis` has options of `redisStore`. */
-async function openStore({ store: url, redis }: NodeSettings, saved: Store | undefined) {
-  if (url === "memory") return { store: saved, name: url };
+/** Without `saved`, a store in memory has no files. The section `redis` has options of `redisStore`. */
+async function openStore(
+  { store: url, redis, maxMemory }: NodeSettings,
+  saved: Store | undefined,
+  clock: NodeSurroundings["clock"],
+) {
+  if (url === "memory")
+    return {
+      store: saved ?? memoryStore({ maxBytes: maxMemory, ...(clock && { clock }) }),
+      name: url,
+    };
   const { redisStore } = await import("tidegate/redis");
   return { store: redisStore({ ...redis, url }), name: redactRedisUrl(url) };
 }

@@ -1,8 +1,8 @@
 // Shared by all calls of one limiter: its policies and its telemetry.
 
-import type { SettlementSender } from "../ports/resending.ts";
+import type { Eventual } from "../ports/eventual.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
-import type { Thenable } from "../ports/store.ts";
+import type { SettlementSender, SharedCalls } from "../ports/shared-calls.ts";
 import type { Telemetry, Warning } from "../ports/telemetry.ts";
 import type { LimiterPolicy, PolicyEntries } from "./policy-entries.ts";
 
@@ -20,20 +20,10 @@ export interface CallContext {
   /** Reports each message once; or, if it has a topic, that topic once in ten minutes. */
   readonly warn: (warning: Warning, topic?: string) => void;
   readonly scheduler: Scheduler;
+  /** Undefined if all counts are in one store in memory. */
+  readonly shared: SharedCalls | undefined;
   /** Undefined without a shared store. */
   readonly resender: SettlementSender | undefined;
-}
-
-/** A value, or the promise of it if a server must be asked. */
-export type Eventual<Value> = Value | Thenable<Value>;
-
-/** Applies `next` at once if the value is there. */
-export function onceThere<Value extends object, Next>(
-  value: Eventual<Value>,
-  next: (value: Value) => Next,
-): Next | Promise<Next> {
-  // `instanceof Promise` takes a fifth of the time of a check in memory.
-  return "then" in value ? Promise.resolve(value).then(next) : next(value);
 }
 
 /** Runs a call, unless the signal has aborted already. If it aborts later, rejects at once, but the call continues. */

@@ -20,9 +20,10 @@ import {
   validateUnits,
   withoutId,
 } from "../policy/request.ts";
+import { type Eventual, onceThere } from "../ports/eventual.ts";
 import { hasOnlyPermits, noteDecisions } from "../ports/parts.ts";
 import type { CallPart } from "../ports/store.ts";
-import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
+import { type CallContext, untilAborted } from "./call-context.ts";
 import { reportDecision } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
 import type { LimiterPolicy } from "./policy-entries.ts";
@@ -183,7 +184,7 @@ function decideList(list: PartList, options: CheckOptions | undefined): Eventual
     return looks.some((look) => "then" in look) ? Promise.all(looks).then(end) : end();
   }
   const record = id === undefined ? undefined : { id, ttlUs: idTtlUs(parts), fresh: false };
-  return onceThere(take(parts, { record, chargeDenied }), end);
+  return onceThere(take(list.context, parts, { record, chargeDenied }), end);
 }
 
 /** Reports the decision of a list whose parts have theirs, and lets the candidates count it. */

@@ -24,7 +24,11 @@ export function createCalls(
     settle,
     describe: context.entries.describe.bind(context.entries),
   };
-  const waiting = new Turns({ ...calls, peek: (request) => peekEnforced(context, request) }, time);
+  const waiting = new Turns(
+    { ...calls, peek: (request) => peekEnforced(context, request) },
+    time,
+    context.shared?.createPlaces(),
+  );
   return {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],

@@ -2,12 +2,13 @@
 
 import { HELD_RETRY_US } from "../algorithms/claims.ts";
 import { type Decision, isCounted, withCrossed } from "../decision.ts";
-import { combineDecisions } from "../decisions/combine.ts";
+import { combineKnown } from "../decisions/combine.ts";
 import type { Cost } from "../limiter.ts";
 import type { Crossing } from "../policy/crossings.ts";
 import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
 import { withoutUnit } from "../ports/parts.ts";
+import type { SharedCalls } from "../ports/shared-calls.ts";
 import type { CallPart } from "../ports/store.ts";
 import type { PartList } from "./parts.ts";
 import { isShadow } from "./policy-entries.ts";
@@ -34,7 +35,7 @@ function combineRequests(list: PartList): Decision {
   // The numbers of a shadow policy must not reach its clients.
   const rank = (one: Decision, index: number) =>
     isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : one.remaining;
-  return { ...combine(parts, rank), parts };
+  return { ...combine(list, parts, rank), parts };
 }
 
 /** Like decisionOf(), and reports it with the cost of its own key, and the units that other keys were charged. */
@@ -85,7 +86,7 @@ function decisionOfRequest(resolved: Resolved, list: PartList): Decision | undef
   const { entry, target, parts } = resolved;
   if (target.fixed !== undefined) return target.fixed;
   const own =
-    (parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(parts)) ??
+    (parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(list, parts)) ??
     denialOfKey(resolved, list);
   if (own === undefined) return undefined;
   // No wait helps under these limits, but later ones could admit the cost.
@@ -104,28 +105,17 @@ function denialOfKey({ entry, key }: Resolved, { parts }: PartList): Decision | 
 }
 
 /** The remaining amounts of different units can only be compared as shares. */
-function combineUnits(parts: readonly CallPart[]): Decision | undefined {
+function combineUnits(list: PartList, parts: readonly CallPart[]): Decision | undefined {
   const decisions = parts.map(withRetryHint);
   const isKnown = !decisions.includes(undefined) || decisions.some((one) => one?.allowed === false);
   return isKnown
-    ? combine(decisions, ({ remaining, limit }) => remaining / (limit || 1))
+    ? combine(list, decisions, ({ remaining, limit }) => remaining / (limit || 1))
     : undefined;
 }
 
 /** Combines decisions. If all admit, the numbers are those of the lowest rank. */
-function combine(
-  decisions: readonly (Decision | undefined)[],
-  rank: (decision: Decision, index: number) => number,
-): Decision {
-  if (decisions.every(isUsual)) return combineDecisions(decisions, rank);
-  const known = decisions.filter((one) => one !== undefined);
-  // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
-  if (known.some(({ source }) => source === "overload")) known.sort((a, b) => a.limit - b.limit);
-  return combineDecisions(known, (one) => rank(one, decisions.indexOf(one)));
-}
-
-function isUsual(decision: Decision | undefined): decision is Decision {
-  return decision !== undefined && decision.source !== "overload";
+function combine({ context }: PartList, ...given: Parameters<SharedCalls["combine"]>): Decision {
+  return (context.shared?.combine ?? combineKnown)(...given);
 }
 
 /** The store's wait for a permit ends with a ttl. Most permits are released long before that. */

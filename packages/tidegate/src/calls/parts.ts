@@ -41,30 +41,17 @@ export class PartList {
   readonly isList: boolean;
   readonly requests: Resolved[] = [];
   readonly parts: CallPart[] = [];
-  readonly #generation: number;
   /** Only for a long list. */
   #byName: Map<string, CallPart> | undefined;
 
   constructor(context: CallContext, isList: boolean) {
     this.context = context;
     this.isList = isList;
-    this.#generation = context.entries.generation;
   }
 
   /** Whether an override denies a request, so that no store must be asked. */
   get isBlocked(): boolean {
     return this.requests.some(({ target }) => target.fixed?.allowed === false);
-  }
-
-  /** Whether the requests would get the same parts now. An override can begin or end without a change of its policy. */
-  get isCurrent(): boolean {
-    const { entries } = this.context;
-    const isSame = ({ request, entry, target }: Resolved) => {
-      if (target.override === undefined && !entry.overrides?.size) return true;
-      const now = entries.target(entry, request);
-      return now.limits === target.limits && (now.fixed ?? target.fixed) === undefined;
-    };
-    return this.#generation === entries.generation && this.requests.every(isSame);
   }
 
   /** Adds the cost of one of `requests` to a part for each unit of its limits. */

@@ -3,31 +3,22 @@
 import { isPermits } from "../algorithms/dispatch.ts";
 import type { Decision } from "../decision.ts";
 import type { Limiter, Requests, Reservation, ReserveOptions } from "../limiter.ts";
-import { MAX_WAIT_MS } from "../options/duration.ts";
 import { memoize } from "../policy/memoize.ts";
 import { type Policy, recordUs } from "../policy/policy.ts";
 import {
-  HEAD_START_MS,
-  MAX_KEEP_MS,
   type ReserveHints,
   requestError,
   validateCallOptions,
   validateId,
-  type WaiterHint,
 } from "../policy/request.ts";
+import { type Eventual, onceThere } from "../ports/eventual.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
-import type { CallPart, TakeWaiter } from "../ports/store.ts";
+import type { CallPart } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
-import {
-  abortable,
-  type CallContext,
-  type Eventual,
-  onceThere,
-  untilAborted,
-} from "./call-context.ts";
+import { abortable, type CallContext, untilAborted } from "./call-context.ts";
 import { decisionOf, lacksPermit, reportDecision } from "./list-decision.ts";
 import { createParts, isTried, type PartList } from "./parts.ts";
-import { createSend, extend, holds, reservedLists, settle } from "./settlements.ts";
+import { createSend, extend, holds, settle } from "./settlements.ts";
 import { take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
@@ -77,9 +68,8 @@ function reserve(
   hints?: ReserveHints,
 ): Eventual<Reservation> {
   list.joinBlocks();
-  // A copy: the settlement adds parts to the list, and a take that has missed its deadline may still be in flight then.
-  const parts = list.isBlocked ? [] : list.parts.slice();
-  const waiter = hints?.waiter && keepPlaces(list, hints.waiter);
+  const parts = list.isBlocked ? [] : list.parts;
+  const waiter = hints?.waiter;
   const awaitsPermit = hints?.awaitsPermit && parts.some(({ policy }) => policy.hasPermits);
   const isBlockDue = awaitsPermit && parts.some(({ policy }) => policy.blockUs > 0);
   if (waiter || isBlockDue) for (const part of parts) part.policy = withoutBlock(part.policy);
@@ -94,12 +84,12 @@ function reserve(
     ? undefined
     : { id, ttlUs, fresh, holds: true };
   const permit = permitUs > 0 ? id : undefined;
-  const taken = take(parts, {
+  const taken = take(list.context, parts, {
     record,
     permit,
     freshPermit: given === undefined,
     isOnce: fresh,
-    waiter,
+    waiter: waiter && list.context.shared?.keepPlaces(list.requests, waiter),
   });
   return onceThere(taken, (outcomes) => {
     const denied = awaitsPermit ? parts.filter(denies) : [];
@@ -128,7 +118,7 @@ function reserve(
     const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
     const isTriedNow = decision.allowed || !waiter;
     const triesPermit = isTriedNow && reserveTried(list, decision, { id, ttl: options?.ttl });
-    const reservation = {
+    return {
       ...decision,
       id,
       requests,
@@ -136,24 +126,10 @@ function reserve(
       // The caller must settle a candidate's permit too, but its shorter ttl must not end the caller's work.
       permitTtlMs: permitTtlMs || (triesPermit ? ttlUs / 1_000 : 0),
     };
-    if (decision.allowed) reservedLists.set(reservation, list);
-    return reservation;
   });
 }
 
 const denies = ({ decision }: CallPart) => decision?.allowed === false;
-
-/** Lets the parts take turns. The numbers may come from a caller of the service, so they are bounded here. */
-function keepPlaces({ requests }: PartList, hint: WaiterHint): TakeWaiter {
-  const { id, waitedMs, keepMs, deniedMs = 0 } = hint;
-  validateId(id);
-  const toUs = (ms = 0, mostMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), mostMs));
-  for (const [index, { parts }] of requests.entries())
-    for (const part of parts)
-      if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
-  const headStartUs = deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0;
-  return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
-}
 
 /** Reserves for the candidates of a list. Returns whether they may hold a permit until the caller settles. */
 function reserveTried(list: PartList, decision: Decision, options: ReserveOptions): boolean {

@@ -19,6 +19,7 @@ import type {
 import { countedKey } from "../policy/counted-key.ts";
 import {
   listOf,
+  MAX_KEEP_MS,
   type ReserveHints,
   requestError,
   requestsOf,
@@ -26,15 +27,13 @@ import {
   validateKey,
   validateRequest,
   validateRequests,
-  type WaiterHint,
 } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { Places } from "../ports/shared-calls.ts";
 import type { Timer } from "../ports/timer.ts";
-import { createSystemId } from "../runtime/system.ts";
 import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
-import { Pace } from "./pace.ts";
 import { type Reservations, readTtl } from "./reservations.ts";
 
 type ScheduleCalls = Reservations & Pick<Limiter, "check" | "peek" | "describe">;
@@ -75,13 +74,12 @@ export class Turns {
   readonly #lines = new WaitingLines();
   /** By id. */
   readonly #kept = new Map<string, Kept>();
-  /** By the name of a line: the reservations with permits. */
-  readonly #running = new Map<string, number>();
+  readonly #places: Places | undefined;
   #arrivals = 0;
-  /** Names this limiter in the stores. Created on first use, as a Worker has no random numbers while it starts. */
-  #id: string | undefined;
 
-  constructor(calls: ScheduleCalls, { timer, clock }: ScheduleTime) {
+  /** @param places only if other limiters share the counts. */
+  constructor(calls: ScheduleCalls, { timer, clock }: ScheduleTime, places?: Places) {
+    this.#places = places;
     this.#calls = calls;
     this.#timer = timer;
     this.#clock = clock;
@@ -119,7 +117,7 @@ export class Turns {
     const reservation = decision as Reservation;
     let outcome: WorkOutcome = "other";
     const step = options.retry === false ? 0 : Math.sign(reservation.permitTtlMs);
-    this.#count(waiter, step);
+    this.#places?.count(waiter.names, step);
     try {
       const { signal: lost } = job.lost;
       const value = await work?.(
@@ -132,7 +130,7 @@ export class Turns {
       outcome = outcomeOfError(error);
       throw error;
     } finally {
-      this.#count(waiter, -step);
+      this.#places?.count(waiter.names, -step);
       await this.#end(reservation, outcome);
     }
   }
@@ -168,8 +166,7 @@ export class Turns {
     const isFull = lines.size >= MAX_WAITERS;
     if (isFull && options.retry !== false && lines.ahead(waiter)) return overloaded(job.requests);
     if (isFull || options.retry === false) return this.#ask(job, hints);
-    const [{ cost = 1 }, ...others] = listOf(job.requests) as [CheckRequest];
-    const pace = new Pace(cost !== 1 || others.length > 0);
+    const place = this.#places?.begin(listOf(job.requests), (ms) => lines.keptMs(waiter, ms));
     let deniedUs: number | undefined;
     for (let lastName = ""; ; ) {
       if (!(await this.#comeFirst(job))) {
@@ -180,8 +177,12 @@ export class Turns {
       }
       waiter.line!.denial = undefined;
       waiter.isWoken = false;
-      const hint = this.#hintOf(job, pace, deniedUs);
-      const decision = await this.#ask(job, { waiter: hint });
+      const msSince = (us: number) => (this.#clock.now() - us) / 1_000;
+      const deniedMs = deniedUs === undefined ? undefined : msSince(deniedUs);
+      const hint = { id: "", keepMs: [], waitedMs: msSince(job.sinceUs), deniedMs };
+      const decision = await this.#ask(job, {
+        waiter: place?.complete(hint, this.#leftMs(job)) ?? hint,
+      });
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
       const isPermit =
@@ -197,32 +198,12 @@ export class Turns {
       lastName = name;
       const sinceUs = this.#clock.now();
       deniedUs ??= sinceUs;
-      const holdsAll = (this.#running.get(name) ?? 0) >= decision.limit;
-      const pauseMs = isPermit ? pace.poll(decision, hint, holdsAll) : pace.sleep(decision);
+      // Without other limiters, each release wakes the waiter. A reset or a raised limit may end a long wait early.
+      const pauseMs =
+        (isPermit ? place?.poll(decision, hint, name) : place?.sleep(decision)) ??
+        Math.min(decision.retryAfterMs, MAX_KEEP_MS);
       await waiter.pause(this.#timer, Math.max(Math.ceil(Math.min(pauseMs, leftMs)), 1));
-      if (waiter.names.length > 1) waiter.addWait(name, (this.#clock.now() - sinceUs) / 1_000);
-    }
-  }
-
-  /** @param deniedUs the instant of its first denial. */
-  #hintOf(job: Job, pace: Pace, deniedUs: number | undefined): WaiterHint {
-    const { waiter, sinceUs } = job;
-    const keepMs = Math.max(Math.min(pace.keepMs, this.#leftMs(job)), 0);
-    this.#id ??= createSystemId();
-    const nowUs = this.#clock.now();
-    const deniedMs = deniedUs === undefined ? undefined : (nowUs - deniedUs) / 1_000;
-    // Before its first denial, a list does not know which key it waits for.
-    const ms = deniedMs !== undefined || waiter.names.length === 1 ? keepMs : 0;
-    const waitedMs = (nowUs - sinceUs) / 1_000;
-    return { id: this.#id, waitedMs, keepMs: this.#lines.keptMs(waiter, ms), deniedMs };
-  }
-
-  /** Counts a reservation with permits as running, or with -1 as ended. */
-  #count({ names }: Waiter, step: number): void {
-    for (const name of names) {
-      const count = (this.#running.get(name) ?? 0) + step;
-      if (count > 0) this.#running.set(name, count);
-      else this.#running.delete(name);
+      if (waiter.names.length > 1) waiter.addWait(name, msSince(sinceUs));
     }
   }
 

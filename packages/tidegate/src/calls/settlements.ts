@@ -1,7 +1,6 @@
 // settle and extend: the calls that change a reservation.
 
 import { isCounted } from "../decision.ts";
-import { createFailOpen } from "../decisions/store-failure.ts";
 import type {
   CheckRequest,
   Cost,
@@ -19,20 +18,18 @@ import {
   validateId,
   validateUnits,
 } from "../policy/request.ts";
-import type { CallPart, HeldCommand, Outcome } from "../ports/store.ts";
+import { type Eventual, onceThere } from "../ports/eventual.ts";
+import { runOne } from "../ports/parts.ts";
+import type { CallPart, Group, HeldCommand, Outcome } from "../ports/store.ts";
 import { reportCrossed } from "../ports/telemetry.ts";
 import { createAnswer, validateSettleOptions } from "./adapting.ts";
-import { type CallContext, type Eventual, onceThere } from "./call-context.ts";
-import { groupsOf, inGroups, runAll } from "./groups.ts";
+import type { CallContext } from "./call-context.ts";
 import { decisionOf } from "./list-decision.ts";
 import { createParts, type PartList } from "./parts.ts";
 import { type Resolved, refuseMisspelt } from "./resolve.ts";
 
 /** The fields of a reservation that stores need besides its parts. */
 type HeldId = Pick<Held, "id" | "ttlMs"> & { readonly permitTtlMs?: number };
-
-/** The parts of the reservations that this process has made, until they are settled. A copy has no entry. */
-export const reservedLists = new WeakMap<Held, PartList>();
 
 export function settle(
   context: CallContext,
@@ -41,14 +38,13 @@ export function settle(
   options?: SettleOptions,
 ): Eventual<Settlement> {
   validateSettleOptions(options);
-  const list = takeReserved(context, held) ?? heldList(context, held);
+  const list = heldList(context, held);
   validateUsed(list, used);
   const send = createSend(list, held, used, options);
-  if (context.resender === undefined) return send();
-  return context.resender.settle(held, send, () => {
-    for (const part of list.parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
-    return decisionOf(list);
-  });
+  return (
+    context.resender?.settle(held, send, { parts: list.parts, decide: () => decisionOf(list) }) ??
+    send()
+  );
 }
 
 /** Prepares the parts of a settlement. Returns a function that sends it, and that can be repeated. */
@@ -70,7 +66,7 @@ export function createSend(
     return createSend(tried, { id: held.id }, own, options)();
   };
   return () => {
-    const changed = change("settle", parts, held, adapting?.answer);
+    const changed = change("settle", list, held, adapting?.answer);
     adapting?.check();
     return onceThere(changed, (outcomes) => {
       // Also during an override: it may have begun after the candidate was charged.
@@ -85,7 +81,7 @@ export function createSend(
 
 export function extend(context: CallContext, held: Held): Eventual<boolean> {
   const list = heldList(context, held);
-  list.shadow((tried) => change("extend", tried.parts, { id: held.id }));
+  list.shadow((tried) => change("extend", tried, { id: held.id }));
   if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
   // A request may hold nothing: in shadow mode, without a limit, or if its server did not answer.
   const isNeeded = ({ target, parts }: Resolved, index: number) => {
@@ -93,8 +89,8 @@ export function extend(context: CallContext, held: Held): Eventual<boolean> {
     return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
   };
   const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
-  return onceThere(change("extend", list.parts, held), (outcomes) => {
-    const groups = groupsOf(list.parts);
+  return onceThere(change("extend", list, held), (outcomes) => {
+    const groups = context.shared?.groupsOf(list.parts) ?? [list.parts];
     return outcomes.every(
       ({ done }, index) =>
         done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0),
@@ -104,27 +100,17 @@ export function extend(context: CallContext, held: Held): Eventual<boolean> {
 
 function change(
   kind: "settle" | "extend",
-  parts: readonly CallPart[],
+  { parts, context: { shared } }: PartList,
   { id, ttlMs, permitTtlMs = -1 }: HeldId,
   answer?: HeldCommand["answer"],
 ): Eventual<Outcome[]> {
   const hasNoRecord = ttlMs === permitTtlMs;
-  return inGroups(parts, (groups) =>
-    runAll(groups, (own) => ({ kind, parts: own, id, hasNoRecord, answer })),
-  );
+  const commandOf = (own: Group) => ({ kind, parts: own, id, hasNoRecord, answer });
+  if (parts.length === 0) return [];
+  return shared ? shared.runAll(parts, commandOf) : runOne(parts, commandOf(parts));
 }
 
-/**
- * Returns the parts of a reservation of this limiter, once. Undefined if it is a copy, or if its limits may have
- * changed since.
- */
-function takeReserved(context: CallContext, held: Held): PartList | undefined {
-  const list = reservedLists.get(held);
-  reservedLists.delete(held);
-  return list?.context === context && list.isCurrent ? list : undefined;
-}
-
-/** Validates a reservation from outside, and returns its parts under the limits that are in force now. */
+/** Validates a reservation, and returns its parts under the limits that are in force now. */
 function heldList(context: CallContext, held: Held): PartList {
   if (typeof held !== "object" || held === null)
     throw requestError("request", "a reservation, or its id with its request", held);

@@ -1,22 +1,20 @@
 // The primitive below check and reserve: takes parts, all or nothing.
 
-import { isPlainTake } from "../ports/parts.ts";
-import type { CallPart, Group, Outcome, Part, TakeOptions } from "../ports/store.ts";
-import type { Eventual } from "./call-context.ts";
-import { inGroups, runOne } from "./groups.ts";
+import type { Eventual } from "../ports/eventual.ts";
+import { takeOne } from "../ports/parts.ts";
+import type { CallPart, Outcome, Part, TakeOptions } from "../ports/store.ts";
+import type { CallContext } from "./call-context.ts";
 
 /** Takes all parts or none, and writes their decisions into them. Returns the outcome of each group. */
-export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[]> {
-  const { record } = options;
+export function take(
+  { shared }: CallContext,
+  parts: CallPart[],
+  options: TakeOptions,
+): Eventual<Outcome[]> {
+  if (parts.length === 0) return [];
   // A record is stored with the first part. Sorting makes this the same part if a repeated call has another order.
-  if (record !== undefined && !record.fresh) parts.sort(inOrder);
-  const receiptUs = record?.ttlUs ?? 0;
-  const run = (groups: readonly Group[]) => {
-    if (groups.length === 1)
-      return runOne(groups[0]!, { kind: "take", parts: groups[0]!, receiptUs, ...options });
-    return parts.find(({ store }) => store.takeGroups)!.store.takeGroups!(parts, groups, options);
-  };
-  return inGroups(parts, run, isPlainTake(options));
+  if (options.record !== undefined && !options.record.fresh) parts.sort(inOrder);
+  return (shared?.takeAll ?? takeOne)(parts, options);
 }
 
 /** Orders parts by policy and key. */

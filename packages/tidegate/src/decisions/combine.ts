@@ -2,24 +2,42 @@
 
 import { type Decision, isCounted, type Source } from "../decision.ts";
 
-/**
- * Combines the decisions of parts that were decided as one. The numbers are those of the most restrictive part. If all
- * parts were admitted, the flags and the delay cover all of them. If one part is degraded, the whole is.
- * @param rank of parts that all admit, the lowest is the most restrictive. Default: the remaining units.
- */
+/** Of parts that all admit, the one with the lowest rank is the most restrictive. */
+type Rank = (decision: Decision, index: number) => number;
+
+/** Like combineKnown(). If one part is degraded, the whole is. @param rank default: the remaining units. */
 export function combineDecisions(
   decisions: readonly Decision[],
-  rank: (decision: Decision, index: number) => number = ({ remaining }) => remaining,
+  rank: Rank = ({ remaining }) => remaining,
 ): Decision {
-  let bound = decisions[0]!;
+  return withDegraded(combineKnown(decisions, rank), decisions);
+}
+
+/** Like combineDecisions(), for parts of which some may be shed or unknown. */
+export function combineShared(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
+  const known = decisions.filter((one) => one !== undefined);
+  if (!known.some(({ source }) => source === "overload"))
+    return withDegraded(combineKnown(decisions, rank), known);
+  // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
+  known.sort((a, b) => a.limit - b.limit);
+  return combineDecisions(known, (one) => rank(one, decisions.indexOf(one)));
+}
+
+/**
+ * Combines the decisions of parts that were decided as one, of which at least one is known. The numbers are those of
+ * the most restrictive part. If all parts were admitted, the flags and the delay cover all of them.
+ */
+export function combineKnown(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
+  let bound = decisions.find(Boolean)!;
   if (decisions.length === 1) return bound;
-  let least = rank(bound, 0);
+  let least = Number.POSITIVE_INFINITY;
   let delayMs = 0;
   let soft = false;
   let nearLimit = false;
   let shadow = false;
   for (let index = 0; index < decisions.length; index += 1) {
-    const one = decisions[index]!;
+    const one = decisions[index];
+    if (one === undefined) continue;
     const own = rank(one, index);
     const isBound = one.allowed
       ? bound.allowed && own < least
@@ -33,8 +51,7 @@ export function combineDecisions(
     nearLimit ||= one.nearLimit;
     shadow ||= one.shadow;
   }
-  const whole = withDegraded(bound, decisions);
-  return whole.allowed ? { ...whole, delayMs, soft, nearLimit, shadow } : whole;
+  return bound.allowed ? { ...bound, delayMs, soft, nearLimit, shadow } : bound;
 }
 
 /** The sources of decisions that the store did not make, the least limited first. */

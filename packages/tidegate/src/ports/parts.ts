@@ -2,7 +2,8 @@
 
 import { isPermits } from "../algorithms/dispatch.ts";
 import type { Policy } from "../policy/policy.ts";
-import type { Command, Group, Outcome, Part, TakeCommand } from "./store.ts";
+import { type Eventual, onceThere } from "./eventual.ts";
+import type { Command, Group, Outcome, Part, TakeCommand, TakeOptions } from "./store.ts";
 
 /** Returns the name of a policy without its unit: "api" for "api/tokens". */
 export function withoutUnit(name: string): string {
@@ -53,4 +54,14 @@ export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
   for (let index = 0; index < parts.length; index += 1)
     parts[index]!.decision = outcome.decisions[index];
   return outcome;
+}
+
+/** Runs a command for parts that one store changes atomically, and writes the decisions into them. */
+export function runOne(parts: Group, command: Command): Eventual<Outcome[]> {
+  return onceThere(parts[0]!.store.run(command), (outcome) => [noteDecisions(parts, outcome)]);
+}
+
+/** Like runOne(), for a take. */
+export function takeOne(parts: Group, options: TakeOptions): Eventual<Outcome[]> {
+  return runOne(parts, { kind: "take", parts, receiptUs: options.record?.ttlUs ?? 0, ...options });
 }

@@ -10,8 +10,8 @@ import type { Policy } from "../policy/policy.ts";
 import type { Priority } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
 import type { Random } from "./random.ts";
-import type { ResenderOptions, SettlementSender } from "./resending.ts";
 import type { Scheduler } from "./scheduler.ts";
+import type { ResenderOptions, SettlementSender, SharedCalls } from "./shared-calls.ts";
 import type { Telemetry } from "./telemetry.ts";
 import type { Timer } from "./timer.ts";
 
@@ -23,8 +23,12 @@ export interface Store {
    * any store that returns promises. A store without it counts for one process.
    */
   open?(context: StoreContext): (coordination: "central" | "hybrid") => Store;
-  /** Returns the telemetry of a limiter that has none. `shareStore()` adds it: process warnings about outages. */
-  defaultTelemetry?(clock: SteadyClock): Telemetry;
+  /** Returns the telemetry of a limiter, from its option. `shareStore()` adds it: the default warns about outages. */
+  telemetryOf?(given: Telemetry | undefined, clock: SteadyClock): Telemetry;
+  /** Every store that limiters can share has them; `shareStore()` adds them. Without them, `split` is not called. */
+  readonly sharedCalls?: SharedCalls;
+  /** Returns the store of the limiter's "local" policies. `shareStore()` adds it: clients of a service share that too. */
+  createMemory?(context: StoreContext): Store;
   /** Returns the sender of a limiter's settlements. `shareStore()` adds it: memory never has to repeat one. */
   createResender?(options: ResenderOptions): SettlementSender;
   /** Whether it counts adaptive limits too, although it has `open`. It must then count in this process. */
@@ -67,15 +71,6 @@ export interface Store {
    * @param isPlain whether they are for a take without options. Leases can decide that across slots.
    */
   split(parts: readonly Part[], isPlain?: boolean): readonly (readonly Part[])[];
-  /**
-   * Takes several groups as one, and writes the decisions into their parts. The stores that `open` returns have it, and
-   * that of gossip: a limiter in memory has only one group.
-   */
-  takeGroups?(
-    whole: Group,
-    groups: readonly Group[],
-    options: TakeOptions,
-  ): Outcome[] | Promise<Outcome[]>;
   /**
    * Names the server that holds a key. Optional, for stores with several servers: each gets its own circuit breaker.
    */

@@ -1,14 +1,17 @@
 // Lets limiters use a store that nodes share: each call ends by its deadline, and nodes can lease units.
 
 import { invalid } from "../options/problem.ts";
-import type { ResenderOptions } from "../ports/resending.ts";
+import type { SteadyClock } from "../ports/clock.ts";
+import type { ResenderOptions } from "../ports/shared-calls.ts";
 import type { Store, StoreContext } from "../ports/store.ts";
+import type { Telemetry } from "../ports/telemetry.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { createWarningTelemetry } from "../runtime/warnings.ts";
 import { GuardedStore } from "./guarded/guarded-store.ts";
 import { LeasingStore } from "./leasing/leasing-store.ts";
 import { memoryStore } from "./memory/memory-store.ts";
 import { Resender } from "./shared-calls/resender.ts";
+import { SHARED_CALLS } from "./shared-calls/shared-calls.ts";
 
 /**
  * Adds `open` to a store that nodes share, for the option `store` of createLimiter(). Returns the same object.
@@ -20,15 +23,26 @@ export function shareStore<T extends Store>(
 ): T & Required<Pick<Store, "open">> {
   return Object.assign(store, {
     open: (context: StoreContext) => openStore(current(), context),
-    defaultTelemetry: createWarningTelemetry,
+    telemetryOf,
+    sharedCalls: SHARED_CALLS,
+    createMemory,
     createResender: (options: ResenderOptions) =>
       new Resender({ ...options, maxBytes: store.isServerless ? 0 : undefined }),
   });
 }
 
+/** An application that only sends mails must not lose the warnings about outages. */
+function telemetryOf(given: Telemetry | undefined, clock: SteadyClock): Telemetry {
+  if (given && Object.keys(given).join() !== "crossed") return given;
+  return { ...createWarningTelemetry(clock), ...given };
+}
+
+function createMemory({ clock, random, maxBytes }: StoreContext): Store {
+  return memoryStore({ clock, random, maxBytes });
+}
+
 function openStore(store: Store, context: StoreContext): ReturnType<Required<Store>["open"]> {
-  const { clock, random, maxBytes } = context;
-  const memory = memoryStore({ clock, random, maxBytes });
+  const memory = createMemory(context);
   // A Worker has no random numbers while it loads, and a serverless node never announces its id.
   const id = store.isServerless ? "" : createSystemId();
   const guarded = new GuardedStore({ ...context, store, memory, id });

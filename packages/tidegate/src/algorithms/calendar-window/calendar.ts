@@ -150,18 +150,7 @@ const formats = new Map<string, Intl.DateTimeFormat>();
 function formatOf(timeZone: string): Intl.DateTimeFormat {
   const known = formats.get(timeZone.toLowerCase());
   if (known !== undefined) return known;
-  const format = new Intl.DateTimeFormat("en-US", {
-    timeZone,
-    calendar: "gregory",
-    numberingSystem: "latn",
-    hourCycle: "h23",
-    year: "numeric",
-    month: "numeric",
-    day: "numeric",
-    hour: "numeric",
-    minute: "numeric",
-    second: "numeric",
-  });
+  const format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
   formats.set(timeZone.toLowerCase(), format);
   return format;
 }
@@ -171,12 +160,12 @@ function createOffsets(timeZone: string): OffsetAt {
   if (fixed !== undefined) return () => fixed;
   const format = formatOf(timeZone);
   return (seconds) => {
-    const shown = { year: 0, month: 0, day: 0, hour: 0, minute: 0, second: 0 };
-    for (const { type, value } of format.formatToParts(seconds * 1_000)) {
-      if (type in shown) shown[type as keyof typeof shown] = Number(value);
-    }
-    const days = daysFromCivil(shown.year, shown.month, shown.day);
-    return days * DAY_SECONDS + shown.hour * 3_600 + shown.minute * 60 + shown.second - seconds;
+    // Such as "1/1/1890, GMT+00:53:28", or only "GMT".
+    const [, sign, ...parts] = /GMT(\D)?(\d\d)?:?(\d\d)?:?(\d\d)?/.exec(
+      format.format(seconds * 1_000),
+    )!;
+    const offset = parts.reduce((sum, part = "0") => 60 * sum + Number(part), 0);
+    return sign === "+" ? offset : 0 - offset;
   };
 }
 

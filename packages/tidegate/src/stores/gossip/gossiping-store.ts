@@ -9,7 +9,7 @@ import type { GossipContext } from "../../ports/gossip-context.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
 import type { GossipStatus, Telemetry } from "../../ports/telemetry.ts";
-import { takeGroups } from "../shared-calls/take-groups.ts";
+import { SHARED_CALLS } from "../shared-calls/shared-calls.ts";
 import { Copier } from "./copier.ts";
 import { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
@@ -45,7 +45,7 @@ const RETENTION_US = 30_000_000;
 
 /** A node that shares its limits with others by gossip. */
 export class GossipingStore implements Store {
-  readonly takeGroups = takeGroups;
+  readonly sharedCalls = SHARED_CALLS;
   readonly #policies: KeyPolicies;
   readonly #store: CountingStore;
   readonly #context: NodeContext;

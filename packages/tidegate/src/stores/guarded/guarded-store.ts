@@ -17,7 +17,6 @@ import type {
   TakeCommand,
 } from "../../ports/store.ts";
 import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
-import { takeGroups } from "../shared-calls/take-groups.ts";
 import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
@@ -55,7 +54,6 @@ interface RoutedTake {
 }
 
 export class GuardedStore implements Store {
-  readonly takeGroups = takeGroups;
   readonly #options: GuardOptions;
   readonly #store: Store;
   readonly #clock: Clock;

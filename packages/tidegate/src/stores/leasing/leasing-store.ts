@@ -9,7 +9,6 @@ import { isPlainTake, partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
-import { takeGroups } from "../shared-calls/take-groups.ts";
 import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
 import { areLeasable, LeaseLists } from "./lease-lists.ts";
@@ -22,7 +21,6 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
 }
 
 export class LeasingStore implements Store {
-  readonly takeGroups = takeGroups;
   readonly #store: GuardedStore;
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;

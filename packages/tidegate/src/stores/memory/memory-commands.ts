@@ -46,7 +46,7 @@ export class MemoryCommands {
   constructor(space: KeySpace, maxBytes: number, sweeps: boolean) {
     this.#space = space;
     this.records = new Records(maxBytes / 2, sweeps);
-    this.keys = new MemoryKeys(space, maxBytes / 2, sweeps);
+    this.keys = new MemoryKeys(space, (7 * maxBytes) / 16, sweeps);
   }
 
   /** Decides a check or a peek, under any policy. */
@@ -336,13 +336,6 @@ function isTaken({ answer }: RecordedPart): boolean {
 
 /** See Reserved.present. */
 function matchParts(taken: readonly RecordedPart[], parts: readonly Part[]): (Part | undefined)[] {
-  let byName: Map<string, Part> | undefined;
-  return taken.map((own, index) => {
-    if (!isTaken(own)) return undefined;
-    // Most settlements have the parts of their take, in the same order.
-    if (parts[index]?.key === own.key && parts[index].policy.name === own.policy.name)
-      return parts[index];
-    byName ??= new Map(parts.map((one) => [nameOfPart(one), one]));
-    return byName.get(nameOfPart(own));
-  });
+  const byName = new Map(parts.map((one) => [nameOfPart(one), one]));
+  return taken.map((own) => (isTaken(own) ? byName.get(nameOfPart(own)) : undefined));
 }

@@ -24,9 +24,11 @@ import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning, memoryFull } from "../../runtime/warnings.ts";
 import { withCrossings } from "../part-answer.ts";
+import { SHARED_CALLS } from "../shared-calls/shared-calls.ts";
 import { grantLease } from "./grant-lease.ts";
 import { KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
+import { OldestWaiters } from "./oldest-waiters.ts";
 
 /** Options of the memory store. */
 export interface MemoryStoreOptions {
@@ -79,7 +81,15 @@ export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
   validateClock("clock", clock);
   validatePort("random", random, "next");
   validateNumber("sweepSlots", sweepSlots, { least: 0, most: 1_000, whole: true });
-  return new InMemory(options, grantLease);
+  return sharedMemory(options);
+}
+
+/** Creates a store that several limiters can share: it grants leases, and notes their oldest waiters. */
+export function sharedMemory(options: MemoryStoreOptions): InMemory {
+  const memory = new InMemory(options, grantLease);
+  const { maxBytes = defaultMaxBytes(), sweepSlots } = options;
+  memory.commands.keys.waiters = new OldestWaiters(maxBytes / 16, sweepSlots !== 0);
+  return Object.assign(memory, { sharedCalls: SHARED_CALLS });
 }
 
 export function defaultMaxBytes(): number {

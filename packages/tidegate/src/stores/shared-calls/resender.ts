@@ -1,10 +1,10 @@
 // Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
 
-import type { Decision } from "../../decision.ts";
+import { createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable } from "../../errors.ts";
 import type { CheckRequest, Held, Settlement } from "../../limiter.ts";
 import { listOf, requestsOf } from "../../policy/request.ts";
-import type { ResenderOptions, SettlementSender } from "../../ports/resending.ts";
+import type { ResenderOptions, SettlementSender, Unanswered } from "../../ports/shared-calls.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 
 const PAUSE_MS = 500;
@@ -45,7 +45,7 @@ export class Resender implements SettlementSender {
   settle(
     held: Held,
     send: () => Settlement | Promise<Settlement>,
-    unanswered: () => Decision,
+    unanswered: Unanswered,
   ): Settlement | Promise<Settlement> {
     const waiting = this.#unsent.size === 0 ? undefined : this.#unsent.get(nameOf(held));
     const sent =
@@ -57,7 +57,9 @@ export class Resender implements SettlementSender {
     return sent.catch((error) => {
       const pending = held.ttlMs !== 0;
       if (!isUnavailable(error) || (pending && !this.#add(held, async () => send()))) throw error;
-      return { ...unanswered(), settled: false, pending };
+      for (const part of unanswered.parts)
+        part.decision = createFailOpen(part.policy, part.key, 0, 0);
+      return { ...unanswered.decide(), settled: false, pending };
     });
   }
 

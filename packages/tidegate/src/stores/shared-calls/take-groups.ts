@@ -19,13 +19,12 @@ import type {
 /** How long receipts are kept: longer than all groups take to answer. */
 const RECEIPT_US = 60_000_000;
 
-/** See Store.takeGroups(). */
 export function takeGroups(
   whole: Group,
   groups: readonly Group[],
   options: TakeOptions,
 ): Outcome[] | Promise<Outcome[]> {
-  return shedEarly(whole, options) ?? takeAll(whole, groups, options);
+  return shedEarly(whole, options) ?? takeAtOnce(whole, groups, options);
 }
 
 /** Returns the denial of an adaptive limit, so that shed load costs no other store a take and its return. */
@@ -42,7 +41,7 @@ function shedEarly(parts: Group, { record, chargeDenied }: TakeOptions): Outcome
 }
 
 /** Takes all groups at once. If one denies or fails, the others give their units back. */
-async function takeAll(
+async function takeAtOnce(
   whole: Group,
   groups: readonly Group[],
   options: TakeOptions,

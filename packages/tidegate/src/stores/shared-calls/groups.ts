@@ -1,20 +1,26 @@
 // Runs commands for the parts of a call. A store changes a group of parts atomically; a call has several groups if its
 // parts are in several stores, or in several slots of a Cluster.
 
-import { noteDecisions } from "../ports/parts.ts";
-import { type Command, type Group, type Outcome, SPLIT_AGAIN } from "../ports/store.ts";
-import { type Eventual, onceThere } from "./call-context.ts";
+import type { Eventual } from "../../ports/eventual.ts";
+import { isPlainTake, runOne, takeOne } from "../../ports/parts.ts";
+import {
+  type Command,
+  type Group,
+  type Outcome,
+  SPLIT_AGAIN,
+  type TakeOptions,
+} from "../../ports/store.ts";
+import { takeGroups } from "./take-groups.ts";
 
 /**
  * Divides parts into groups, and calls `run` with them. Repeats that if a store finds its shards only then.
  * @param isPlain see Store.split().
  */
-export function inGroups(
+function inGroups(
   parts: Group,
   run: (groups: readonly Group[]) => Eventual<Outcome[]>,
   isPlain = false,
 ): Eventual<Outcome[]> {
-  if (parts.length === 0) return [];
   const outcomes = run(groupsOf(parts, isPlain));
   if (parts.length === 1 || !("then" in outcomes)) return outcomes;
   return Promise.resolve(outcomes).catch((error) => {
@@ -30,17 +36,16 @@ export function groupsOf(parts: Group, isPlain = false): readonly Group[] {
   return [...Map.groupBy(parts, (part) => part.store).values()].flatMap((own) => groupsOf(own));
 }
 
-/** Runs a command for each group, and writes the decisions into the parts. */
-export function runAll(
-  groups: readonly Group[],
-  commandOf: (parts: Group) => Command,
-): Eventual<Outcome[]> {
-  if (groups.length === 1) return runOne(groups[0]!, commandOf(groups[0]!));
-  return Promise.all(groups.map(async (group) => runOne(group, commandOf(group)))).then((all) =>
-    all.flat(),
-  );
+export function takeAll(parts: Group, options: TakeOptions): Eventual<Outcome[]> {
+  const run = (groups: readonly Group[]) =>
+    groups.length === 1 ? takeOne(groups[0]!, options) : takeGroups(parts, groups, options);
+  return inGroups(parts, run, isPlainTake(options));
 }
 
-export function runOne(parts: Group, command: Command): Eventual<Outcome[]> {
-  return onceThere(parts[0]!.store.run(command), (outcome) => [noteDecisions(parts, outcome)]);
+export function runAll(parts: Group, commandOf: (parts: Group) => Command): Eventual<Outcome[]> {
+  return inGroups(parts, (groups) => {
+    if (groups.length === 1) return runOne(groups[0]!, commandOf(groups[0]!));
+    const outcomes = groups.map(async (group) => runOne(group, commandOf(group)));
+    return Promise.all(outcomes).then((all) => all.flat());
+  });
 }

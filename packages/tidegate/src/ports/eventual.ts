@@ -1,0 +1,15 @@
+// Answers that memory gives at once, and a server later.
+
+import type { Thenable } from "./store.ts";
+
+/** A value, or the promise of it if a server must be asked. */
+export type Eventual<Value> = Value | Thenable<Value>;
+
+/** Applies `next` at once if the value is there. */
+export function onceThere<Value extends object, Next>(
+  value: Eventual<Value>,
+  next: (value: Value) => Next,
+): Next | Promise<Next> {
+  // `instanceof Promise` takes a fifth of the time of a check in memory.
+  return "then" in value ? Promise.resolve(value).then(next) : next(value);
+}

@@ -1,0 +1,108 @@
+// Turns across processes: when the first of a line asks the limiter again, and for how long the store keeps its place
+// meanwhile. See docs/decisions/0081-turns-across-processes.md.
+
+import type { Decision } from "../../decision.ts";
+import { MAX_WAIT_MS } from "../../options/duration.ts";
+import {
+  type CheckRequest,
+  HEAD_START_MS,
+  LATE_MS,
+  MAX_KEEP_MS,
+  validateId,
+  type WaiterHint,
+} from "../../policy/request.ts";
+import type { Places, WaiterPlace } from "../../ports/shared-calls.ts";
+import type { Group, TakeWaiter } from "../../ports/store.ts";
+import { createSystemId } from "../../runtime/system.ts";
+
+/** The pauses for units that may come back at any time, as permits do. */
+const LEAST_POLL_MS = 5;
+const FIRST_POLL_MS = 20;
+/** If a large request dies, smaller ones yield to it for one pause at most. */
+const LARGE_PAUSE_MS = 1_000;
+
+export function createPlaces(): Places {
+  /** By the name of a line: the reservations with permits. */
+  const running = new Map<string, number>();
+  /** Names this limiter in the stores. Created on first use, as a Worker has no random numbers while it starts. */
+  let id: string | undefined;
+  return {
+    count(names, step) {
+      for (const name of names) {
+        const count = (running.get(name) ?? 0) + step;
+        if (count > 0) running.set(name, count);
+        else running.delete(name);
+      }
+    },
+    begin(requests, spread): WaiterPlace {
+      const [{ cost = 1 }, ...others] = requests as [CheckRequest];
+      const pace = new Pace(cost !== 1 || others.length > 0);
+      return {
+        complete(hint, leftMs) {
+          id ??= createSystemId();
+          // Before its first denial, a list does not know which key it waits for.
+          const isKept = hint.deniedMs !== undefined || others.length === 0;
+          return {
+            ...hint,
+            id,
+            keepMs: spread(isKept ? Math.max(Math.min(pace.keepMs, leftMs), 0) : 0),
+          };
+        },
+        sleep: (denial) => pace.sleep(denial),
+        poll: (denial, hint, name) =>
+          pace.poll(denial, hint, (running.get(name) ?? 0) >= denial.limit),
+      };
+    },
+  };
+}
+
+/** Lets the parts take turns. The numbers may come from a caller of the service, so they are bounded here. */
+export function keepPlaces(
+  requests: readonly { readonly parts: Group }[],
+  hint: WaiterHint,
+): TakeWaiter {
+  const { id, waitedMs, keepMs, deniedMs = 0 } = hint;
+  validateId(id);
+  const toUs = (ms = 0, mostMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), mostMs));
+  for (const [index, { parts }] of requests.entries())
+    for (const part of parts)
+      if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
+  const headStartUs = deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0;
+  return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
+}
+
+class Pace {
+  /** How long the waiter expects to pause if it is denied now. */
+  keepMs = LEAST_POLL_MS;
+  /** Also bounded because a reset or a raised limit may end the wait early. */
+  readonly #mostMs: number;
+
+  /** @param isLarge whether the request is a list, or has another cost than 1. */
+  constructor(isLarge: boolean) {
+    this.#mostMs = isLarge ? LARGE_PAUSE_MS : MAX_KEEP_MS;
+  }
+
+  /** Returns the pause for a wait that is exact. If it is longer than expected, the place must be renewed early. */
+  sleep({ retryAfterMs }: Decision): number {
+    const pauseMs = Math.min(retryAfterMs!, this.#mostMs, this.keepMs + 0.8 * LATE_MS);
+    this.keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, LEAST_POLL_MS), this.#mostMs);
+    return pauseMs;
+  }
+
+  /**
+   * Returns the pause for a wait that is only a hint. Once others yield to the waiter, a free permit is idle until it
+   * asks. So the pause then grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
+   * @param isWoken whether this limiter holds all permits, so that each release ends the pause.
+   */
+  poll(
+    { retryAfterMs }: Decision,
+    { waitedMs, deniedMs = 0 }: WaiterHint,
+    isWoken: boolean,
+  ): number {
+    const aheadMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
+    let pauseMs = aheadMs < 0 ? FIRST_POLL_MS : Math.max(Math.sqrt(aheadMs) / 2, LEAST_POLL_MS);
+    if (isWoken) pauseMs = deniedMs + FIRST_POLL_MS;
+    this.keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
+    return this.keepMs;
+  }
+}
