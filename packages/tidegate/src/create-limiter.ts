@@ -13,12 +13,13 @@ import {
   validatePort,
 } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
+import { compileLocal } from "./policy/compile-policy.ts";
 import type { CoordinationName, PolicyOptions } from "./policy/policy-options.ts";
 import type { Clock, SteadyClock } from "./ports/clock.ts";
 import type { Gossip } from "./ports/gossip-context.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
-import type { Store } from "./ports/store.ts";
+import type { SharedCalls, Store } from "./ports/store.ts";
 import { reportCrossed, type Telemetry } from "./ports/telemetry.ts";
 import type { Timer } from "./ports/timer.ts";
 import { validateClock, withSteady } from "./runtime/steady-clock.ts";
@@ -137,7 +138,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     telemetry,
     warn,
     scheduler: options.scheduler ?? systemScheduler,
-    shared: options.store?.sharedCalls ?? stores.get("gossip")?.sharedCalls,
+    shared: sharedCallsOf(options),
     resender: options.store?.createResender?.({ ...time, warn }),
   };
   const calls = createCalls(context, time);
@@ -168,6 +169,15 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       return closing;
     },
   };
+}
+
+function sharedCallsOf({ store, gossip }: LimiterOptions): SharedCalls | undefined {
+  return store?.sharedCalls ?? gossip?.sharedCalls;
+}
+
+/** Only the clock of manualClock() has `compile`. */
+function testClockOf({ clock }: LimiterOptions): Partial<Pick<SharedCalls, "compile">> | undefined {
+  return clock as object | undefined;
 }
 
 function decidedOf(telemetry: Telemetry | undefined): CallContext["decided"] {
@@ -246,6 +256,7 @@ function openPolicies(
   const entries = new PolicyEntries({
     coordination: coordination ?? (options.store?.open === undefined ? "local" : "central"),
     region,
+    compile: (sharedCallsOf(options) ?? testClockOf(options))?.compile ?? compileLocal,
     clock: dateOffsetMs ? { now: () => clock.now() + 1_000 * dateOffsetMs() } : clock,
     storeOf(name) {
       const known = stores.get(name);
@@ -277,8 +288,8 @@ function storeOpener(
   const { timer = systemTimer, scheduler = systemScheduler, random = systemRandom } = options;
   const context = { telemetry, clock, timer, scheduler, random, maxBytes, expectedNodes };
   const openShared = store?.open?.(context);
-  // Only a test has a manual clock. Without this exception, it would need other policies than production.
-  const isTest = !store && !gossip && "advanceMs" in (options.clock ?? {});
+  // Without this exception, a test would need other policies than production.
+  const isTest = !store && !gossip && testClockOf(options)?.compile;
   let memory = openShared === undefined ? store : undefined;
   return (coordination) => {
     if (coordination === "local" || isTest) {
@@ -290,14 +301,7 @@ function storeOpener(
       return openShared(coordination);
     }
     if (gossip === undefined) throw noGossip();
-    const opened: Store = gossip.open({
-      ...context,
-      region,
-      policyOf: (policy, key) => entries().limitsIn(opened, policy, key),
-      generation: () => entries().generation,
-      hasOverrides: (policy) => entries().hasOverrides(policy),
-    });
-    return opened;
+    return gossip.open({ ...context, region, policies: entries() });
   };
 }
 

@@ -72,17 +72,11 @@ export type {
 } from "./policy/policy-options.ts";
 export type { WaiterHint } from "./policy/request.ts";
 export type { Clock, SteadyClock } from "./ports/clock.ts";
-export type { Eventual } from "./ports/eventual.ts";
+export type { Eventual, Thenable } from "./ports/eventual.ts";
+export type { Places, WaiterPlace } from "./ports/places.ts";
 export type { Random } from "./ports/random.ts";
+export type { ResenderOptions, SettlementSender, Unanswered } from "./ports/resending.ts";
 export type { Scheduler } from "./ports/scheduler.ts";
-export type {
-  Places,
-  ResenderOptions,
-  SettlementSender,
-  SharedCalls,
-  Unanswered,
-  WaiterPlace,
-} from "./ports/shared-calls.ts";
 export type {
   CallPart,
   Command,
@@ -96,11 +90,11 @@ export type {
   Part,
   PartUsage,
   RecordOptions,
+  SharedCalls,
   Store,
   StoreContext,
   TakeOptions,
   TakeWaiter,
-  Thenable,
   Undone,
 } from "./ports/store.ts";
 export type {

@@ -62,7 +62,8 @@ export {
   validateKeyPrefix,
 } from "./options/redis-url.ts";
 export { asTrustAnchors } from "./options/trust-anchors.ts";
-export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile-policy.ts";
+export type { CompiledPolicy } from "./policy/compile-policy.ts";
+export { compilePolicy, readPolicy } from "./policy/coordination-rules.ts";
 export { countedKey } from "./policy/counted-key.ts";
 export { LargeMap } from "./policy/large-map.ts";
 export type { LimitSet } from "./policy/limit-set.ts";

@@ -1,8 +1,9 @@
 // Shared by all calls of one limiter: its policies and its telemetry.
 
 import type { Eventual } from "../ports/eventual.ts";
+import type { SettlementSender } from "../ports/resending.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
-import type { SettlementSender, SharedCalls } from "../ports/shared-calls.ts";
+import type { SharedCalls } from "../ports/store.ts";
 import type { Telemetry, Warning } from "../ports/telemetry.ts";
 import type { LimiterPolicy, PolicyEntries } from "./policy-entries.ts";
 

@@ -12,13 +12,13 @@ import type {
 } from "../limiter.ts";
 import { optionError, unknownName, validateWord } from "../options/options.ts";
 import { type FieldName, invalid } from "../options/problem.ts";
-import { type CompiledPolicy, compilePolicy } from "../policy/compile-policy.ts";
+import type { CompiledPolicy, compileLocal } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
 import { OverrideTable } from "../policy/override-table.ts";
 import { createChooser, type Plans } from "../policy/plans.ts";
-import { CANDIDATE, type Policy } from "../policy/policy.ts";
+import type { Policy } from "../policy/policy.ts";
 import {
   COORDINATIONS,
   type CoordinationName,
@@ -27,7 +27,6 @@ import {
 } from "../policy/policy-options.ts";
 import { requestError } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
-import { withoutUnit } from "../ports/parts.ts";
 import type { Store } from "../ports/store.ts";
 
 /** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
@@ -63,6 +62,7 @@ export interface PolicyEntriesOptions {
   readonly coordination: CoordinationName;
   readonly region: string;
   readonly clock: Clock;
+  readonly compile: typeof compileLocal;
   /** Returns the store of all policies with a coordination. */
   readonly storeOf: (coordination: CoordinationName) => Store;
 }
@@ -107,9 +107,9 @@ export class PolicyEntries {
   }
 
   #compile(name: string, options: PolicyOptions): CompiledPolicy {
-    const { region, clock } = this.#options;
+    const { region, clock, compile } = this.#options;
     const coordination = this.coordinationOf(name, options);
-    const compiled = compilePolicy(name, options, { coordination, region });
+    const compiled = compile(name, options, { coordination, region });
     const earlier = this.#compiled.get(name);
     if (earlier !== undefined) compiled.overrides.inherit(earlier.overrides, clock.now());
     return compiled;
@@ -179,9 +179,9 @@ export class PolicyEntries {
     this.#default = name;
   }
 
-  /** Whether the policy of a Policy.name has overrides. */
-  hasOverrides(count: string): boolean {
-    return Boolean(this.#entries.get(withoutUnit(count))?.overrides?.size);
+  /** Like `find`, without the default. */
+  named(name: string): LimiterPolicy | undefined {
+    return this.#entries.get(name);
   }
 
   /**
@@ -193,22 +193,6 @@ export class PolicyEntries {
     if (entry === undefined) throw this.#unknown(name);
     if (name !== undefined && typeof name !== "string") throw policyNameError(name);
     return entry;
-  }
-
-  /**
-   * Returns the limits of a key that `store` counts under a Policy.name; undefined for other keys. Without a key,
-   * ignores overrides.
-   */
-  limitsIn(store: Store, count: string, key?: string): Policy | undefined {
-    const name = withoutUnit(count);
-    const suffix = count.slice(name.length);
-    const entry = name.endsWith(CANDIDATE)
-      ? this.#entries.get(name.slice(0, -CANDIDATE.length))?.candidate
-      : this.#entries.get(name);
-    if (entry?.store !== store || entry.units.get(suffix)?.isAdaptive) return undefined;
-    if (key === undefined) return entry.units.get(suffix);
-    const { fixed, limits } = this.target(entry, { key });
-    return fixed === undefined ? limits.policies.find((one) => one.suffix === suffix) : undefined;
   }
 
   /**

@@ -93,7 +93,7 @@ function reserve(
   });
   return onceThere(taken, (outcomes) => {
     const denied = awaitsPermit ? parts.filter(denies) : [];
-    const requests = list.requests.map(({ request }) => request);
+    const requests = list.requests.map(({ request }) => ({ ...request }));
     if (denied.length > 0 && denied.every(lacksPermit))
       return { ...decisionOf(list), id, requests, ttlMs: 0, permitTtlMs: 0, provisional: true };
     // Another limit has denied, so the request is decided again with its `blockFor`.

@@ -1,18 +1,16 @@
-// Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
+// Compiles the limits, plans and overrides of a policy.
 
-import { DEFINITIONS, hasTrait } from "../algorithms/algorithms.ts";
-import type { FieldPath } from "../errors.ts";
-import { joinWords, optionError, validateWord } from "../options/options.ts";
-import { type FieldName, invalid, pathOf } from "../options/problem.ts";
+import { optionError } from "../options/options.ts";
+import { type FieldName, pathOf } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { OverrideTable } from "./override-table.ts";
 import { compileOverride } from "./overrides.ts";
 import { createPlans, type Plans } from "./plans.ts";
 import { CANDIDATE, readLimits } from "./policy.ts";
 import {
-  COORDINATIONS,
   type CoordinationName,
   POLICY_OPTIONS,
+  type PolicyBase,
   type PolicyOptions,
   readBase,
 } from "./policy-options.ts";
@@ -28,18 +26,34 @@ export interface CompiledPolicy {
   readonly candidate: LimitSet | undefined;
 }
 
+/** The node that a policy is compiled for. */
+export interface PolicyNode {
+  readonly coordination: CoordinationName;
+  readonly region: string;
+}
+
 /**
- * Checks a policy for a node in `region`, without the rules of a coordination. Only its overrides are held to these.
+ * Checks a policy for a limiter that can only have the coordination "local". See compilePolicy() for the others.
  * @throws TidegateError INVALID_OPTION
  */
-export function readPolicy(
+export function compileLocal(
   name: string,
   options: PolicyOptions,
-  region: string,
-  coordination?: CoordinationName,
+  { coordination }: PolicyNode,
 ): CompiledPolicy {
+  const compiled = readLimitSets(readBase(name, options), options);
+  refuseIgnored(name, options, coordination);
+  return { ...compiled, coordination };
+}
+
+/** @param checkOverride receives the limits of each override that has its own. */
+export function readLimitSets(
+  base: PolicyBase,
+  options: PolicyOptions,
+  checkOverride?: (limits: LimitSet, field: FieldName) => void,
+): Omit<CompiledPolicy, "coordination"> {
+  const { name } = base;
   const path = (option: string) => ["policies", name, option];
-  const base = readBase(name, options, region);
   if (options.limits === undefined && options.plans !== undefined) {
     const remedy = "they apply to requests without a plan, so repeat your smallest plan there";
     throw optionError(path("limits"), "set beside plans", undefined, remedy);
@@ -56,8 +70,7 @@ export function readPolicy(
   validateThresholds(base, quotas);
   const overrides = new OverrideTable(name, (field, override) => {
     const compiled = compileOverride(field, override, limits, plans);
-    if (coordination === "gossip" && override.limits !== undefined)
-      requireLeasable(compiled.limits, coordination, pathOf(field, "limits"));
+    if (override.limits !== undefined) checkOverride?.(compiled.limits, pathOf(field, "limits"));
     return compiled;
   });
   if (options.overrides !== undefined) overrides.fill(options.overrides);
@@ -73,38 +86,16 @@ export function readPolicy(
           tried,
           readLimits(name, path("candidate"), options.candidate, options.candidate),
         );
-  return { limits, plans, overrides, candidate, coordination };
-}
-
-/**
- * Like readPolicy(), and checks the rules of the coordination.
- * @throws TidegateError INVALID_OPTION
- */
-export function compilePolicy(
-  name: string,
-  options: PolicyOptions,
-  { coordination, region }: { readonly coordination: CoordinationName; readonly region: string },
-): CompiledPolicy {
-  const path = (...inner: FieldPath) => ["policies", name, ...inner];
-  validateWord(path("coordination"), coordination, COORDINATIONS);
-  const compiled = readPolicy(name, options, region, coordination);
-  const { limits, plans, candidate } = compiled;
-  refuseUnused(name, options);
-  refuseOthers(name, options, coordination);
-  if (coordination === "hybrid" || coordination === "gossip") {
-    requireLeasable(limits, coordination, path("limits"));
-    if (candidate) requireLeasable(candidate, coordination, path("candidate"));
-  }
-  // With "hybrid", the store decides the keys of such a plan or override. Gossip has no store.
-  if (coordination === "gossip") {
-    for (const [plan, { assigned }] of plans)
-      requireLeasable(assigned, coordination, path("plans", plan));
-  }
-  return compiled;
+  return { limits, plans, overrides, candidate };
 }
 
 /** Rejects options that only other coordinations support, instead of ignoring them. */
-function refuseOthers(name: string, options: PolicyOptions, coordination: CoordinationName): void {
+export function refuseIgnored(
+  name: string,
+  options: PolicyOptions,
+  coordination: CoordinationName,
+): void {
+  refuseUnused(name, options);
   if (coordination === "local" && options.regions !== undefined) {
     const expected = 'left out for coordination "local", which gives each node the whole limit';
     throw optionError(["policies", name, "regions"], expected, options.regions);
@@ -130,29 +121,4 @@ function refuseUnused(name: string, options: PolicyOptions): void {
     const expected = `left out for coordination "${coordination}", which uses no store`;
     throw optionError(["policies", name, option], expected, options[option]);
   }
-}
-
-/** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
-function requireLeasable(
-  { policies }: LimitSet,
-  coordination: CoordinationName,
-  field: FieldName,
-): void {
-  // With "hybrid", the store decides a fair share.
-  const limits = policies.find(
-    ({ leasable, isAdaptive, fairShare }) =>
-      !leasable && !isAdaptive && !(fairShare && coordination === "hybrid"),
-  )?.limits;
-  if (limits === undefined) return;
-  const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
-  const names = Object.keys(DEFINITIONS).filter((algorithm) =>
-    hasTrait([{ algorithm }], "leasable"),
-  );
-  const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;
-  throw invalid({
-    path: pathOf(field),
-    expected: `${joinWords(names)} limits, and not soft, for coordination "${coordination}"`,
-    got: kind,
-    remedy: 'use coordination "central" for it',
-  });
 }

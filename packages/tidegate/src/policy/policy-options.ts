@@ -1,6 +1,7 @@
 // The options of a policy and of its overrides, as an application writes them.
 
 import type { Limit } from "../algorithms/algorithms.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { validateOptions, validatePolicyName } from "../options/options.ts";
 
 /**
@@ -149,12 +150,13 @@ export type PolicySettings = Omit<
 export interface PolicyBase {
   readonly name: string;
   readonly settings: PolicySettings & Pick<PolicyOptions, "limits">;
-  readonly region: string;
+  /** Returns the part of a limit that the node's region has. Only a policy with `regions` has it. */
+  readonly partOf?: (limit: CompiledLimit) => CompiledLimit;
 }
 
 /** @throws TidegateError INVALID_OPTION if the name is invalid, or an option is unknown. */
-export function readBase(name: string, options: PolicyOptions, region: string): PolicyBase {
+export function readBase(name: string, options: PolicyOptions): PolicyBase {
   validatePolicyName(name);
   validateOptions(["policies", name], options, Object.keys(POLICY_OPTIONS));
-  return { name, settings: options, region };
+  return { name, settings: options };
 }

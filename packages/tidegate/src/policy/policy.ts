@@ -21,7 +21,7 @@ import {
   type PolicySettings,
   readBase,
 } from "./policy-options.ts";
-import { validateRegions } from "./regions.ts";
+import { inRegion } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 import { readShare, thresholdsOf } from "./thresholds.ts";
 
@@ -99,7 +99,7 @@ export interface NamedLimits {
  * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.limits[0]".
  */
 export function createPolicy(name: string, options: PolicyOptions, region = ""): Policy {
-  const base = readBase(name, options, region);
+  const base = inRegion(readBase(name, options), region);
   const limits = readLimits(name, ["policies", name, "limits"], options.limits, options.limits);
   const suffix = limits.limits[0]!.algorithm === "fair-share" ? suffixOf(limits.limits[0]!) : "";
   return policyOf(base, limits, { name: name + suffix, suffix });
@@ -131,13 +131,12 @@ export function policyOf(
   whole: NamedLimits,
   count: Pick<Policy, "name"> & Partial<Pick<Policy, "suffix" | "unit" | "choice">>,
 ): Policy {
-  const { name, settings, region } = base;
+  const { name, settings, partOf } = base;
   const { suffix = "", unit, choice = "" } = count;
-  const part = validateRegions(["policies", name, "regions"], settings.regions, region);
   const limits: CompiledLimit[] = whole.limits.map((named) => {
     // A fair share keeps its one bucket under any name.
     const limit = named.algorithm === "fair-share" ? { ...named, name: undefined } : named;
-    return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
+    return partOf?.(limit) ?? limit;
   });
   const limitNames = [...whole.names];
   const { blockFor, nearLimit = 0.8 } = settings;
@@ -182,7 +181,7 @@ export function policyOf(
     shadow,
     idTtlUs,
     ...within(["policies", name], () => readSharing(settings)),
-    isRegional: part !== undefined,
+    isRegional: partOf !== undefined,
   });
 }
 

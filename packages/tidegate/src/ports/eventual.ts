@@ -1,6 +1,9 @@
 // Answers that memory gives at once, and a server later.
 
-import type { Thenable } from "./store.ts";
+/** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
+export interface Thenable<T> {
+  then(resolve: (answer: T) => void, reject: (error: unknown) => void): void;
+}
 
 /** A value, or the promise of it if a server must be asked. */
 export type Eventual<Value> = Value | Thenable<Value>;

@@ -1,19 +1,27 @@
+import type { LimitSet } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
-import type { Store, StoreContext } from "./store.ts";
+import type { SharedCalls, Store, StoreContext } from "./store.ts";
 
 /** The parts of a limiter that gossip uses. */
 export interface GossipContext extends Omit<StoreContext, "scheduler" | "expectedNodes"> {
   readonly region: string;
-  /**
-   * Returns the limits of a key; undefined if gossip does not decide it, or no limit does. Without a key, returns the
-   * policy's own limits.
-   */
-  readonly policyOf: (policy: string, key?: string) => Policy | undefined;
-  /** A number that changes with the answers of `policyOf`, except for overrides that end. */
-  readonly generation: () => number;
-  readonly hasOverrides: (policy: string) => boolean;
+  readonly policies: PolicySource;
   /** Only the service sets it. Receives the source of lines to save, and returns the lines that were saved before. */
   readonly save?: (lines: SavedLines) => string[];
+}
+
+/** The policies of a limiter. PolicyEntries in calls/ describes the members. */
+export interface PolicySource {
+  readonly generation: number;
+  named(name: string): CountedPolicy | undefined;
+  target(entry: CountedPolicy, request: { key: string }): { limits: LimitSet; fixed: unknown };
+}
+
+interface CountedPolicy {
+  readonly store: Store;
+  readonly units: ReadonlyMap<string, Policy>;
+  readonly overrides: { readonly size: number } | undefined;
+  readonly candidate: CountedPolicy | undefined;
 }
 
 /** Data that is saved as lines of text. A store may be used between two lines. */
@@ -28,6 +36,7 @@ export interface SavedLines {
 
 /** The coordination "gossip", made by `gossip()` of "tidegate/gossip". */
 export interface Gossip {
+  readonly sharedCalls: SharedCalls;
   /** Starts a node. Returns the store that decides for it. */
   open(context: GossipContext): Store;
 }

@@ -6,12 +6,15 @@ import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
 import type { LimitUsage } from "../decisions/usage.ts";
 import type { KeyUsage } from "../limiter.ts";
+import type { compileLocal } from "../policy/compile-policy.ts";
 import type { Policy } from "../policy/policy.ts";
-import type { Priority } from "../policy/request.ts";
+import type { Priority, WaiterHint } from "../policy/request.ts";
 import type { SteadyClock } from "./clock.ts";
+import type { Eventual, Thenable } from "./eventual.ts";
+import type { Places } from "./places.ts";
 import type { Random } from "./random.ts";
+import type { ResenderOptions, SettlementSender } from "./resending.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { ResenderOptions, SettlementSender, SharedCalls } from "./shared-calls.ts";
 import type { Telemetry } from "./telemetry.ts";
 import type { Timer } from "./timer.ts";
 
@@ -27,7 +30,7 @@ export interface Store {
   telemetryOf?(given: Telemetry | undefined, clock: SteadyClock): Telemetry;
   /** Every store that limiters can share has them; `shareStore()` adds them. Without them, `split` is not called. */
   readonly sharedCalls?: SharedCalls;
-  /** Returns the store of the limiter's "local" policies. `shareStore()` adds it: clients of a service share that too. */
+  /** Returns the store of the limiter's "local" policies. `shareStore()` adds it: a service shares that too. */
   createMemory?(context: StoreContext): Store;
   /** Returns the sender of a limiter's settlements. `shareStore()` adds it: memory never has to repeat one. */
   createResender?(options: ResenderOptions): SettlementSender;
@@ -109,9 +112,28 @@ export type Look = Decision & { readonly chosen?: string };
 /** Rejects a command whose parts turn out to be on different servers. Nothing was done; `split` now separates them. */
 export const SPLIT_AGAIN = Symbol();
 
-/** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
-export interface Thenable<T> {
-  then(resolve: (answer: T) => void, reject: (error: unknown) => void): void;
+/**
+ * The parts of the calls that a limiter needs only if it shares its counts. Its store brings them along, so that a
+ * limiter with its own memory is bundled without them. A call has several groups if its parts are in several stores, or
+ * in several slots of a Cluster.
+ */
+export interface SharedCalls {
+  /** compilePolicy(), which knows regions and the rules of all coordinations. */
+  readonly compile: typeof compileLocal;
+  groupsOf(parts: Group): readonly Group[];
+  /** Takes all parts or none, and writes their decisions into them. Returns the outcome of each group. */
+  takeAll(parts: Group, options: TakeOptions): Eventual<Outcome[]>;
+  /** Runs a command for each group, and writes the decisions into the parts. */
+  runAll(parts: Group, commandOf: (parts: Group) => Command): Eventual<Outcome[]>;
+  /** Creates the places of one limiter's waiters among those of other limiters. */
+  createPlaces(): Places;
+  /** Lets the parts of a waiter take turns. */
+  keepPlaces(requests: readonly { readonly parts: Group }[], hint: WaiterHint): TakeWaiter;
+  /** Combines the decisions of parts, of which some may be degraded, shed or unknown. */
+  combine(
+    decisions: readonly (Decision | undefined)[],
+    rank: (decision: Decision, index: number) => number,
+  ): Decision;
 }
 
 /** The parts of a limiter that its stores use. */

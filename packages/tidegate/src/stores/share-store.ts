@@ -2,7 +2,7 @@
 
 import { invalid } from "../options/problem.ts";
 import type { SteadyClock } from "../ports/clock.ts";
-import type { ResenderOptions } from "../ports/shared-calls.ts";
+import type { ResenderOptions } from "../ports/resending.ts";
 import type { Store, StoreContext } from "../ports/store.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { createSystemId } from "../runtime/system.ts";

@@ -10,14 +10,17 @@ const upTo = (limit: number) => [fixedWindow({ limit, window: "1d" })];
 const create = (options?: Partial<PolicyOptions>) =>
   createTestLimiter({ ai: { limits: upTo(100), ...options } });
 
-test("the request of an own reservation is not validated again, but that of a copy is", async () => {
+test("a reservation keeps its request, even if the caller changes that object", async () => {
   const { limiter } = create();
   const request = { ...ann };
   const reservation = await limiter.reserve(request);
-  request.cost = -1;
-  await assert.rejects(limiter.settle({ ...reservation }, 3), { code: "INVALID_REQUEST" });
-  assert.equal((await limiter.settle(reservation, 3)).remaining, 97);
-  await assert.rejects(limiter.settle(reservation, 3), { code: "INVALID_REQUEST" });
+  Object.assign(request, { key: "bob", cost: -1 });
+  const forged = { ...reservation, requests: [request] };
+  await assert.rejects(limiter.settle(forged, 3), { code: "INVALID_REQUEST" });
+  assert.partialDeepStrictEqual(await limiter.settle(reservation, 3), {
+    key: "ann",
+    remaining: 97,
+  });
 });
 
 test("a reservation is settled under the limits that are in force", async () => {

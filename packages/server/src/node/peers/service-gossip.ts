@@ -100,6 +100,7 @@ export async function openGossip(
 function savedIn(files: SavedCounts | undefined, unsaved: Gossip): Gossip {
   if (files === undefined) return unsaved;
   return {
+    ...unsaved,
     open: (context) => unsaved.open({ ...context, save: (lines) => files.addGossip(lines) }),
   };
 }

@@ -9,14 +9,13 @@ import type { GossipContext } from "../../ports/gossip-context.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
 import type { GossipStatus, Telemetry } from "../../ports/telemetry.ts";
-import { SHARED_CALLS } from "../shared-calls/shared-calls.ts";
 import { Copier } from "./copier.ts";
 import { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
 import { Folding } from "./folding.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
-import { KeyPolicies } from "./key-policies.ts";
+import { KeyPolicies, type LimitLookup } from "./key-policies.ts";
 import { sumDebts, sweepKeys } from "./key-scans.ts";
 import { KeyStates } from "./key-states.ts";
 import { createClusterView, type NodeContext } from "./node-context.ts";
@@ -29,7 +28,7 @@ import { SavedGossip } from "./saved-gossip.ts";
 import { addRefill, estimateWaitUs, Shares } from "./shares.ts";
 import { withSignatures } from "./signed-transport.ts";
 
-export interface GossipingOptions extends GossipContext {
+export interface GossipingOptions extends Omit<GossipContext, "policies">, LimitLookup {
   readonly gossip: CheckedGossip;
   readonly store: CountingStore;
   /** Identifies this start of the node, in 16 hexadecimal digits. */
@@ -45,7 +44,6 @@ const RETENTION_US = 30_000_000;
 
 /** A node that shares its limits with others by gossip. */
 export class GossipingStore implements Store {
-  readonly sharedCalls = SHARED_CALLS;
   readonly #policies: KeyPolicies;
   readonly #store: CountingStore;
   readonly #context: NodeContext;

@@ -3,9 +3,11 @@
 import type { Gossip } from "../../ports/gossip-context.ts";
 import type { Random } from "../../ports/random.ts";
 import { defaultMaxBytes } from "../memory/memory-store.ts";
+import { SHARED_CALLS } from "../shared-calls/shared-calls.ts";
 import { countingStore } from "./counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";
 import { GossipingStore } from "./gossiping-store.ts";
+import { lookUpIn } from "./key-policies.ts";
 
 export type { Gossip } from "../../ports/gossip-context.ts";
 export type { Transport } from "../../ports/transport.ts";
@@ -31,11 +33,14 @@ export type {
 export function gossip(options: GossipOptions): Gossip {
   const checked = validateGossip(options);
   return {
+    sharedCalls: SHARED_CALLS,
     open: (context) => {
       const { clock, random, maxBytes = defaultMaxBytes() } = context;
       const store = countingStore({ clock, random, maxBytes });
       const instance = createInstance(random);
-      return new GossipingStore({ ...context, store, instance, gossip: checked, maxBytes });
+      const lookup = lookUpIn(context.policies, (one) => one instanceof GossipingStore);
+      const own = { store, instance, gossip: checked, maxBytes };
+      return new GossipingStore({ ...context, ...lookup, ...own });
     },
   };
 }

@@ -1,18 +1,51 @@
 // The limits of each counted key. Peers send only counts, so each node finds the limits by itself, and caches them.
 
 import { isHash } from "../../policy/counted-key.ts";
-import type { Policy } from "../../policy/policy.ts";
-import type { GossipContext } from "../../ports/gossip-context.ts";
+import { CANDIDATE, type Policy } from "../../policy/policy.ts";
+import type { PolicySource } from "../../ports/gossip-context.ts";
+import { withoutUnit } from "../../ports/parts.ts";
+import type { Store } from "../../ports/store.ts";
 import type { CountedKey } from "./register.ts";
 import type { RemoteUsage } from "./remote-usage.ts";
 import type { Shares } from "./shares.ts";
 
+/** Each `policy` is a Policy.name. */
+export interface LimitLookup {
+  /**
+   * Returns the limits of a key; undefined if gossip does not decide it, or no limit does. Without a key, returns the
+   * policy's own limits.
+   */
+  readonly policyOf: (policy: string, key?: string) => Policy | undefined;
+  /** A number that changes with the answers of `policyOf`, except for overrides that end. */
+  readonly generation: () => number;
+  readonly hasOverrides: (policy: string) => boolean;
+}
+
+/** @param isOwn whether a store is the one that gossips. */
+export function lookUpIn(policies: PolicySource, isOwn: (store: Store) => boolean): LimitLookup {
+  return {
+    policyOf(count, key) {
+      const name = withoutUnit(count);
+      const suffix = count.slice(name.length);
+      const entry = name.endsWith(CANDIDATE)
+        ? policies.named(name.slice(0, -CANDIDATE.length))?.candidate
+        : policies.named(name);
+      if (!entry || !isOwn(entry.store) || entry.units.get(suffix)?.isAdaptive) return undefined;
+      if (key === undefined) return entry.units.get(suffix);
+      const { fixed, limits } = policies.target(entry, { key });
+      return fixed === undefined ? limits.policies.find((one) => one.suffix === suffix) : undefined;
+    },
+    generation: () => policies.generation,
+    hasOverrides: (count) => Boolean(policies.named(withoutUnit(count))?.overrides?.size),
+  };
+}
+
 export class KeyPolicies {
-  readonly #options: GossipContext;
+  readonly #options: LimitLookup;
   readonly #usage: RemoteUsage;
   readonly #shares: Shares;
 
-  constructor(options: GossipContext, usage: RemoteUsage, shares: Shares) {
+  constructor(options: LimitLookup, usage: RemoteUsage, shares: Shares) {
     this.#shares = shares;
     this.#options = options;
     this.#usage = usage;

@@ -2,7 +2,7 @@
 // be off. Further calls wait, those of quiet keys first. A call that finds no turn by its deadline is shed.
 
 import { OVERLOADED } from "../../errors.ts";
-import type { Thenable } from "../../ports/store.ts";
+import type { Thenable } from "../../ports/eventual.ts";
 import { type CallKind, type Deadline, type Load, PendingCall, STEPS } from "./deadline.ts";
 
 /** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */

@@ -3,8 +3,9 @@
 
 import { isUnavailable } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { Store, Thenable } from "../../ports/store.ts";
+import type { Store } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
 
 /** A call exceeded its deadline. */

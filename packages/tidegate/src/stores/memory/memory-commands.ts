@@ -148,12 +148,7 @@ export class MemoryCommands {
     return outcomeOf(parts, answers, now, "local");
   }
 
-  #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {
-    const undone = undoes && this.findRecord(undoes.first, undoes.id, now);
-    if (undone !== undefined) {
-      undone.status = "undone";
-      undone.expiresAt = Math.min(undone.expiresAt, now + undoes!.deniedUs);
-    }
+  #give({ part, takenAt, receipt, record }: GiveCommand, now: number): Outcome {
     const parts = [{ ...part, cost: 0 }];
     const asked = askedOf("give", [part], undefined);
     const known = record && this.findRecord(part, record.id, now);
@@ -163,10 +158,6 @@ export class MemoryCommands {
       return { ...this.#repeat(known, parts, undefined, now), done, receipts: [] };
     }
     const done = this.keys.give(part, { units: part.cost, takenAt, receipt }, now);
-    if (undoes !== undefined && receipt?.claimAt !== undefined) {
-      const until = claimEnd(takenAt + undoes.ttlUs, undoes.ttlUs);
-      this.keys.claim(part, { at: receipt.claimAt, until, held: -part.cost }, takenAt, now);
-    }
     const answers = [this.keys.look(part, 0, now)];
     if (record !== undefined) {
       const recorded = new Recorded(record.id, { asked, parts, ttlUs: record.ttlUs }, answers, now);

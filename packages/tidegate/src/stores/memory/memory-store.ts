@@ -17,7 +17,7 @@ import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { hasThresholds, partsOf, withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
+import type { Command, LeaseCommand, Outcome, Part, Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
@@ -29,6 +29,7 @@ import { grantLease } from "./grant-lease.ts";
 import { KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
+import { undoTake } from "./undo-take.ts";
 
 /** Options of the memory store. */
 export interface MemoryStoreOptions {
@@ -86,10 +87,22 @@ export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
 
 /** Creates a store that several limiters can share: it grants leases, and notes their oldest waiters. */
 export function sharedMemory(options: MemoryStoreOptions): InMemory {
-  const memory = new InMemory(options, grantLease);
+  const memory = new InMemory(options, runShared);
   const { maxBytes = defaultMaxBytes(), sweepSlots } = options;
   memory.commands.keys.waiters = new OldestWaiters(maxBytes / 16, sweepSlots !== 0);
   return Object.assign(memory, { sharedCalls: SHARED_CALLS });
+}
+
+function runShared({ commands, keys }: InMemory, command: Command, now: number): Outcome {
+  undoTake(commands, command, now);
+  if (command.kind !== "lease") return commands.run(command, now);
+  keys.sweep(command.part.policy, now);
+  return grantLease(commands.keys, command, now);
+}
+
+/** A limiter asks its own memory for no lease. */
+function runOwn({ commands }: InMemory, command: Command, now: number): Outcome {
+  return commands.run(command as Exclude<Command, LeaseCommand>, now);
 }
 
 export function defaultMaxBytes(): number {
@@ -105,7 +118,7 @@ export class InMemory implements MemoryStore {
   /** State of a key without a slot. */
   readonly #scratch = new Float64Array(MAX_WIDTH);
   readonly #listeners = new Listeners();
-  readonly #grant: typeof grantLease | undefined;
+  readonly #run: typeof runOwn;
   #tick = 0;
   #hasWarned = false;
   /** Changes of the date that the states have followed. */
@@ -113,9 +126,8 @@ export class InMemory implements MemoryStore {
   /** How far the date was set back, less the steps forward since. */
   #backUs = 0;
 
-  /** @param grant only a store that limiters can share needs it. */
-  constructor(options: MemoryStoreOptions, grant?: typeof grantLease) {
-    this.#grant = grant;
+  constructor(options: MemoryStoreOptions, run = runOwn) {
+    this.#run = run;
     const {
       maxBytes = defaultMaxBytes(),
       random = systemRandom,
@@ -207,16 +219,10 @@ export class InMemory implements MemoryStore {
   run(command: Command): Outcome {
     const now = this.now();
     const parts = partsOf(command);
-    if (!parts.some(hasThresholds)) return this.#run(command, now);
+    if (!parts.some(hasThresholds)) return this.#run(this, command, now);
     const levels = () => parts.map((part) => this.commands.keys.levelsOf(part, now));
     const before = levels();
-    return withCrossings(this.#run(command, now), parts, before, levels());
-  }
-
-  #run(command: Command, now: number): Outcome {
-    if (command.kind !== "lease") return this.commands.run(command, now);
-    this.keys.sweep(command.part.policy, now);
-    return this.#grant!(this.commands.keys, command, now);
+    return withCrossings(this.#run(this, command, now), parts, before, levels());
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {

@@ -4,15 +4,9 @@ import { createHash } from "node:crypto";
 import type { Decision } from "../../decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { Thenable } from "../../ports/eventual.ts";
 import { hasOnlyPermits, hasThresholds, isPlainTake, partsOf } from "../../ports/parts.ts";
-import type {
-  Command,
-  LeaseCommand,
-  Outcome,
-  Part,
-  TakeCommand,
-  Thenable,
-} from "../../ports/store.ts";
+import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { askedOf, listText, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 

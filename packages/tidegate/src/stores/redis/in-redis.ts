@@ -7,6 +7,7 @@ import { OVERLOADED } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Thenable } from "../../ports/eventual.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
@@ -16,7 +17,6 @@ import {
   type Part,
   SPLIT_AGAIN,
   type Store,
-  type Thenable,
 } from "../../ports/store.ts";
 import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";

@@ -11,7 +11,7 @@ import {
   validateId,
   type WaiterHint,
 } from "../../policy/request.ts";
-import type { Places, WaiterPlace } from "../../ports/shared-calls.ts";
+import type { Places, WaiterPlace } from "../../ports/places.ts";
 import type { Group, TakeWaiter } from "../../ports/store.ts";
 import { createSystemId } from "../../runtime/system.ts";
 

@@ -4,7 +4,7 @@ import { createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable } from "../../errors.ts";
 import type { CheckRequest, Held, Settlement } from "../../limiter.ts";
 import { listOf, requestsOf } from "../../policy/request.ts";
-import type { ResenderOptions, SettlementSender, Unanswered } from "../../ports/shared-calls.ts";
+import type { ResenderOptions, SettlementSender, Unanswered } from "../../ports/resending.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 
 const PAUSE_MS = 500;

@@ -1,11 +1,13 @@
-// See SharedCalls in ports/shared-calls.ts.
+// See SharedCalls in ports/store.ts.
 
 import { combineShared } from "../../decisions/combine.ts";
-import type { SharedCalls } from "../../ports/shared-calls.ts";
+import { compilePolicy } from "../../policy/coordination-rules.ts";
+import type { SharedCalls } from "../../ports/store.ts";
 import { groupsOf, runAll, takeAll } from "./groups.ts";
 import { createPlaces, keepPlaces } from "./places.ts";
 
 export const SHARED_CALLS: SharedCalls = {
+  compile: compilePolicy,
   groupsOf,
   takeAll,
   runAll,

@@ -75,7 +75,8 @@ function withFile(node: ClusterNode, lines: readonly string[], options: GossipOp
     };
     return [...lines];
   };
-  return { open: (context) => gossip(options).open({ ...context, save }) };
+  const unsaved = gossip(options);
+  return { ...unsaved, open: (context) => unsaved.open({ ...context, save }) };
 }
 
 /** Nodes, the network between them, and the time that passes. */

@@ -1,0 +1,92 @@
+// Checks a policy against the rules of its coordination. Limiters that can share their counts, configuration files and
+// scenarios all use it.
+
+import { DEFINITIONS, hasTrait } from "../algorithms/algorithms.ts";
+import type { FieldPath } from "../errors.ts";
+import { joinWords, validateWord } from "../options/options.ts";
+import { type FieldName, invalid, pathOf } from "../options/problem.ts";
+import {
+  type CompiledPolicy,
+  type PolicyNode,
+  readLimitSets,
+  refuseIgnored,
+} from "./compile-policy.ts";
+import type { LimitSet } from "./limit-set.ts";
+import {
+  COORDINATIONS,
+  type CoordinationName,
+  type PolicyOptions,
+  readBase,
+} from "./policy-options.ts";
+import { inRegion } from "./regions.ts";
+
+/**
+ * Checks a policy for a node in `region`, without the rules of a coordination. Only its overrides are held to these.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function readPolicy(
+  name: string,
+  options: PolicyOptions,
+  region: string,
+  coordination?: CoordinationName,
+): CompiledPolicy {
+  const sets = readLimitSets(
+    inRegion(readBase(name, options), region),
+    options,
+    (limits, field) => {
+      if (coordination === "gossip") requireLeasable(limits, coordination, field);
+    },
+  );
+  return { ...sets, coordination };
+}
+
+/**
+ * Like readPolicy(), and checks the rules of the coordination.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function compilePolicy(
+  name: string,
+  options: PolicyOptions,
+  { coordination, region }: PolicyNode,
+): CompiledPolicy {
+  const path = (...inner: FieldPath) => ["policies", name, ...inner];
+  validateWord(path("coordination"), coordination, COORDINATIONS);
+  const compiled = readPolicy(name, options, region, coordination);
+  const { limits, plans, candidate } = compiled;
+  refuseIgnored(name, options, coordination);
+  if (coordination === "hybrid" || coordination === "gossip") {
+    requireLeasable(limits, coordination, path("limits"));
+    if (candidate) requireLeasable(candidate, coordination, path("candidate"));
+  }
+  // With "hybrid", the store decides the keys of such a plan or override. Gossip has no store.
+  if (coordination === "gossip") {
+    for (const [plan, { assigned }] of plans)
+      requireLeasable(assigned, coordination, path("plans", plan));
+  }
+  return compiled;
+}
+
+/** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
+function requireLeasable(
+  { policies }: LimitSet,
+  coordination: CoordinationName,
+  field: FieldName,
+): void {
+  // With "hybrid", the store decides a fair share.
+  const limits = policies.find(
+    ({ leasable, isAdaptive, fairShare }) =>
+      !leasable && !isAdaptive && !(fairShare && coordination === "hybrid"),
+  )?.limits;
+  if (limits === undefined) return;
+  const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
+  const names = Object.keys(DEFINITIONS).filter((algorithm) =>
+    hasTrait([{ algorithm }], "leasable"),
+  );
+  const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;
+  throw invalid({
+    path: pathOf(field),
+    expected: `${joinWords(names)} limits, and not soft, for coordination "${coordination}"`,
+    got: kind,
+    remedy: 'use coordination "central" for it',
+  });
+}

@@ -1,0 +1,21 @@
+// The places that the waiters of schedule() keep among those of other limiters.
+
+import type { Decision } from "../decision.ts";
+import type { CheckRequest, WaiterHint } from "../policy/request.ts";
+
+export interface Places {
+  /** Counts a reservation with permits as running in these lines, or with -1 as ended. */
+  count(names: readonly string[], step: number): void;
+  /** @param spread returns, by request, how much of a time the waiter keeps its place at that key. */
+  begin(requests: readonly CheckRequest[], spread: (ms: number) => number[]): WaiterPlace;
+}
+
+/** All times are in milliseconds. */
+export interface WaiterPlace {
+  /** Adds the id, and the times for which the store keeps the place. */
+  complete(hint: WaiterHint, leftMs: number): WaiterHint;
+  /** Returns the pause after a denial whose wait is exact. */
+  sleep(denial: Decision): number;
+  /** Returns the pause after a denial in a line, if its wait is only a hint. */
+  poll(denial: Decision, hint: WaiterHint, name: string): number;
+}

@@ -1,0 +1,21 @@
+// Undoes the take of one group of a call, because another group has denied. Only a store that limiters can share has
+// calls with several groups. Twin of a part of give() in redis/lua/commands.lua.
+
+import { claimEnd } from "../../algorithms/claims.ts";
+import type { Command } from "../../ports/store.ts";
+import type { MemoryCommands } from "./memory-commands.ts";
+
+/** Call it before the units are given back. */
+export function undoTake(commands: MemoryCommands, command: Command, now: number): void {
+  if (command.kind !== "give" || command.undoes === undefined) return;
+  const { part, takenAt, receipt, record, undoes } = command;
+  const undone = commands.findRecord(undoes.first, undoes.id, now);
+  if (undone !== undefined) {
+    undone.status = "undone";
+    undone.expiresAt = Math.min(undone.expiresAt, now + undoes.deniedUs);
+  }
+  const isRepeated = record && commands.findRecord(part, record.id, now);
+  if (isRepeated || receipt?.claimAt === undefined) return;
+  const until = claimEnd(takenAt + undoes.ttlUs, undoes.ttlUs);
+  commands.keys.claim(part, { at: receipt.claimAt, until, held: -part.cost }, takenAt, now);
+}
