@@ -90,12 +90,16 @@ async function measureRow(name: string, hasEntries: boolean, keys: number, ...po
 
 function bundleSection(): Section {
   const contender = "a limiter with one token bucket";
-  const options = ["--bundle", "--minify", "--platform=neutral", "--conditions=@tidegate/source"];
+  execFileSync("npm", ["run", "build", "tidegate"], {
+    cwd: HERE,
+    stdio: "ignore",
+  });
+  const options = ["--bundle", "--minify", "--platform=neutral"];
   const input = 'export { createLimiter, tokenBucket } from "tidegate"';
   const bundle = execFileSync(programOf("esbuild"), options, { input, cwd: HERE });
   return {
     title: "Bytes in a bundle",
-    how: "Bundled from the sources and minified by esbuild, then compressed by gzip.",
+    how: "Bundled from the built package and minified by esbuild, then compressed by gzip.",
     valuesTitle: "size",
     measurements: [{ contender, unit: "bytes", values: [gzipSync(bundle).length] }],
     goals: [{ title: `the bundle of ${contender}, compressed`, contender, atMost: 50_000 }],

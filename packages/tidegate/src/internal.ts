@@ -4,7 +4,6 @@
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { validateSettleOptions } from "./calls/adapting.ts";
 export { abortable } from "./calls/call-context.ts";
-export { awaitPermit } from "./calls/permit-wait.ts";
 export { readingAll } from "./calls/read-all.ts";
 export type { Reservations } from "./calls/reservations.ts";
 export { Turns } from "./calls/schedule.ts";

@@ -321,7 +321,7 @@ class Runner {
     }
     const status = await this.#call("peek", call, (peek) => peek(request));
     const chosen = this.#model.look(request, status);
-    const { cost: _, ...own } = chosen;
+    const { cost: _, ...own } = request;
     const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
     const judged = { nowMs: this.#world.nowMs(), isExact: this.isExact };
     judgeUsage(this.#model.targetsOf([chosen])[0]!, usage, judged);

@@ -18,7 +18,11 @@ export interface KeyClaim {
 }
 
 /** The claim of a reservation, and the units by which it changes. */
-export type ClaimChange = Pick<KeyClaim, "at" | "until" | "held">;
+export interface ClaimChange extends Pick<KeyClaim, "at" | "held"> {
+  /** When the reservation ends. Its claim ends less than one ttl later. */
+  readonly ends: number;
+  readonly ttlUs: number;
+}
 
 /** Maximum number of claims of a key. The units of further ones count as spent. */
 export const MAX_CLAIMS = 128;
@@ -26,24 +30,20 @@ export const MAX_CLAIMS = 128;
 /** Time to retry for a request that lacks only held units or permits, in microseconds. Lua twin: take.lua. */
 export const HELD_RETRY_US = 1_000_000;
 
-/** Returns the end of the claim of a reservation that ends at `end`: less than one ttl later. */
-export function claimEnd(end: number, ttlUs: number): number {
-  return end + ((ttlUs - (end % ttlUs)) % ttlUs);
-}
-
 /** Returns the claims after units of reservations were added or removed. */
 export function changeClaims(
   claims: readonly KeyClaim[],
-  change: ClaimChange,
+  { at, ends, ttlUs, held: units }: ClaimChange,
   now: number,
 ): KeyClaim[] {
-  let { held } = change;
+  const until = ends + ((ttlUs - (ends % ttlUs)) % ttlUs);
+  let held = units;
   const kept = claims.filter((one) => {
-    const isOwn = one.node === "" && one.at === change.at && one.until === change.until;
+    const isOwn = one.node === "" && one.at === at && one.until === until;
     if (isOwn) held += one.held;
     return !isOwn && one.until > now;
   });
-  if (held > 0 && kept.length < MAX_CLAIMS) kept.push({ ...change, node: "", want: 0, held });
+  if (held > 0 && kept.length < MAX_CLAIMS) kept.push({ node: "", want: 0, held, at, until });
   return kept;
 }
 

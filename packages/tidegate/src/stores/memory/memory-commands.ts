@@ -3,7 +3,7 @@
 
 import { type AdaptiveLimit, adapt, HIGH } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
-import { claimEnd, HELD_RETRY_US } from "../../algorithms/claims.ts";
+import { HELD_RETRY_US } from "../../algorithms/claims.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
@@ -270,14 +270,14 @@ export class MemoryCommands {
 
   /** Adds the estimates of a reservation to the claims of its keys, or removes them. */
   #claim({ record, taken, present }: Reserved, sign: 1 | -1, now: number): void {
-    const until = claimEnd(record.expiresAt, record.ttlUs);
+    const { expiresAt: ends, ttlUs } = record;
     for (const [index, part] of present.entries()) {
       const { cost, answer } = taken[index]!;
       const at = answer.receipt?.claimAt;
       if (part === undefined || at === undefined) continue;
       // As in Redis, where a key and its history are one value.
       this.keys.advance(part, now);
-      this.keys.claim(part, { at, until, held: sign * cost }, record.at, now);
+      this.keys.claim(part, { at, ends, ttlUs, held: sign * cost }, record.at, now);
     }
   }
 

@@ -96,7 +96,7 @@ export class MemoryKeys {
     const history = this.historyOf(part, now);
     const claims =
       takenAt > history.resetAt ? changeClaims(history.claims, change, now) : history.claims;
-    this.histories.remember({ ...history, claims }, change.held > 0 ? change.until - now : 0, now);
+    this.histories.remember({ ...history, claims }, change.held > 0 ? change.ends - now : 0, now);
   }
 
   /** Lua twin: levels.lua. */

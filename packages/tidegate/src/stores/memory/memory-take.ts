@@ -1,6 +1,6 @@
 // Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
 
-import { claimEnd, latestStart } from "../../algorithms/claims.ts";
+import { latestStart } from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
@@ -81,9 +81,9 @@ function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now
   if (isShare) keys.commons.publish(policy, state);
   if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
     const at = latestStart(policy.limits, state);
-    const until = claimEnd(now + record.ttlUs, record.ttlUs);
+    const { ttlUs } = record;
     one.receipt = { ...one.receipt, claimAt: at };
-    keys.claim(part, { at, until, held: cost }, Number.POSITIVE_INFINITY, now);
+    keys.claim(part, { at, ends: now + ttlUs, ttlUs, held: cost }, Number.POSITIVE_INFINITY, now);
   }
   place.table.weigh(place.slot);
   return isCharged;

@@ -1,7 +1,6 @@
 // Undoes the take of one group of a call, because another group has denied. Only a store that limiters can share has
 // calls with several groups. Twin of a part of give() in redis/lua/commands.lua.
 
-import { claimEnd } from "../../algorithms/claims.ts";
 import type { Command } from "../../ports/store.ts";
 import type { MemoryCommands } from "./memory-commands.ts";
 
@@ -16,6 +15,7 @@ export function undoTake(commands: MemoryCommands, command: Command, now: number
   }
   const isRepeated = record && commands.findRecord(part, record.id, now);
   if (isRepeated || receipt?.claimAt === undefined) return;
-  const until = claimEnd(takenAt + undoes.ttlUs, undoes.ttlUs);
-  commands.keys.claim(part, { at: receipt.claimAt, until, held: -part.cost }, takenAt, now);
+  const { ttlUs } = undoes;
+  const change = { at: receipt.claimAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
+  commands.keys.claim(part, change, takenAt, now);
 }

@@ -19,7 +19,7 @@ local function changeClaim(state, since, ends, ttlUs, units)
   end
   if units > 0 and #kept < MAX_CLAIMS * CLAIM_SIZE then
     kept = kept .. pack(CLAIM, since, 0, units, last, NO_NODE)
-    if last > history.ends then history.ends = last end
+    if ends > history.ends then history.ends = ends end
   end
   history.claims = kept
 end
