@@ -5,13 +5,13 @@ import type { SharedCalls, Store, StoreContext } from "./store.ts";
 /** The parts of a limiter that gossip uses. */
 export interface GossipContext extends Omit<StoreContext, "scheduler" | "expectedNodes"> {
   readonly region: string;
-  readonly policies: PolicySource;
+  readonly policies: PolicyLookup;
   /** Only the service sets it. Receives the source of lines to save, and returns the lines that were saved before. */
   readonly save?: (lines: SavedLines) => string[];
 }
 
 /** The policies of a limiter. PolicyEntries in calls/ describes the members. */
-export interface PolicySource {
+export interface PolicyLookup {
   readonly generation: number;
   named(name: string): CountedPolicy | undefined;
   target(entry: CountedPolicy, request: { key: string }): { limits: LimitSet; fixed: unknown };

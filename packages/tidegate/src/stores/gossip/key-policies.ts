@@ -2,7 +2,7 @@
 
 import { isHash } from "../../policy/counted-key.ts";
 import { CANDIDATE, type Policy } from "../../policy/policy.ts";
-import type { PolicySource } from "../../ports/gossip-context.ts";
+import type { PolicyLookup } from "../../ports/gossip-context.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Store } from "../../ports/store.ts";
 import type { CountedKey } from "./register.ts";
@@ -22,7 +22,7 @@ export interface LimitLookup {
 }
 
 /** @param isOwn whether a store is the one that gossips. */
-export function lookUpIn(policies: PolicySource, isOwn: (store: Store) => boolean): LimitLookup {
+export function lookUpIn(policies: PolicyLookup, isOwn: (store: Store) => boolean): LimitLookup {
   return {
     policyOf(count, key) {
       const name = withoutUnit(count);
