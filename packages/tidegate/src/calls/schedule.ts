@@ -185,13 +185,12 @@ export class Turns {
       });
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
-      const isPermit =
-        decision.onlyHeld ||
-        this.#limitsOf(listOf(job.requests)[index]!).some(
-          (limit) => limit.name === decision.limitName && isPermits(limit),
-        );
+      const isPermit = this.#limitsOf(listOf(job.requests)[index]!).some(
+        (limit) => limit.name === decision.limitName && isPermits(limit),
+      );
       const leftMs = this.#leftMs(job);
-      if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
+      if (isPermit || decision.onlyHeld ? leftMs <= 0 : leftMs < decision.retryAfterMs)
+        return decision;
       const name = waiter.names[index]!;
       lines.join(waiter, name).denial = decision.parts?.[index] ?? decision;
       if (name !== lastName) lines.keepPlaces(waiter, this.#timer);
@@ -200,7 +199,7 @@ export class Turns {
       deniedUs ??= sinceUs;
       // Without other limiters, each release wakes the waiter. A reset or a raised limit may end a long wait early.
       const pauseMs =
-        (isPermit ? place?.poll(decision, hint, name) : place?.sleep(decision)) ??
+        (isPermit ? place?.poll(decision, hint, name) : place?.sleep(decision, hint)) ??
         Math.min(decision.retryAfterMs, MAX_KEEP_MS);
       await waiter.pause(this.#timer, Math.max(Math.ceil(Math.min(pauseMs, leftMs)), 1));
       if (waiter.names.length > 1) waiter.addWait(name, msSince(sinceUs));
@@ -338,6 +337,7 @@ function denialOf(decision: Decision): Decision {
     retryAfterMs,
     resetAfterMs,
     source,
+    ...(decision.onlyHeld && { onlyHeld: true }),
   };
 }
 

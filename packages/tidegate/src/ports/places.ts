@@ -14,8 +14,8 @@ export interface Places {
 export interface WaiterPlace {
   /** Adds the id, and the times for which the store keeps the place. */
   complete(hint: WaiterHint, leftMs: number): WaiterHint;
-  /** Returns the pause after a denial whose wait is exact. */
-  sleep(denial: Decision): number;
-  /** Returns the pause after a denial in a line, if its wait is only a hint. */
+  /** Returns the pause after a denial for lack of units. */
+  sleep(denial: Decision, hint: WaiterHint): number;
+  /** Returns the pause after a denial in a line, for lack of permits. */
   poll(denial: Decision, hint: WaiterHint, name: string): number;
 }

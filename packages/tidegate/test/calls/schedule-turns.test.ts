@@ -152,3 +152,25 @@ test("a waiter is reported once as denied, and asks rarely if its own process ho
   );
   assert.ok(store.works.length <= 15, `${store.works.length} calls`);
 });
+
+test("a job that lacks the units of a running one asks the store seldom", async () => {
+  const { timer, store, starts, run } = create(
+    [tokenBucket({ capacity: 1, refill: "1/5s" })],
+    4_000,
+  );
+  run(0);
+  await timer.advanceMs(1);
+  run(1);
+  await timer.advanceMs(5_000);
+  assert.deepEqual(starts, [0, 1]);
+  assert.ok(store.works.length <= 30, `${store.works.length} calls`);
+});
+
+test("a job behind one that lacks held units learns that its wait is a hint", async () => {
+  const { timer, run } = create([tokenBucket({ capacity: 1, refill: "1/1h" })], 4_000);
+  run(0);
+  run(0);
+  const last = run(0, request, { maxWait: "50ms" });
+  await timer.advanceMs(100);
+  assert.partialDeepStrictEqual(await last, { retryAfterMs: 1_000, onlyHeld: true });
+});

@@ -48,7 +48,8 @@ export function createPlaces(): Places {
             keepMs: spread(isKept ? Math.max(Math.min(pace.keepMs, leftMs), 0) : 0),
           };
         },
-        sleep: (denial) => pace.sleep(denial),
+        sleep: (denial, hint) =>
+          denial.onlyHeld ? pace.pollHeld(denial, hint) : pace.sleep(denial),
         poll: (denial, hint, name) =>
           pace.poll(denial, hint, (running.get(name) ?? 0) >= denial.limit),
       };
@@ -90,8 +91,17 @@ class Pace {
   }
 
   /**
-   * Returns the pause for a wait that is only a hint. Once others yield to the waiter, a free permit is idle until it
-   * asks. So the pause then grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
+   * Returns the pause for units that are held. It grows with the wait: each running job holds its units, but most give
+   * none back, and units that lie idle for a moment are not lost.
+   */
+  pollHeld({ retryAfterMs }: Decision, { deniedMs = 0 }: WaiterHint): number {
+    this.keepMs = Math.min(FIRST_POLL_MS + deniedMs / 4, retryAfterMs!, LARGE_PAUSE_MS);
+    return this.keepMs;
+  }
+
+  /**
+   * Returns the pause for a permit. Once others yield to the waiter, a free permit is idle until it asks. So the pause
+   * then grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
    * @param isWoken whether this limiter holds all permits, so that each release ends the pause.
    */
   poll(
