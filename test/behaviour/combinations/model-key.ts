@@ -11,7 +11,12 @@ export interface Charge {
 /** The estimates of a reservation. Without a settlement, they count as held for up to one more ttl. */
 export interface ModelReservation {
   readonly charges: readonly Charge[];
-  readonly hold: { readonly endMs: number; readonly ttlMs: number; readonly isSettled: boolean };
+  readonly hold: {
+    readonly endMs: number;
+    readonly ttlMs: number;
+    readonly isSettled: boolean;
+    readonly isLate?: boolean;
+  };
 }
 
 export class ModelKey {
@@ -55,7 +60,9 @@ export class ModelKey {
 
   /** Whether a reservation may still count as held. */
   mayHold(nowMs: number): boolean {
-    return this.reservations.some(({ hold }) => !hold.isSettled && nowMs < hold.endMs + hold.ttlMs);
+    return this.reservations.some(
+      ({ hold }) => (hold.isLate ?? true) && nowMs < hold.endMs + hold.ttlMs,
+    );
   }
 
   /** Returns the milliseconds until a limit has room for a cost; Infinity for never. */

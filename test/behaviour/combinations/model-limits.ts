@@ -33,6 +33,9 @@ export function msOf(duration: unknown): number {
 /** Stands for the unit of an adaptive limit, which counts a call once. */
 export const CALLS = "~calls";
 
+/** End of the id of an adaptive limit, for the permits of high priority. */
+export const HIGH = " high";
+
 function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request): ModelLimit {
   // Only the policy's own fair share has the bucket. The model does not follow weights.
   const isCommon = own.algorithm === "fair-share";
@@ -49,7 +52,7 @@ function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request)
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
   const isAdaptive = algorithm === "adaptive";
   return {
-    id: JSON.stringify([rule, isAdaptive && priority]),
+    id: JSON.stringify([rule]) + (isAdaptive && priority === "high" ? HIGH : ""),
     name,
     unit: isAdaptive ? CALLS : unit,
     size: Number(max ?? limit ?? capacity ?? Number(queue) + 1),

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { KeyUsage } from "tidegate";
 import { UNFILLED } from "./draw-policy.ts";
 import type { Target } from "./model.ts";
+import { HIGH } from "./model-limits.ts";
 
 /** @param isExact if false, the limiter may count more than the model. */
 export function judgeUsage(
@@ -15,7 +16,13 @@ export function judgeUsage(
   for (const limit of override?.unlimited ? [] : limits) {
     if (limit.name === undefined || limit.size === UNFILLED) continue;
     const { used, held } = usage.limits.find(({ name }) => name === limit.name)!;
-    const [taken, open] = [key.used(limit, nowMs), key.held(limit, nowMs)];
+    const id = limit.id.replace(HIGH, "");
+    const [normal, high] = [
+      { ...limit, id },
+      { ...limit, id: id + HIGH },
+    ];
+    const taken = key.used(normal, nowMs) + key.used(high, nowMs);
+    const open = key.held(normal, nowMs) + key.held(high, nowMs);
     const message = `${limit.name} has ${used} used and ${held} held, and in the model ${taken} with ${open} held`;
     assert.ok(
       isExact ? used + held === taken : used + held >= Math.min(taken, limit.size),

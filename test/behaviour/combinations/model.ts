@@ -37,6 +37,8 @@ export interface Hold {
   readonly ttlMs: number;
   endMs: number;
   isSettled: boolean;
+  /** Whether the settlement came after the end, and so changed nothing. */
+  isLate?: boolean;
 }
 
 const HINT_MS = 1_000;
@@ -269,6 +271,7 @@ export class Model {
         if (excess > 0 && isCounted) key.charge(limit, excess, this.#now());
       }
     }
+    hold.isLate ??= this.#now() >= hold.endMs;
     hold.isSettled = true;
     return isAlive && hold.taken.length > 0;
   }

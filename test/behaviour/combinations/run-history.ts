@@ -324,7 +324,10 @@ class Runner {
     const { cost: _, ...own } = request;
     const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
     const judged = { nowMs: this.#world.nowMs(), isExact: this.isExact };
-    judgeUsage(this.#model.targetsOf([chosen])[0]!, usage, judged);
+    const target = this.#model.targetsOf([chosen])[0]!;
+    // A peek does not tell the model the last choice of a blocked key.
+    if (!target.override?.blocked || (request.plan ?? request.limits))
+      judgeUsage(target, usage, judged);
     const [tried] = this.#tried([chosen]);
     if (tried && status.candidate) this.#candidates.look(tried, status.candidate);
   }

@@ -1,5 +1,6 @@
 // The usage of a key: its spent and its held units, by limit.
 
+import { HIGH } from "../algorithms/adaptive/arithmetic.ts";
 import { heldOf, type KeyClaim, startOf, takesBack } from "../algorithms/claims.ts";
 import { consumed, isPermits, remainingOf, sizeOf, windowEnd } from "../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../algorithms/state.ts";
@@ -42,20 +43,18 @@ export function usageOf(
   return mapLimits(limits, key, (limit, state) => {
     const taken = consumed(limit, state);
     const start = startOf(limit, state);
-    const size = sizeOf(limit, state, 0);
-    const remaining = remainingOf(limit, state);
     const claimed = takesBack(limit) ? Math.min(heldOf(claims, key.now, start), taken) : 0;
-    // The state of an adaptive limit weighs its permits.
-    const permits = limit.algorithm === "adaptive" ? size - remaining : taken;
+    // The state of an adaptive limit weighs its permits of high priority.
+    const permits = (taken % HIGH) + Math.floor(taken / HIGH);
     const hasPeriod =
       start !== undefined && (taken > 0 || !("gridUs" in limit) || limit.gridUs > 1);
     return {
       name: limitNames[state.index]!,
       ...(unit && { unit }),
-      limit: size,
+      limit: sizeOf(limit, state, 0),
       used: isPermits(limit) ? 0 : taken - claimed,
       held: isPermits(limit) ? permits : claimed,
-      remaining,
+      remaining: remainingOf(limit, state),
       ...(hasPeriod && { periodStart: dateOf(start), periodEnd: dateOf(windowEnd(limit, state)) }),
       ...(start !== undefined && limit.width > 3 && { previous: state.numbers[state.at + 3]! }),
     };
