@@ -7,7 +7,6 @@ import type { Cost } from "../limiter.ts";
 import type { Crossing } from "../policy/crossings.ts";
 import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
-import { withoutUnit } from "../ports/parts.ts";
 import type { CallPart, SharedCalls } from "../ports/store.ts";
 import type { PartList } from "./parts.ts";
 import { isShadow } from "./policy-entries.ts";
@@ -86,21 +85,12 @@ function decisionOfRequest(resolved: Resolved, list: PartList): Decision | undef
   if (target.fixed !== undefined) return target.fixed;
   const own =
     (parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(list, parts)) ??
-    denialOfKey(resolved, list);
+    list.context.shared?.denialOf(list.parts, entry.limits.count, resolved.key);
   if (own === undefined) return undefined;
   // No wait helps under these limits, but later ones could admit the cost.
   const isLater = own.retryAfterMs === null && target.laterMs !== undefined;
   if (own.policy === entry.name && !isLater) return own;
   return { ...own, policy: entry.name, retryAfterMs: isLater ? target.laterMs! : own.retryAfterMs };
-}
-
-/** Returns a denial of a request's key under any unit. A node may have cached its block for another unit. */
-function denialOfKey({ entry, key }: Resolved, { parts }: PartList): Decision | undefined {
-  const denies = (part: CallPart) =>
-    part.decision?.allowed === false &&
-    part.key === key &&
-    withoutUnit(part.policy.name) === entry.limits.count;
-  return parts.find(denies)?.decision;
 }
 
 /** The remaining amounts of different units can only be compared as shares. */

@@ -97,7 +97,7 @@ export class PolicyEntries {
     const store = this.#options.storeOf(coordination);
     const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
     sets.push({ ...limits, policies: [...overrides.units.values()] });
-    const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
+    const choose = compiled.refuseChoice ?? createChooser(limits, plans);
     const before = this.#entries.get(name);
     const shared = { store, choose, plans };
     const tried = candidate && createEntry([candidate], shared, before?.candidate);
@@ -309,13 +309,6 @@ function unitsIn(sets: readonly LimitSet[], earlier: Iterable<Policy>) {
 
 export function isShadow({ policies }: LimitSet): boolean {
   return policies[0]!.shadow;
-}
-
-/** Peers receive only counts, and find the limits of a key by themselves. */
-function refuseChoice({ plan, limits }: LimitChoice): never {
-  const expected = 'left out for coordination "gossip"';
-  const remedy = "choose the limits of the key with an override";
-  throw requestError(plan === undefined ? "limits" : "plan", expected, plan ?? limits, remedy);
 }
 
 function policyNameError(name: unknown): TidegateError {

@@ -14,6 +14,7 @@ import {
   type PolicyOptions,
   readBase,
 } from "./policy-options.ts";
+import type { LimitChoice } from "./request.ts";
 import { isQuota, validateThresholds } from "./thresholds.ts";
 
 /** A policy as a node applies it. */
@@ -24,6 +25,8 @@ export interface CompiledPolicy {
   readonly overrides: OverrideTable;
   readonly coordination: CoordinationName | undefined;
   readonly candidate: LimitSet | undefined;
+  /** Only there if requests cannot choose their limits. */
+  readonly refuseChoice?: (choice: LimitChoice) => never;
 }
 
 /** The node that a policy is compiled for. */

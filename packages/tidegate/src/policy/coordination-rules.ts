@@ -19,6 +19,7 @@ import {
   readBase,
 } from "./policy-options.ts";
 import { inRegion } from "./regions.ts";
+import { type LimitChoice, requestError } from "./request.ts";
 
 /**
  * Checks a policy for a node in `region`, without the rules of a coordination. Only its overrides are held to these.
@@ -58,12 +59,18 @@ export function compilePolicy(
     requireLeasable(limits, coordination, path("limits"));
     if (candidate) requireLeasable(candidate, coordination, path("candidate"));
   }
+  if (coordination !== "gossip") return compiled;
   // With "hybrid", the store decides the keys of such a plan or override. Gossip has no store.
-  if (coordination === "gossip") {
-    for (const [plan, { assigned }] of plans)
-      requireLeasable(assigned, coordination, path("plans", plan));
-  }
-  return compiled;
+  for (const [plan, { assigned }] of plans)
+    requireLeasable(assigned, coordination, path("plans", plan));
+  return { ...compiled, refuseChoice };
+}
+
+/** Peers receive only counts, and find the limits of a key by themselves. */
+function refuseChoice({ plan, limits }: LimitChoice): never {
+  const expected = 'left out for coordination "gossip"';
+  const remedy = "choose the limits of the key with an override";
+  throw requestError(plan === undefined ? "limits" : "plan", expected, plan ?? limits, remedy);
 }
 
 /** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */

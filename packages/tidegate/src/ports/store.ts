@@ -125,6 +125,8 @@ export interface SharedCalls {
   takeAll(parts: Group, options: TakeOptions): Eventual<Outcome[]>;
   /** Runs a command for each group, and writes the decisions into the parts. */
   runAll(parts: Group, commandOf: (parts: Group) => Command): Eventual<Outcome[]>;
+  /** Returns a denial of a key under any unit of a count. A node may have cached its block for another unit. */
+  denialOf(parts: Group, count: string, key: string): Decision | undefined;
   /** Creates the places of one limiter's waiters among those of other limiters. */
   createPlaces(): Places;
   /** Lets the parts of a waiter take turns. */
