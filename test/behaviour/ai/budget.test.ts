@@ -109,7 +109,7 @@ it("a shadow policy does not lower the estimate of others", async (t) => {
   assert.equal((await inUse()).output, 4_096);
 });
 
-it("a stream without usage is reported, also if the client leaves at its last mark", async (t) => {
+it("trap 41: a stream without usage is reported, also if the client leaves at its last mark", async (t) => {
   const { call, inUse, reports } = setUp(t);
   const { answer, write } = open();
   const reader = (await call(answer, { max_tokens: 20 })).body!.getReader();

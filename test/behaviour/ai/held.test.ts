@@ -16,7 +16,7 @@ const LIMITERS: Record<string, (t: TestContext) => Promise<Limiter>> = {
 };
 
 for (const [name, create] of Object.entries(LIMITERS))
-  test(`the third call may retry soon, and runs with maxWait: ${name}`, async (t) => {
+  test(`trap 45: the third call may retry soon, and runs with maxWait: ${name}`, async (t) => {
     const limiter = await create(t);
     const { call } = setUp(t, { limiter });
     const streams = [open(), open()];

@@ -16,7 +16,7 @@ const burst = tokenBucket({ name: "burst", capacity: 300, refill: "10/s" });
 const daily = calendarWindow({ name: "daily", limit: 1_000, per: "day" });
 
 inEveryStore("looks", ({ check, peek, run, pass }) => {
-  test("a look under other limits frees no caller", async () => {
+  test("trap 33: a look under other limits frees no caller", async () => {
     await check(throttle, 3);
     for (const look of [() => peek(fast), () => check(fast, 0)]) {
       assert.equal((await look()).remaining, 97);
@@ -60,7 +60,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     return (await peek(policy)).limits!.map(({ remaining }) => remaining);
   };
 
-  test("an override and its undo keep a quota, until it expires or is reset", async () => {
+  test("trap 34: an override and its undo keep a quota, until it expires or is reset", async () => {
     const policy = policyOf([burst, daily]);
     const override = policyOf([tokenBucket({ capacity: 500, refill: "50/s" })]);
     await check(policy, 200);
@@ -77,7 +77,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     assert.deepEqual(await remainingOf(policy), [300, 1_000]);
   });
 
-  test("counts follow their names, and other names start unused", async () => {
+  test("trap 26: counts follow their names, and other names start unused", async () => {
     const minute = fixedWindow({ name: "minute", limit: 50, window: "1m" });
     await check(policyOf([daily]), 40);
     assert.deepEqual(await remainingOf(policyOf([minute, daily])), [50, 960]);

@@ -48,7 +48,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
   });
   after(() => server.stop());
 
-  test("20,000 customers at once all get their answer", async (context) => {
+  test("trap 44: 20,000 customers at once all get their answer", async (context) => {
     const store = redisStore({ url: server.url });
     const limiter = createLimiter({ store, policies: patient({ api: quota }) });
     context.after(() => limiter.close());
@@ -56,7 +56,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
     await readAll(limiter);
   });
 
-  test("without Redis it rejects, whatever a check would answer", async (context) => {
+  test("trap 44: without Redis it rejects, whatever a check would answer", async (context) => {
     const limiters = (["allow", "deny", "local"] as const).map((onStoreFailure) => {
       const store = redisStore({ url: server.url, prefix: onStoreFailure });
       const coordination = onStoreFailure === "deny" ? "hybrid" : "central";
@@ -75,7 +75,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
   });
 });
 
-test("a client reads 20,000 customers at once, and rejects without the service", async (context) => {
+test("trap 44: a client reads 20,000 customers at once, and rejects without the service", async (context) => {
   const { service } = await startTestService(context, { policies: { api: quota } });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, deadline: "5s", telemetry: {} });

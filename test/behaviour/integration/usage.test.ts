@@ -183,7 +183,7 @@ inEveryWorld("usage", (world) => {
 
 inEveryWorld("held units", (world) => {
   for (const { name, limitOf } of ALGORITHMS.filter((one) => one.name !== "leaky-bucket")) {
-    test(`${name}: the wait is a hint while units are held, and exact once they are spent`, async () => {
+    test(`trap 45: ${name}: the wait is a hint while units are held, and exact once they are spent`, async () => {
       await world.pass(60_000 - (world.nowMs() % 60_000));
       const limiter = open(world, limitOf(100));
       const asked = { ...key, cost: 48 };

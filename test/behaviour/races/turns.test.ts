@@ -66,7 +66,7 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
   }
 
   for (const cost of [LIMITS.guarded, 1]) {
-    test(`three jobs for all permits go before later ones with a cost of ${cost}`, async () => {
+    test(`trap 48: three jobs for all permits go before later ones with a cost of ${cost}`, async () => {
       const { fill, drain } = useKey(`cost ${cost}`, cost);
       await fill([1, 2, 3]);
       const order = await drain();

@@ -205,7 +205,7 @@ test("a limiter in memory bundles for any platform into 50 kB, without leases an
   assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis|shared-calls)\//);
 });
 
-test("an application bundled into one file starts with Redis", {
+test("trap 30: an application bundled into one file starts with Redis", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();

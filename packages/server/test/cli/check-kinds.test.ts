@@ -73,6 +73,25 @@ const ANSWERS: readonly (readonly [
   [
     NAMED,
     "check",
+    decisionWith({
+      remaining: 20,
+      crossed: [
+        { policy: "api", key: "k", limitName: "month", threshold: 0.8, limit: 100, used: 80 },
+      ],
+    }),
+    0,
+    "allowed, 20 of 100 remaining, reached 80 % of month, full again in 100 ms (api)",
+  ],
+  [
+    NAMED,
+    "check",
+    decisionWith({ ...denied, onlyHeld: true, retryAfterMs: 1_000 }),
+    1,
+    "denied, the missing units are only held, retry in 1 s (api: 0 of 100 remaining)",
+  ],
+  [
+    NAMED,
+    "check",
     decisionWith({ shadow: true, nearLimit: true, remaining: 0 }),
     0,
     "allowed, only because the policy is in shadow mode, 0 of 100 remaining, full again in 100 ms (api)",

@@ -50,7 +50,7 @@ for (const [name, limits, workMs, cost, ahead] of [
   ["a rate, with a cost of 5", [BUCKET], 1, 5, 14],
   ["permits, with a cost of 5", [slots(5)], 500, 5, 10],
 ] as const) {
-  test(`a single job waits only for the older jobs of a busy process, under ${name}`, async () => {
+  test(`trap 48: a single job waits only for the older jobs of a busy process, under ${name}`, async () => {
     const { timer, starts, run, keepBusy } = create([...limits], workMs);
     keepBusy(0, 10);
     await timer.advanceMs(3_033);

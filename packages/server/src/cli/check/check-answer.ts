@@ -2,7 +2,7 @@
 
 import { type Cost, type Decision, isCounted, type Source } from "tidegate";
 import { MAX_UNITS } from "tidegate/validation";
-import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
+import { sayCost, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 
 /** The sources that a sentence names. */
 const SOURCES: Partial<Record<Source, string>> = {
@@ -27,7 +27,7 @@ export function sayDecision(decision: Decision, cost: Cost = 1): string {
 }
 
 function sayAllowed(decision: Decision): string {
-  const { delayMs, soft, nearLimit, shadow, source } = decision;
+  const { delayMs, soft, nearLimit, shadow, source, crossed = [] } = decision;
   if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${sayWhose(decision)})`;
   const parts = [
     delayMs > 0 ? `allowed after a wait of ${sayDuration(delayMs)}` : "allowed",
@@ -36,6 +36,7 @@ function sayAllowed(decision: Decision): string {
     SOURCES[source],
     isUnlimited(decision) ? "no limit" : sayLeft(decision),
     nearLimit && !shadow && "near the limit",
+    ...crossed.map((one) => `reached ${sayPercent(one.threshold)} of ${one.limitName}`),
   ];
   return `${parts.filter(Boolean).join(", ")}${sayReset(decision)} (${sayWhose(decision)})`;
 }
@@ -53,7 +54,12 @@ function sayDenied(decision: Decision, cost: Cost): string {
     const above = `${sayCost(cost)} is above the limit of ${sayNumber(limit)}`;
     return `denied, and no wait helps: ${above} (${of})`;
   }
-  const parts = ["denied", SOURCES[decision.source], `retry in ${sayDuration(retryAfterMs)}`];
+  const parts = [
+    "denied",
+    SOURCES[decision.source],
+    decision.onlyHeld && "the missing units are only held",
+    `retry in ${sayDuration(retryAfterMs)}`,
+  ];
   const left = isCounted(decision) ? `: ${sayLeft(decision)}` : "";
   return `${parts.filter(Boolean).join(", ")} (${of}${left})`;
 }

@@ -66,7 +66,7 @@ async function start(context: TestContext, aheadMs = [0, 0]) {
 
 const all = (plan: string, keys: string[]) => Object.fromEntries(keys.map((key) => [key, plan]));
 
-describe("the later batch wins", { skip: withoutRedis, concurrency: true }, () => {
+describe("trap 47: the later batch wins", { skip: withoutRedis, concurrency: true }, () => {
   for (const loss of ["all its data", "only the last write"]) {
     test(`if Redis loses ${loss}`, async (context) => {
       const { send, snapshot, flush, settle } = await start(context);

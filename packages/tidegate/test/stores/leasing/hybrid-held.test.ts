@@ -60,7 +60,7 @@ test("a node that stops asking at any time in its lease returns it within the st
   }
 });
 
-test("the last units of a quota get a hint while they are leased, and an exact wait when spent", async () => {
+test("trap 45: the last units of a quota get a hint while they are leased, and an exact wait when spent", async () => {
   const nodes = open(1_000);
   assert.equal(await nodes.admitted(945), 945);
   for (let unit = 0; unit < 55; unit += 1) assert.ok((await msUntilAdmitted(nodes, 1)) <= 1_500);
