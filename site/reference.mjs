@@ -27,6 +27,8 @@ const OPAQUE = {
     "Done",
     "CounterRow",
     "ROWS",
+    "PolicyNode",
+    "TakeCommand",
   ],
   "tidegate-client": [],
   "tidegate-simulator": [

@@ -3,6 +3,7 @@
 import type { Decision } from "../decision.ts";
 import type { CheckRequest, WaiterHint } from "../policy/request.ts";
 
+/** The places of one limiter's waiters. */
 export interface Places {
   /** Counts a reservation with permits as running in these lines, or with -1 as ended. */
   count(names: readonly string[], step: number): void;

@@ -13,13 +13,19 @@ export interface Unanswered {
   decide(): Decision;
 }
 
+/** The parts of a limiter that its SettlementSender uses. */
 export interface ResenderOptions {
+  /** Waits between two tries. */
   readonly timer: Timer;
+  /** Measures the ttl, after which a settlement is given up. */
   readonly clock: Clock;
+  /** Reports a settlement that is lost. */
   readonly warn: (warning: Warning) => void;
+  /** The most memory for settlements that wait. */
   readonly maxBytes?: number | undefined;
 }
 
+/** Sends the settlements of a limiter, and repeats those that the store did not answer. */
 export interface SettlementSender {
   /**
    * Sends a settlement; or the one of this reservation that waits, because the first one counts. If that fails with

@@ -342,6 +342,7 @@ export interface LeaseGrant {
 /** Units of one or more keys, taken all or nothing. */
 export type TakeCommand = Extract<Command, { kind: "take" }>;
 
+/** The fields of a take that apply to all of its groups. */
 export type TakeOptions = Pick<
   TakeCommand,
   "record" | "permit" | "freshPermit" | "isOnce" | "chargeDenied" | "waiter"
