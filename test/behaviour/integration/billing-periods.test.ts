@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type CalendarWindowOptions, calendarWindow, tokenBucket } from "tidegate";
-import { inEveryStore, policyOf } from "./every-store.ts";
+import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -13,7 +13,22 @@ const quota = (options: Partial<CalendarWindowOptions>) =>
 const [fifth, twentieth] = [quota({ startsOn: 5 }), quota({ startsOn: 20 })];
 
 // Each test starts on 1 March 2026.
-inEveryStore("billing periods", ({ check, peek, pass }) => {
+inEveryStore("billing periods", ({ check, peek, pass, run }) => {
+  for (const [settledDay, left] of [
+    [4, 699],
+    [5, 700],
+  ] as const) {
+    test(`an estimate of 4 March is settled on the ${settledDay}th, after the billing day has moved`, async () => {
+      await pass(3 * DAY_MS);
+      const record = { id: "r", ttlUs: 2_000 * DAY_MS, holds: true };
+      await run({ kind: "take", parts: [partOf(fifth, 90)], record, receiptUs: record.ttlUs });
+      await pass((settledDay - 4) * DAY_MS);
+      await check(twentieth, 300);
+      const parts = [{ ...partOf(twentieth, 90), used: 1 }];
+      assert.equal((await run({ kind: "settle", parts, id: "r" })).decision.remaining, left);
+    });
+  }
+
   test("a period begins at its time of day", async () => {
     const policy = quota({ startsOn: 1, startsAt: "14:30:05" });
     const waitMs = 14.5 * HOUR_MS + 5_000;

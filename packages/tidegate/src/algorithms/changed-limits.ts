@@ -61,7 +61,8 @@ export function carryOver(
 
 /**
  * Converts a receipt of the limits `before` to the limits `after`. A limit gets units back only if it continues one
- * with the same rule. Under another rule, its count may have the units of other requests instead.
+ * with the same rule, or with a moved billing day. Under another rule, its count may have the units of other requests
+ * instead.
  */
 export function carryReceipt(
   before: readonly CompiledLimit[],
@@ -69,7 +70,7 @@ export function carryReceipt(
   after: readonly CompiledLimit[],
 ): Receipt {
   const continued = continuedLimits(before, after).map((from, index) => {
-    return before[from]?.rule === after[index]!.rule ? from : -1;
+    return from >= 0 && withoutStart(before[from]!) === withoutStart(after[index]!) ? from : -1;
   });
   return {
     cost,

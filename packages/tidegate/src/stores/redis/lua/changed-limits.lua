@@ -161,7 +161,7 @@ local function carryReceipt(layout, policy, cost, marks, lacking)
   local continued, newMarks, newLacking = continuedCounts(layout.counts, limits), {}, {}
   for i, limit in ipairs(limits) do
     local from = continued[i]
-    from = from and from.limit.rule == limit.rule and from
+    from = from and withoutStart(from.limit) == withoutStart(limit) and from
     newMarks[i] = from and marks[from.index] or 0
     newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
   end
