@@ -198,11 +198,12 @@ test("TypeScript compiles to CommonJS, which runs with and without require() of 
 
 test("a limiter in memory bundles for any platform into 50 kB, without leases and resilience", async (t) => {
   const { stdout } = await installedRun(process.execPath, ["bundle-size.mjs"]);
-  const { bytes, files } = JSON.parse(stdout);
+  const { bytes, files, hasSharedCalls } = JSON.parse(stdout);
   t.diagnostic(`minified and gzipped: ${bytes} bytes`);
   assert.ok(bytes <= 50_000, `${bytes} bytes`);
   assert.ok(files.includes("src/create-limiter.ts"));
-  assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis|shared-calls)\//);
+  assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis)\//);
+  assert.equal(hasSharedCalls, false);
 });
 
 test("trap 30: an application bundled into one file starts with Redis", {

@@ -15,4 +15,6 @@ const bytes = gzipSync(outputFiles[0].contents).length;
 const files = Object.keys(metafile.inputs)
   .filter((input) => input !== "<stdin>")
   .flatMap((input) => readFileSync(input, "utf8").match(/(?<=^\/\/ )src\/.*/gm) ?? []);
-console.log(JSON.stringify({ bytes, files }));
+// They share a file with the memory store, so only the output shows whether they were left out.
+const hasSharedCalls = outputFiles[0].text.includes("takeAll:");
+console.log(JSON.stringify({ bytes, files, hasSharedCalls }));

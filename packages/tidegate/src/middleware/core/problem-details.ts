@@ -47,7 +47,7 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
   };
 }
 
-/** The seconds are those of `Retry-After`. */
+/** The seconds are those of `Retry-After`, but without its maximum of 20 days. */
 function detailOf({ limitName, limit, remaining, retryAfterMs }: Decision): string {
   // Only a blocked key has a limit of 0.
   if (limit === 0) return `Requests of this caller are blocked; ${helps(retryAfterMs)}.`;
