@@ -1,5 +1,6 @@
 // Tries every feature with every coordination, door and call, and every pair of features. Collects the refusals.
 
+import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import {
   type CheckOptions,
@@ -189,6 +190,8 @@ async function openService(context: TestContext, coordination: CoordinationName)
   const ports = isShared(coordination) ? { clock, store: createSharedStore(clock) } : {};
   const first = await configure({ policies: combine({}).policies });
   const { service } = await startTestService(context, first, ports);
+  // Before that, a gossip node has no usage to show.
+  assert.ok(await service.ready());
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, token: TOKEN, deadline: "1m", telemetry: {} });
   const { doors, close } = openDoors(service, TOKEN);
