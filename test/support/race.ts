@@ -92,8 +92,8 @@ export async function race(
   return unanswered.reduce((sum, count) => sum + count, 0);
 }
 
-/** The store keeps the denial of a request with an id for this time at most. */
-const DENIAL_TTL_MS = 10_000;
+/** How long a denial is stored if its key has held units. */
+const DENIAL_TTL_MS = 1_000;
 
 /**
  * Sends a request with an id to several workers at once, and retries on others if they are killed. All answers must be

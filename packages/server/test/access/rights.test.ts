@@ -18,6 +18,7 @@ const CALLS = {
   "check-all": ["CheckLimits", "check", batch],
   peek: ["GetStatus", "check", rate],
   status: ["GetStatus", "check", rate],
+  usage: ["GetUsage", "check", batch],
   reserve: ["Reserve", "hold", batch],
   settle: ["Settle", "hold", held],
   extend: ["Extend", "hold", held],
@@ -126,9 +127,7 @@ for (const door of ["HTTP", "gRPC"]) {
       }
       for (const choice of [
         { plan: "pro" },
-        ...(route === "reset" || route === "block" || route === "refund"
-          ? []
-          : [{ priority: "high" }]),
+        ...(["reset", "block", "refund", "usage"].includes(route) ? [] : [{ priority: "high" }]),
         ...(route === "status" ? [] : [{ limits: api.limits }]),
       ]) {
         const request = choosing(requestOf("a"), choice);
