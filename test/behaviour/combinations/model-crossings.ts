@@ -12,10 +12,10 @@ import type { Model, Target } from "./model.ts";
 function mayHoldMore({ key, limits, policy }: Target, nowMs: number): boolean {
   const watched = limits.filter(({ name }) => policy.thresholds?.[name!]);
   return key.reservations.some(({ hold, charges }) => {
-    if (hold.isSettled || nowMs >= hold.endMs + hold.ttlMs) return false;
+    if (hold.isLate === false || nowMs >= hold.endMs + hold.ttlMs) return false;
     const isHeld = ({ id }: (typeof limits)[0]) =>
       charges.some(({ limit, endMs }) => limit.id === id && endMs > nowMs);
-    return nowMs >= hold.endMs || key.refunds > 0 || !watched.every(isHeld);
+    return nowMs >= (hold.certainMs ?? hold.endMs) || key.refunds > 0 || !watched.every(isHeld);
   });
 }
 

@@ -16,6 +16,7 @@ export interface ModelReservation {
     readonly ttlMs: number;
     readonly isSettled: boolean;
     readonly isLate?: boolean;
+    readonly certainMs?: number;
   };
 }
 
@@ -53,7 +54,7 @@ export class ModelKey {
     const live = this.#live(limit, nowMs);
     if (limit.isPermit || limit.isQueue) return limit.isPermit ? this.used(limit, nowMs) : 0;
     return this.reservations
-      .filter(({ hold }) => !hold.isSettled && nowMs < hold.endMs)
+      .filter(({ hold }) => !hold.isSettled && nowMs < (hold.certainMs ?? hold.endMs))
       .flatMap(({ charges }) => charges.filter((charge) => live.includes(charge)))
       .reduce((sum, { units }) => sum + units, 0);
   }

@@ -39,6 +39,8 @@ export interface Hold {
   isSettled: boolean;
   /** Whether the settlement came after the end, and so changed nothing. */
   isLate?: boolean;
+  /** Its end before an extension under other limits. Units that were not in force then are held no longer. */
+  certainMs?: number;
 }
 
 const HINT_MS = 1_000;
@@ -283,6 +285,7 @@ export class Model {
     if (targets.some(({ override, policy }) => override?.blocked && !policy.shadow)) return false;
     if (targets.every(isFixed)) return true;
     const isAlive = nowMs < hold.endMs && !hold.isSettled;
+    if (isAlive && !this.isUnchanged(hold)) hold.certainMs ??= hold.endMs;
     if (isAlive) hold.endMs = nowMs + hold.ttlMs;
     const permits = hold.taken.flatMap(({ charges, requests }) => {
       const { limits } = this.targetsOf(requests)[0]!;
