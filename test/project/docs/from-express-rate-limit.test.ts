@@ -199,6 +199,7 @@ row("`legacyHeaders`, on by default", async (t) => {
 });
 
 row("`store`", async (t) => {
+  // This row needs Redis, and only TIDEGATE_TEST_WITHOUT_REDIS=1 leaves that out. row() has no option `skip`.
   if (withoutRedis) return t.skip(withoutRedis);
   const redis = await startRedis();
   const limits = [{ ...two, window: "36500d" }];

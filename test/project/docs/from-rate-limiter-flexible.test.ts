@@ -204,6 +204,7 @@ row(["`remainingPoints`, `consumedPoints`", "`msBeforeNext`"], async (t) => {
 });
 
 row(["`RateLimiterRedis({ storeClient })`", "`inMemoryBlockOnConsumed`"], async (t) => {
+  // This row needs Redis, and only TIDEGATE_TEST_WITHOUT_REDIS=1 leaves that out. row() has no option `skip`.
   if (withoutRedis) return t.skip(withoutRedis);
   const redis = await startRedis();
   const options = { ...FIVE, storeClient: redis.client, inMemoryBlockOnConsumed: 6 };

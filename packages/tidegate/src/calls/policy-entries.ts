@@ -17,7 +17,7 @@ import { countedKey } from "../policy/counted-key.ts";
 import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
 import { OverrideTable } from "../policy/override-table.ts";
-import { createChooser, type Plans } from "../policy/plans.ts";
+import { createChooser, limitSetsOf, type Plans } from "../policy/plans.ts";
 import type { Policy } from "../policy/policy.ts";
 import {
   COORDINATIONS,
@@ -95,7 +95,7 @@ export class PolicyEntries {
     if (limits.base.name !== name) throw optionError("name", "that of the compiled policy", name);
     const coordination = validateWord("coordination", compiled.coordination, COORDINATIONS);
     const store = this.#options.storeOf(coordination);
-    const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
+    const sets = limitSetsOf(limits, plans);
     sets.push({ ...limits, policies: [...overrides.units.values()] });
     const choose = compiled.refuseChoice ?? createChooser(limits, plans);
     const before = this.#entries.get(name);

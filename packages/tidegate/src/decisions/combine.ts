@@ -13,7 +13,7 @@ export function combineDecisions(
   return withDegraded(combineKnown(decisions, rank), decisions);
 }
 
-/** Like combineDecisions(), for parts of which some may be shed or unknown. */
+/** Like combineDecisions(). A part may also have been shed, or have no decision. */
 export function combineShared(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
   const known = decisions.filter((one) => one !== undefined);
   if (!known.some(({ source }) => source === "overload"))
@@ -24,8 +24,8 @@ export function combineShared(decisions: readonly (Decision | undefined)[], rank
 }
 
 /**
- * Combines the decisions of parts that were decided as one, of which at least one is known. The numbers are those of
- * the most restrictive part. If all parts were admitted, the flags and the delay cover all of them.
+ * Combines the decisions of parts that were decided as one. At least one part must have a decision. The numbers come
+ * from the most restrictive part. If all parts were admitted, the flags and the delay cover all of them.
  */
 export function combineKnown(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
   let bound = decisions.find(Boolean)!;

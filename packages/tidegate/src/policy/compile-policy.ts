@@ -5,7 +5,7 @@ import { type FieldName, pathOf } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { OverrideTable } from "./override-table.ts";
 import { compileOverride } from "./overrides.ts";
-import { createPlans, type Plans } from "./plans.ts";
+import { createPlans, limitSetsOf, type Plans } from "./plans.ts";
 import { CANDIDATE, readLimits } from "./policy.ts";
 import {
   type CoordinationName,
@@ -67,10 +67,7 @@ export function readLimitSets(
     readLimits(name, path("limits"), options.limits, options.limits),
   );
   const plans = createPlans(limits, options.plans);
-  const quotas = [limits, ...[...plans.values()].map(({ assigned }) => assigned)].flatMap((set) =>
-    set.names.filter((_, index) => isQuota(set.limits[index]!)),
-  );
-  validateThresholds(base, quotas);
+  validateThresholds(base, limitSetsOf(limits, plans).flatMap(quotasOf));
   const overrides = new OverrideTable(name, (field, override) => {
     const compiled = compileOverride(field, override, limits, plans);
     if (override.limits !== undefined) checkOverride?.(compiled.limits, pathOf(field, "limits"));
@@ -90,6 +87,11 @@ export function readLimitSets(
           readLimits(name, path("candidate"), options.candidate, options.candidate),
         );
   return { limits, plans, overrides, candidate };
+}
+
+/** Returns the names of the windows and logs. */
+function quotasOf({ names, limits }: LimitSet): string[] {
+  return names.filter((_, index) => isQuota(limits[index]!));
 }
 
 /** Rejects options that only other coordinations support, instead of ignoring them. */

@@ -102,3 +102,8 @@ function choiceOf(limits: readonly Limit[]): string {
 export function readChoice(choice: string): LimitChoice {
   return choice.startsWith("[") ? { limits: JSON.parse(choice) } : { plan: choice };
 }
+
+/** Returns a policy's own limits, and then those of each plan. */
+export function limitSetsOf(own: LimitSet, plans: Plans): LimitSet[] {
+  return [own, ...Array.from(plans.values(), ({ assigned }) => assigned)];
+}

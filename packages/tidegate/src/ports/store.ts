@@ -131,7 +131,7 @@ export interface SharedCalls {
   createPlaces(): Places;
   /** Lets the parts of a waiter take turns. */
   keepPlaces(requests: readonly { readonly parts: Group }[], hint: WaiterHint): TakeWaiter;
-  /** Combines the decisions of parts, of which some may be degraded, shed or unknown. */
+  /** Combines the decisions of parts. A part may be degraded or shed, or have no decision. */
   combine(
     decisions: readonly (Decision | undefined)[],
     rank: (decision: Decision, index: number) => number,

@@ -98,11 +98,12 @@ export class MemoryCommands {
     const { policy, key } = part;
     if (this.#space.hasShared(policy, key) && !this.#space.findAnywhere(policy, key))
       throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
-    const { state } = this.keys.look(part, 0, now);
+    const answer = this.keys.look(part, 0, now);
+    const { state } = answer;
     const limits = usageOf(policy, state, this.keys.claimsOf(part, now));
     const chosen = policy.choice === "" ? extrasOf(state).choice : "";
     const usage = { limits, chosen, source: "local" } as const;
-    return { ...this.#standing([part], true, now), usage };
+    return { ...standingOf([part], [answer], { done: true, at: now, source: "local" }), usage };
   }
 
   #take(command: TakeCommand, now: number): Outcome {

@@ -49,7 +49,7 @@ export function readAnswer(
   return outcome && levels ? withCrossings(outcome, parts, ...levels) : outcome;
 }
 
-/** Reads the levels after an answer, if it has any: those of each part before the command, and after it. */
+/** An answer may end with the levels of each part before and after the command. Reads them if it does. */
 function readLevels(
   parts: readonly Part[],
   reply: NumberReader,
