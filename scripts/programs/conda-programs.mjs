@@ -3,9 +3,9 @@
 import { join } from "node:path";
 import { cacheDirectory, installOnce } from "./install-once.mjs";
 
-/** The directory of a program, for a PATH. `program` is a package with a version, "tool=1.2.3". */
+/** The directory of a program, for a PATH. `program` is a package with a version, "tool=1.2.3", or "tool=1.2.3=BUILD". */
 export function condaDirectory(program) {
-  return cacheDirectory("conda", program.replace("=", "-"), "bin");
+  return cacheDirectory("conda", program.split("=", 2).join("-"), "bin");
 }
 
 /** Installs the program unless it was installed before. Returns the reason if that failed, else undefined. */

@@ -1,0 +1,76 @@
+// Starts the real llama.cpp and Ollama with a tiny model. It answers " la li la li", one token for each word, until
+// its maximum or `stop: [" li"]` ends it. Each byte of the input is a token, and a space is three.
+
+import assert from "node:assert/strict";
+import { execFileSync, type SpawnOptions, spawn } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+
+export const MODEL = "tiny";
+
+export interface ModelServer {
+  /** Without a slash at the end. */
+  readonly url: string;
+  stop(): void;
+}
+
+export interface LlamaCpp extends ModelServer {
+  /** Reads a counter, such as "tokens_predicted_total". That one leaves out cut streams; "n_decode_total" has them. */
+  metric(name: string): Promise<number>;
+}
+
+/** @param context in tokens, for each slot. */
+export async function startLlamaCpp({ slots = 4, context = 8_192 } = {}): Promise<LlamaCpp> {
+  const port = await freePort();
+  const args = `-m tiny.gguf --alias ${MODEL} --port ${port} -t 1 -c ${context * slots} -np ${slots} --metrics`;
+  const embeddings = ["--embeddings", "--pooling", "mean"];
+  const server = await start("llama-server", [...args.split(" "), ...embeddings], port, "/health", {
+    cwd: writeModel(),
+  });
+  const metric = async (name: string) => {
+    const text = await (await fetch(`${server.url}/metrics`)).text();
+    return Number(new RegExp(`^llamacpp:${name} (.+)$`, "m").exec(text)![1]);
+  };
+  return { ...server, metric };
+}
+
+/** @param context in tokens. Without a maximum, Ollama ends an answer at ten times as many. */
+export async function startOllama({ context = 512 } = {}): Promise<ModelServer> {
+  const port = await freePort();
+  const cwd = writeModel();
+  const env = { ...process.env, HOME: cwd, OLLAMA_HOST: `127.0.0.1:${port}`, OLLAMA_NO_CLOUD: "1" };
+  const server = await start("ollama", ["serve"], port, "/", { cwd, env });
+  const settings = `FROM ./tiny.gguf\nPARAMETER num_thread 1\nPARAMETER num_ctx ${context}\n`;
+  writeFileSync(join(cwd, "Modelfile"), settings);
+  execFileSync("ollama", ["create", MODEL], { cwd, env, stdio: "pipe" });
+  return server;
+}
+
+function writeModel(): string {
+  const folder = mkdtempSync(join(tmpdir(), "tidegate-model-"));
+  execFileSync("python3", [join(import.meta.dirname, "tiny-model.py"), join(folder, "tiny.gguf")]);
+  return folder;
+}
+
+async function start(
+  program: string,
+  args: string[],
+  port: number,
+  healthPath: string,
+  options: SpawnOptions & { cwd: string },
+): Promise<ModelServer> {
+  // In a group of its own, because Ollama runs the model in a second process.
+  const child = spawn(program, args, { ...options, detached: true, stdio: "ignore" });
+  const stop = () => {
+    process.off("exit", stop);
+    process.kill(-child.pid!, "SIGKILL");
+    rmSync(options.cwd, { recursive: true, force: true, maxRetries: 3 });
+  };
+  process.on("exit", stop);
+  const url = `http://127.0.0.1:${port}`;
+  await eventually(async () => assert.equal((await fetch(url + healthPath)).status, 200));
+  return { url, stop };
+}
