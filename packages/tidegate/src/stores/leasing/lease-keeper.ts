@@ -230,6 +230,7 @@ export class LeaseKeeper {
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();
     else this.#trackDebt(lease);
+    this.#leases.hurry(lease, now);
     if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#queue(lease);
   }
 
@@ -261,11 +262,11 @@ export class LeaseKeeper {
     });
   }
 
-  /** Returns a lease's expired units, or all if it is idle. Drops an idle lease once it has nothing left to report. */
+  /** Returns a lease's expired units, or all if it is quiet. Drops an idle lease once it has nothing left to report. */
   #inspect(lease: Lease, now: number): void {
     lease.held.expire(now);
     const isIdle = lease.isIdle(now) || lease.isDropped;
-    if (isIdle) lease.held.setAside();
+    if (isIdle || lease.isQuiet(now)) lease.held.setAside();
     const needsStore = lease.hasReport(now) || lease.isDebtUnknown;
     this.#reportLost(lease, now);
     if (needsStore && !this.#isAway(lease)) {

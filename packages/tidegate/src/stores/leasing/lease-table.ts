@@ -15,7 +15,7 @@ export class LeaseTable {
   #last = new Map<string, Lease>();
   /** When to inspect each lease, in microseconds of this node's clock. The next one comes first. */
   readonly #watched = new Map<Lease, number>();
-  /** Leases with units. Each sweep inspects them, so that the units go back when they expire. */
+  /** Leases with units. Each sweep inspects them, so that the units go back in time. */
   #holding: Lease[] = [];
 
   /** Returns the lease of a key, if there is one. */
@@ -45,6 +45,11 @@ export class LeaseTable {
   watch(lease: Lease, now: number): void {
     if (lease.held.unitsAt(now) > 0) this.#holding.push(lease);
     else this.#watched.set(lease, now + WATCH_US);
+  }
+
+  /** Call it after a grant: a lease with units is inspected at the next sweep. */
+  hurry(lease: Lease, now: number): void {
+    if (lease.held.unitsAt(now) > 0 && this.#watched.delete(lease)) this.#holding.push(lease);
   }
 
   /** Number of scheduled inspections. */

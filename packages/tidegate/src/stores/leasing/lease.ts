@@ -24,6 +24,12 @@ const LOW_S = 0.02;
 /** A lease is also renewed after this share of its lifetime, so that no check has to wait for the next one. */
 const RENEW_SHARE = 0.8;
 
+/**
+ * Units go back after a lifetime without demand, less this time. It allows for the sweeps and for the back-off of
+ * another node, which so gets them within a lifetime.
+ */
+const HAND_OVER_US = 550_000;
+
 /** Units requested since the last measurement that make a key busy. Busy keys renew their lease ahead of need. */
 const BUSY_UNITS = 3;
 
@@ -117,6 +123,11 @@ export class Lease {
   isIdle(now: number): boolean {
     const age = this.demand.idleUs(now);
     return age < 0 || age >= leaseUs(this.policy);
+  }
+
+  /** Whether demand has paused for so long that other nodes should get the units. */
+  isQuiet(now: number): boolean {
+    return this.demand.idleUs(now) >= leaseUs(this.policy) - HAND_OVER_US;
   }
 
   /** Whether the key's debt is unknown. The store must then be asked, even without demand. */

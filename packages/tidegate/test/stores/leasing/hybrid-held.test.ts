@@ -41,21 +41,21 @@ for (const cost of [30_000, 35_000]) {
     const nodes = open(40_000);
     await nodes.check("k", 5_000);
     const ms = await msUntilAdmitted(nodes, cost);
-    assert.ok(ms > 0 && ms <= 1_500, `${ms} ms`);
+    assert.ok(ms > 0 && ms <= 1_000, `${ms} ms`);
     await nodes.close();
   });
 }
 
 test("a node that stops asking at any time in its lease returns it within the stated time", async () => {
-  for (let lastMs = 0; lastMs <= 2_000; lastMs += 100) {
+  for (let lastMs = 0; lastMs <= 2_000; lastMs += 20) {
     const nodes = open(40_000);
     let left = 40_000;
-    for (let ms = 0; ms <= lastMs; ms += 100, left -= 100) {
-      if (ms > 0) await nodes.timer.advanceMs(100);
-      await nodes.check("k", 100);
+    for (let ms = 0; ms <= lastMs; ms += 20, left -= 20) {
+      if (ms > 0) await nodes.timer.advanceMs(20);
+      await nodes.check("k", 20);
     }
     const ms = await msUntilAdmitted(nodes, left);
-    assert.ok(ms <= 1_500, `${ms} ms after a last request at ${lastMs} ms`);
+    assert.ok(ms <= 1_000, `${ms} ms after a last request at ${lastMs} ms`);
     await nodes.close();
   }
 });
@@ -63,7 +63,7 @@ test("a node that stops asking at any time in its lease returns it within the st
 test("trap 45: the last units of a quota get a hint while they are leased, and an exact wait when spent", async () => {
   const nodes = open(1_000);
   assert.equal(await nodes.admitted(945), 945);
-  for (let unit = 0; unit < 55; unit += 1) assert.ok((await msUntilAdmitted(nodes, 1)) <= 1_500);
+  for (let unit = 0; unit < 55; unit += 1) assert.ok((await msUntilAdmitted(nodes, 1)) <= 1_000);
   await nodes.timer.advanceMs(4_000);
   const { allowed, retryAfterMs, onlyHeld } = await nodes.check("k", 1, 1);
   assert.deepEqual([allowed, retryAfterMs! > 3_600_000, onlyHeld], [false, true, undefined]);
