@@ -153,8 +153,9 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
 /**
  * Takes `cost` units, which must be available.
  * @param permit id of the permit for a concurrency limit, which takes nothing without one.
+ * @returns whether the guarantee of a fair share paid.
  */
-export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): void {
+export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): boolean {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -166,8 +167,7 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       takeCount(state, cost);
       break;
     case "fair-share":
-      takeFairShare(limit, state, cost);
-      break;
+      return takeFairShare(limit, state, cost);
     case "sliding-log":
       takeSlidingLog(state, cost);
       break;
@@ -178,6 +178,7 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       if (permit !== "") takeConcurrency(limit, state, cost, permit, state.now);
       break;
   }
+  return false;
 }
 
 /**

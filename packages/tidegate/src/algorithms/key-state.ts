@@ -56,7 +56,7 @@ export interface Receipt {
   readonly cost: number;
   /** By limit: the cost, or fewer units if a soft bucket had no more. */
   readonly units: readonly number[];
-  /** By limit: the mark that identifies its units. See markOf(). */
+  /** By limit: the mark that identifies its units. See markOf(). Negated if a guarantee paid. */
   readonly marks: readonly number[];
   /** Only if a reservation holds the units: the `at` of its claim. */
   readonly claimAt?: number | undefined;
@@ -79,9 +79,9 @@ export function takeFrom(
     const state = stateOfLimit(limits, key, index);
     units[index] = ownUnits(limit, state, cost);
     if (limit.soft) charge(limit, state, units[index]!);
-    else if (cost > 0) take(limit, state, units[index]!, permit);
+    const isCovered = !limit.soft && cost > 0 && take(limit, state, cost, permit);
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
-    const mark = markOf(limit, state);
+    const mark = isCovered ? -markOf(limit, state) : markOf(limit, state);
     marks[index] = given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
   }
   return { cost, units, marks };

@@ -183,6 +183,31 @@ test("a key over its share backs off, but its denial is cached only until the ea
   assert.equal((await limiter.check(of("ann"))).allowed, true);
 });
 
+for (const call of ["settle", "refund"]) {
+  test(`after a ${call} of all its units, the same check is admitted again`, () => {
+    // Each key has one cost: a smaller one lowers its size, even if it is given back.
+    const cost = fc.integer({ min: 1, max: 30 });
+    const asks = fc.array(fc.constantFrom("ann", "bob"), { minLength: 40 });
+    const property = fc.asyncProperty(
+      fc.record({ ann: cost, bob: cost }),
+      asks,
+      async (costs, keys) => {
+        const plans = { ann: [fairShare({ guaranteed: "40/s" })], bob: [SHARE] };
+        const { limiter, clock } = createTestLimiter({ api: { limits: [SHARE], plans } });
+        for (const key of keys) {
+          clock.advanceMs(20);
+          const request = { ...of(key, costs[key]), plan: key };
+          const reservation = await limiter.reserve(request);
+          if (!reservation.allowed) continue;
+          await (call === "settle" ? limiter.settle(reservation, 0) : limiter.refund(request));
+          assert.equal((await limiter.check(request)).allowed, true);
+        }
+      },
+    );
+    return fc.assert(property, { numRuns: sized(500, 50) });
+  });
+}
+
 test("full memory keeps the common bucket, and idle keys are swept", async () => {
   const clock = createManualClock();
   const store = memoryStore({ clock, maxBytes: 5_000 });

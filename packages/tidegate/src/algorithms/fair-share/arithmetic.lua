@@ -90,7 +90,7 @@ local function fairShare()
       local amount, size, used, lead, spent, capacity, slope = cost * SCALE, s[7], read(limit, s)
       local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
       add(limit, s, used, lead, spent, amount, isCovered)
-      if isCovered then return end
+      if isCovered then return true end
       local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
       if beyond > 0 then s[4] = s[4] + floor(beyond) end
       s[7] = amount > faded and amount or faded
@@ -103,11 +103,14 @@ local function fairShare()
     end,
     give = function(limit, s, _, units, mark)
       local used, lead, spent = read(limit, s)
-      local later, owed = s[1] - mark, lead * limit.weight
+      local later, owed = s[1] - math.abs(mark), lead * limit.weight
       local amount = min(units * SCALE, used, mark == NEVER and owed + spent or later < 0 and 0 or used - later)
       if amount <= 0 then return end
-      local after = max(lead - ceil(amount / limit.weight), 0)
-      write(limit, s, used - amount, after, max(spent - max(amount - owed, 0), 0))
+      local covered = mark < 0 and amount or 0
+      if mark == NEVER and spent > 0 then
+        covered = spent > max(burstOf(limit), amount) and max(amount - owed, 0) or min(amount, spent)
+      end
+      write(limit, s, used - amount, max(lead - ceil((amount - covered) / limit.weight), 0), max(spent - covered, 0))
     end,
     unusedFrom = function(_, s) return s[10] end,
   }

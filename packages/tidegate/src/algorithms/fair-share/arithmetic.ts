@@ -129,17 +129,18 @@ export function waitFairShare(
   return Math.min(wait, untilFull, Math.max(untilCovered(limit, amounts, amount), untilFree));
 }
 
-/** Takes `cost` units, which must be admitted. */
-export function takeFairShare(limit: FairShareLimit, state: State, cost: number): void {
+/** Takes `cost` units, which must be admitted. Returns whether the guarantee paid. */
+export function takeFairShare(limit: FairShareLimit, state: State, cost: number): boolean {
   const { numbers, at } = state;
   const amounts = read(limit, state);
   const { capacity, lead, slope, size } = amounts;
   const amount = cost * SCALE;
   const isCovered = untilCovered(limit, amounts, amount) === 0;
   add(limit, state, amounts, amount, isCovered);
-  if (isCovered) return;
+  if (isCovered) return true;
   numbers[at + CLOCK]! += Math.max(Math.floor(lead - slope * (capacity / 2 + size)), 0);
   numbers[at + SIZE] = Math.max(amount, size - amount / 16);
+  return false;
 }
 
 /** Takes `units` even if they are not available. The bucket's debt ends at the capacity, the key's at 16 times it. */
@@ -173,17 +174,22 @@ function add(
 
 /**
  * Gives back `units`, except for those that have returned already: units return in the order in which they were taken,
- * and `mark` is the total up to these. Without a mark, a key gets back no more than its tag and its guarantee show.
+ * and `mark` is the total up to these, negated if the guarantee paid. Without a mark, a key gets back no more than its
+ * tag and its guarantee show: first to the guarantee, unless that is in debt and so cannot have paid last.
  */
 export function giveFairShare(limit: FairShareLimit, state: State, units: number, mark: number) {
-  const { used, lead, spent } = read(limit, state);
-  const later = state.numbers[state.at + TAKEN]! - mark;
+  const { used, lead, spent, burst } = read(limit, state);
+  const later = state.numbers[state.at + TAKEN]! - Math.abs(mark);
   const owed = lead * limit.weight;
   const own = mark === Number.POSITIVE_INFINITY ? owed + spent : later < 0 ? 0 : used - later;
   const amount = Math.min(units * SCALE, used, own);
   if (amount <= 0) return;
-  const after = Math.max(lead - Math.ceil(amount / limit.weight), 0);
-  write(limit, state, used - amount, after, Math.max(spent - Math.max(amount - owed, 0), 0));
+  let covered = mark < 0 ? amount : 0;
+  if (mark === Number.POSITIVE_INFINITY)
+    covered =
+      spent > Math.max(burst, amount) ? Math.max(amount - owed, 0) : Math.min(amount, spent);
+  const after = Math.max(lead - Math.ceil((amount - covered) / limit.weight), 0);
+  write(limit, state, used - amount, after, Math.max(spent - covered, 0));
 }
 
 function write(limit: FairShareLimit, state: State, used: number, lead: number, spent: number) {

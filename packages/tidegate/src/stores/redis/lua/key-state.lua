@@ -30,15 +30,16 @@ local function ownUnits(limit, kind, s, at, units)
   return min(units, max(limit.capacity - kind.consumed(limit, s, at), 0))
 end
 
--- Takes a cost from all limits. `taken` is optional, and receives the units by limit.
+-- Takes a cost from all limits. `taken` is optional, and receives the units by limit, and `isCovered` if a
+-- guarantee paid.
 local function takeFrom(state, cost, permit, taken)
   local policy = state.policy
   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit = limits[i]
     local units = limit.soft and ownUnits(limit, kinds[i], s, ats[i], cost) or cost
-    if units > 0 then (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit) end
-    if taken then taken[i] = units end
+    local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
+    if taken then taken[i], taken.isCovered = units, isCovered or nil end
   end
   if policy.common and cost > 0 then publish(policy.common, s) end
   -- Without a permit, concurrency limits give nothing.
@@ -134,7 +135,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
     if refunds and limit.isBucket then mark = placeTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)
     reply[filled + 2] = units and units[i] or 0
-    reply[filled + 3] = mark
+    reply[filled + 3] = units and units.isCovered and -mark or mark
     filled = filled + 3
   end
   if held > 0 then reply[n], reply[filled + 1], filled = reply[n] + CLAIMED, held, filled + 1 end

@@ -83,7 +83,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     local wait, waits = delay and delay.wait or 0, delay and delay.waits
     if longest == 0 and wait == 0 then
       local refunds = receiptUs and keepRefunds(state, receiptUs)
-      local units = (waits or refunds) and {}
+      local units = (waits or refunds or commons and state.limits[1].guaranteed) and {}
       local isHeld = permit and cost > 0 and state.policy.hasPermits
       takeFrom(state, cost, isHeld and permit, units)
       append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
@@ -117,10 +117,10 @@ local function takeShare(i)
   local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
   kind.advance(limit, s)
   local wait = kind.wait(limit, s, 1, cost)
-  if wait == 0 then kind.take(limit, s, 1, cost) end
+  local units = wait == 0 and kind.take(limit, s, 1, cost) and { cost, isCovered = true }
   publish(policy.common, s)
   push(wait == 0 and 1 or 0)
-  append({ policy = policy, s = s }, wait == 0 and TAKEN or 0, wait, wait > 0 and { wait }, nil, nil, 0)
+  append({ policy = policy, s = s }, wait == 0 and TAKEN or 0, wait, wait > 0 and { wait }, units, nil, 0)
   values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
   if values[position] ~= value then write(KEYS[position], values[position], s[10] > now and s[10] or now, before) end
 end
