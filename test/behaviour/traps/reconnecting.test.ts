@@ -7,7 +7,11 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { parseRedisUrl } from "../../../packages/tidegate/src/options/redis-url.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sentinels.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
@@ -135,6 +139,37 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     await sentinel.client.call("ACL", "SETUSER", "default", "-subscribe");
     const refused = open(context, { url });
     await eventually(() => assert.match(refused.warnings[0]!.message, /\+subscribe/));
+  });
+
+  test("trap 51: a silent subscription is replaced within 30 s, with a warning", async (context) => {
+    // Subscriptions and PING are the same on any Redis.
+    const server = await startRedis();
+    const proxy = await startFaultProxy({ target: server.port });
+    const timer = createManualTimer(createManualClock());
+    const client = new Redis({ lazyConnect: true });
+    const address = parseRedisUrl(`redis+sentinel://127.0.0.1:${proxy.port}/main`);
+    const warnings: string[] = [];
+    context.after(followSentinels(client, address, timer, ({ message }) => warnings.push(message)));
+    context.after(() => Promise.all([proxy.stop(), server.stop()]));
+    const isSubscribed = async () =>
+      assert.match(String(await server.client.call("CLIENT", "LIST")), / sub=1 /);
+    await eventually(isSubscribed);
+    for (const _ of [1, 2, 3]) {
+      const ping = context.mock.method(Redis.prototype, "ping");
+      await timer.advanceMs(15_000);
+      await ping.mock.calls[0]!.result;
+      ping.mock.restore();
+    }
+    assert.deepEqual([proxy.accepted, warnings], [1, []]);
+
+    await proxy.turn({ kind: "drop", percent: 100 });
+    await timer.advanceMs(30_000);
+    assert.match(warnings.join(), /^No Sentinel has answered.*may be stale/);
+    await timer.advanceMs(15_000);
+    assert.equal(warnings.length, 1);
+    await proxy.turn({ kind: "pass" });
+    await eventually(() => assert.equal(proxy.accepted, 2));
+    await eventually(isSubscribed);
   });
 
   test("trap 36: an ioredis client that would miss a failover causes a warning", (context) => {

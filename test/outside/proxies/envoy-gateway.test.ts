@@ -137,7 +137,7 @@ test("the command of the image follows Envoy Gateway", async (t) => {
 
   assert.match(await first.send(null), /^rejected /);
   await first.stop();
-  await logs(/The last limits of xDS stay: cannot get limits/);
+  await logs(/The last limits of xDS stay, and may be stale: cannot get limits/);
   assert.deepEqual([await send("ann"), await service.health()], ["429", 200]);
 
   // The same version as before the restart, with another limit.

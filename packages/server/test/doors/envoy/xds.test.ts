@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
+import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { openXdsStream } from "../../../src/doors/envoy/xds/xds-stream.ts";
 import { prefixed } from "../../../src/net/http2/message-prefix.ts";
@@ -170,7 +171,7 @@ test("a rejection waits, names the last accepted version, and changes nothing", 
   await until(() => warnings().length === 1);
   assert.match(
     warnings()[0]!,
-    /^The last limits of xDS stay: version "2" .* the type "a listener"/,
+    /^The last limits of xDS stay, and may be stale: version "2" .* the type "a listener"/,
   );
   timers.advance(1_999);
   assert.equal(await ask("user=ann"), "OK 4");
@@ -197,7 +198,10 @@ test("limits stay when the stream ends, and the next stream names no version", a
   await reconnect((stream) => stream.end());
   assert.deepEqual(warnings(), []);
   await reconnect((stream) => stream.end());
-  assert.match(warnings()[0]!, /^The last limits of xDS stay: cannot get .*gRPC status 14: bye/);
+  assert.match(
+    warnings()[0]!,
+    /^The last limits of xDS stay, and may be stale: cannot get .*gRPC status 14: bye/,
+  );
   await reconnect((stream) => stream.write("<html>"));
   await reconnect((stream) => stream.write(Buffer.from([0, 16, 0, 0, 0])));
   await reconnect((stream) => stream.session!.destroy());
@@ -205,6 +209,34 @@ test("limits stay when the stream ends, and the next stream names no version", a
   assert.equal(await ask("user=ann"), "OK 4");
   await server.exchange("1", edge(rule("user", 9)));
   assert.equal(await ask("user=ann"), "OK 7");
+});
+
+test("trap 51: a silent server is left and reported within 45 s, without a PING", async (context) => {
+  const { server, service, configure, timers, warnings } = await start(context);
+  const proxy = await startFaultProxy({ target: Number(new URL(server.url).port) });
+  context.after(() => proxy.stop());
+  await service.reload({
+    configuration: await configure({ url: `http://127.0.0.1:${proxy.port}` }),
+  });
+  await until(() => server.requests.length === 2);
+  await server.exchange("1", edge(rule("user", 5)));
+  const session = server.streams[1]!.stream.session!.on("ping", () => assert.fail("a PING"));
+  for (const version of ["2", "3", "4"]) {
+    timers.advance(15_000);
+    await once(session, "remoteSettings");
+    // The acknowledgement arrives before this response.
+    await server.exchange(version, edge(rule("user", 5)));
+  }
+  assert.deepEqual([proxy.accepted, warnings()], [1, []]);
+
+  await proxy.turn({ kind: "drop", percent: 100 });
+  timers.advance(30_000);
+  await until(() => session.destroyed);
+  timers.advance(250);
+  await until(() => proxy.accepted === 2);
+  timers.advance(5_000);
+  await until(() => warnings().length === 1);
+  assert.match(warnings()[0]!, /may be stale: cannot get limits .*no connection within/);
 });
 
 const OWN = { limits: [{ algorithm: "token-bucket", capacity: 77, refill: "1/1d" }] };
@@ -225,7 +257,7 @@ test("a reload keeps the limits of xDS, and the file's policies and domains go f
   await service.reload({ configuration: await configure({}, { policies: { own: OWN }, envoy }) });
   await until(() => server.requests.length === 3 && server.streams[0]!.stream.closed);
   timers.advance(5_000);
-  assert.match(warnings().join(), /^The last limits of xDS stay: .*"other"/);
+  assert.match(warnings().join(), /^The last limits of xDS stay, and may be stale: .*"other"/);
   await server.exchange("1", limits);
   assert.deepEqual([await ask("user=ann"), await ask("team=a")], ["no limit", "OK 76"]);
   assert.match(warnings().join(), /the domain "edge" of xDS is skipped/);
@@ -304,6 +336,6 @@ test("the checks of the file expect the policies of xDS", async (context) => {
 test("an empty file of the authority does not make the client trust others", async (context) => {
   const ca = join(writeFiles(context, { "ca.pem": "" }), "ca.pem");
   const xds = { url: "https://127.0.0.1:1", nodeId: "gateway", ca };
-  const open = () => openXdsStream(xds, context.signal).close();
+  const open = () => openXdsStream(xds, createManualTimers(), context.signal).close();
   assert.throws(open, { code: "ERR_OSSL_PEM_NO_START_LINE" });
 });

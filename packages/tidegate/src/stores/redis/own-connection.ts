@@ -67,7 +67,7 @@ export class OwnConnection implements RedisCommands {
     const endSetUp = watchSetUp(client, systemTimer, true);
     client.on("ready", () => void this.#greet(client as Redis, endSetUp));
     if (address.kind !== "sentinel") return;
-    this.#stopSentinels = followSentinels(client as Redis, address, (warning) => {
+    this.#stopSentinels = followSentinels(client as Redis, address, systemTimer, (warning) => {
       this.#events?.warned(warning);
     });
   }

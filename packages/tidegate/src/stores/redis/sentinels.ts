@@ -4,10 +4,19 @@
 import type { Redis, RedisOptions } from "ioredis";
 import type { RedisAddress } from "../../options/redis-url.ts";
 import type { Warning } from "../../ports/telemetry.ts";
+import type { Timer } from "../../ports/timer.ts";
 import { loadIoredis } from "./open-ioredis.ts";
 
 /** Delay before a lost Sentinel is tried again. */
 const RECONNECT_MS = 1_000;
+/** The interval of pings, and the deadline of each. */
+const HEARTBEAT_MS = 15_000;
+const SILENT: Warning = {
+  code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
+  message:
+    `No Sentinel has answered within ${HEARTBEAT_MS} ms, so a failover may go unnoticed, and counts may be stale. ` +
+    "Check the Sentinels of the address, and the network.",
+};
 
 /**
  * Reconnects `client` when a Sentinel names another primary, and reports each change. ioredis' `failoverDetector` would
@@ -17,6 +26,7 @@ const RECONNECT_MS = 1_000;
 export function followSentinels(
   client: Redis,
   { nodes, masterName, family, sentinelUsername, sentinelPassword }: RedisAddress,
+  timer: Timer,
   warn: (warning: Warning) => void,
 ): () => void {
   let primary: string | undefined;
@@ -58,7 +68,33 @@ export function followSentinels(
     sentinel.on("error", () => undefined).on("message", switched);
     return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(refused));
   });
+  const stopHeartbeats = sendHeartbeats(sentinels, timer, () => warn(SILENT));
   return () => {
+    stopHeartbeats();
     for (const sentinel of sentinels) sentinel.disconnect();
   };
+}
+
+/**
+ * Pings each Sentinel, and replaces a connection whose last ping is unanswered. TCP's keep-alive does not run while
+ * data is unanswered. Calls `onSilence` once each time that the last Sentinel stops answering.
+ */
+function sendHeartbeats(sentinels: Redis[], timer: Timer, onSilence: () => void): () => void {
+  const unanswered = new Set<Redis>();
+  let wasSilent = false;
+  const beat = () => {
+    const isSilent = unanswered.size === sentinels.length;
+    if (isSilent && !wasSilent) onSilence();
+    wasSilent = isSilent;
+    for (const sentinel of sentinels) {
+      if (unanswered.has(sentinel)) sentinel.stream?.destroy();
+      unanswered.add(sentinel);
+      const answered = () => unanswered.delete(sentinel);
+      // The user may lack the permission for PING.
+      sentinel.ping().then(answered, (error) => error.message.startsWith("NOPERM") && answered());
+    }
+    cancel = timer.after(HEARTBEAT_MS, beat);
+  };
+  let cancel = timer.after(HEARTBEAT_MS, beat);
+  return () => cancel();
 }

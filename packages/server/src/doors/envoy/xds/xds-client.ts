@@ -66,7 +66,7 @@ export class XdsClient {
 
   /** Applies the responses of one stream, and rejects when it ends. */
   async #read(): Promise<void> {
-    const stream = openXdsStream(this.#xds, this.#signal);
+    const stream = openXdsStream(this.#xds, this.#context.timers, this.#signal);
     const cancelTimer = this.#context.timers.after(SILENCE_MS, () => this.#silent(stream));
     try {
       // A server counts its versions anew after each start, so a new stream names none.
@@ -111,7 +111,7 @@ export class XdsClient {
   #report(failure?: string): void {
     if (this.#signal.aborted) return;
     const effect = this.#context.hasLimits()
-      ? "The last limits of xDS stay"
+      ? "The last limits of xDS stay, and may be stale"
       : "No limit of xDS is enforced";
     const problems = failure ? [`${effect}: ${failure}`, ...this.#warnings] : this.#warnings;
     this.#context.node.control.problems.set("xds", problems);

@@ -1,6 +1,7 @@
 // One stream of the aggregated discovery service, on a connection of its own.
 
-import { connect, type IncomingHttpHeaders } from "node:http2";
+import { connect, type Http2Session, type IncomingHttpHeaders } from "node:http2";
+import type { Timers } from "../../../base/timers.ts";
 import { readPemFiles } from "../../../config/pem-files.ts";
 import { PREFIX_BYTES, prefixed } from "../../../net/http2/message-prefix.ts";
 import { describeFailure } from "../../../net/http2/status.ts";
@@ -20,8 +21,8 @@ const HEADERS = {
 };
 /** Eight times the bound of gRPC's clients. */
 const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
-/** TCP finds a server that is gone. grpc-go would close a connection that sends HTTP/2 pings this often. */
-const KEEP_ALIVE_MS = 15_000;
+/** The interval of heartbeats, and the deadline of each. */
+const HEARTBEAT_MS = 15_000;
 
 export interface XdsStream {
   /** Never ends by itself: it throws the reason. It reads no further while a response is being applied. */
@@ -33,7 +34,7 @@ export interface XdsStream {
 }
 
 /** @throws Error if a file of TLS cannot be used. */
-export function openXdsStream(xds: XdsSettings, signal: AbortSignal): XdsStream {
+export function openXdsStream(xds: XdsSettings, timers: Timers, signal: AbortSignal): XdsStream {
   const { ca, cert, key, serverName } = readPemFiles(xds);
   const session = connect(xds.url, {
     ca,
@@ -43,7 +44,7 @@ export function openXdsStream(xds: XdsSettings, signal: AbortSignal): XdsStream 
   });
   let failure: unknown;
   session.on("error", (error) => (failure ??= error));
-  session.on("connect", (_, socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS));
+  session.on("close", timers.every(HEARTBEAT_MS, createHeartbeat(session)));
   session.on("remoteSettings", () => (stream.isConnected = true));
   const call = session.request({ ...xds.headers, ...HEADERS }, { signal });
   const headers: IncomingHttpHeaders = {};
@@ -67,6 +68,18 @@ export function openXdsStream(xds: XdsSettings, signal: AbortSignal): XdsStream 
     close: (reason) => session.destroy(reason ? new Error(reason) : undefined),
   };
   return stream;
+}
+
+/**
+ * Sends empty settings, which every server must acknowledge, and ends the session if the last ones are unanswered.
+ * grpc-go permits only one PING in five minutes, and TCP's keep-alive does not run while data is unanswered.
+ */
+function createHeartbeat(session: Http2Session): () => void {
+  return () => {
+    if (session.pendingSettingsAck)
+      session.destroy(new Error(`no answer within ${HEARTBEAT_MS} ms`));
+    else if (!session.destroyed) session.settings({});
+  };
 }
 
 async function* messagesOf(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
