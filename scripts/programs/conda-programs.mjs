@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { cacheDirectory, installOnce } from "./install-once.mjs";
 
-/** The directory of a program, for a PATH. `program` is a package with a version, "tool=1.2.3", or "tool=1.2.3=BUILD". */
+/** The directory of a program, for a PATH. `program` is a package, "tool=1.2.3" or "tool=1.2.3=BUILD". */
 export function condaDirectory(program) {
   return cacheDirectory("conda", program.split("=", 2).join("-"), "bin");
 }

@@ -291,6 +291,9 @@ it("wrong options throw at once", (t) => {
     [{ maxwait: "1s" }, /did you mean "maxWait"/],
     [{ maxWait: "soon" }, /^maxWait must be/],
     [{ countTokens: 4 }, /^countTokens must be a function/],
+    [{ fetch: 4 }, /^fetch must be a function/],
+    [{ otherPaths: "deny" }, /^otherPaths must be pass or refuse/],
+    [{ unansweredCost: 0 }, /^unansweredCost must be input or estimate/],
     [{ limiter: undefined }, /^limiter must be/],
   ];
   for (const [options, message] of wrong)

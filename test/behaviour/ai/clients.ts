@@ -13,7 +13,7 @@ import { type BudgetOptions, limitAnthropic, limitFetch, limitLanguageModel } fr
 
 export const MAX_TOKENS = 100;
 const apiKey = "key-of-ada";
-const model = "small";
+export const model = "small";
 
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
 
@@ -34,26 +34,28 @@ const openAi = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) 
     fetch: budget && limitFetch(budget),
   });
 
-const chat: Connect = (url, budget, maxRetries) => {
-  const { completions } = openAi(url, budget, maxRetries).chat;
-  const body = (content: string) => ({
-    model,
-    max_completion_tokens: MAX_TOKENS,
-    messages: [{ role: "user" as const, content }],
-  });
-  return {
-    ask: async (prompt) => (await completions.create(body(prompt))).choices[0]?.message.content,
-    async *stream(prompt, signal) {
-      const sent = {
-        ...body(prompt),
-        stream: true as const,
-        stream_options: { include_usage: true },
-      };
-      for await (const chunk of await completions.create(sent, { signal }))
-        yield chunk.choices[0]?.delta.content;
-    },
+export const chatWith =
+  (fields: object, ofStreams: object): Connect =>
+  (url, budget, maxRetries) => {
+    const { completions } = openAi(url, budget, maxRetries).chat;
+    const body = (content: string) => ({
+      model,
+      ...fields,
+      messages: [{ role: "user" as const, content }],
+    });
+    return {
+      ask: async (prompt) => (await completions.create(body(prompt))).choices[0]?.message.content,
+      async *stream(prompt, signal) {
+        const sent = {
+          ...body(prompt),
+          stream: true as const,
+          ...ofStreams,
+        };
+        for await (const chunk of await completions.create(sent, { signal }))
+          yield chunk.choices[0]?.delta.content;
+      },
+    };
   };
-};
 
 const responses: Connect = (url, budget, maxRetries) => {
   const client = openAi(url, budget, maxRetries);
@@ -100,14 +102,17 @@ const messages: Connect = (baseURL, budget, maxRetries = 0) => {
 
 type Model = Parameters<typeof wrapLanguageModel>[0]["model"];
 
-function aiSdk(modelOf: (settings: { apiKey: string; baseURL: string }) => Model): Connect {
+export function aiSdk(
+  modelOf: (settings: { apiKey: string; baseURL: string }) => Model,
+  fields = {},
+): Connect {
   return (url, budget, maxRetries = 0) => {
     const plain = modelOf({ apiKey, baseURL: `${url}/v1` });
     const wrapped = wrapLanguageModel({
       model: plain,
       middleware: budget ? limitLanguageModel(budget) : [],
     });
-    const settings = { model: wrapped, maxOutputTokens: MAX_TOKENS, maxRetries };
+    const settings = { model: wrapped, maxOutputTokens: MAX_TOKENS, maxRetries, ...fields };
     return {
       ask: async (prompt) => (await generateText({ ...settings, prompt })).text,
       stream: (prompt, abortSignal) =>
@@ -117,7 +122,10 @@ function aiSdk(modelOf: (settings: { apiKey: string; baseURL: string }) => Model
 }
 
 export const CLIENTS = {
-  "OpenAI, chat": chat,
+  "OpenAI, chat": chatWith(
+    { max_completion_tokens: MAX_TOKENS },
+    { stream_options: { include_usage: true } },
+  ),
   "OpenAI, responses": responses,
   Anthropic: messages,
   "AI SDK, chat": aiSdk((settings) => createOpenAI(settings).chat(model)),

@@ -14,6 +14,7 @@ export const MODEL = "tiny";
 export interface ModelServer {
   /** Without a slash at the end. */
   readonly url: string;
+  readonly pid: number;
   stop(): void;
 }
 
@@ -72,5 +73,5 @@ async function start(
   process.on("exit", stop);
   const url = `http://127.0.0.1:${port}`;
   await eventually(async () => assert.equal((await fetch(url + healthPath)).status, 200));
-  return { url, stop };
+  return { url, pid: child.pid!, stop };
 }

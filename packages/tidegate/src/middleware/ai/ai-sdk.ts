@@ -1,11 +1,12 @@
 // The adapter for the Vercel AI SDK.
 
-import { anthropicTokens } from "./apis.ts";
+import { textsOf } from "./apis.ts";
 import { Budget, type Turn } from "./budget.ts";
 import type { BudgetOptions } from "./options.ts";
 import { type Failure, RefusedCall } from "./refused-call.ts";
 import type { UsageReport } from "./token-meter.ts";
-import { countOf, type Json } from "./tokens.ts";
+import { countOf, type Json, listOf, type Tokens } from "./tokens.ts";
+import { anthropicTokens, openAiTokens } from "./usage.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
 export interface AiSdkCall {
@@ -37,14 +38,14 @@ export function limitLanguageModel<Name extends string>(
   return {
     specificationVersion: "v4",
     wrapGenerate: (call) =>
-      inTurn(budget, call, async (turn) => {
+      inTurn(budget, call, false, async (turn) => {
         const result = await call.doGenerate();
         turn.note(result, readPart);
         await turn.end(true);
         return result;
       }),
     wrapStream: (call) =>
-      inTurn(budget, call, async (turn) => {
+      inTurn(budget, call, true, async (turn) => {
         const result = await call.doStream();
         const size = (part: Json) => PART_BYTES + (part.delta?.length ?? 0);
         const stream = turn.watch(result.stream, size, (part = {}) => turn.note(part, readPart));
@@ -56,6 +57,7 @@ export function limitLanguageModel<Name extends string>(
 async function inTurn<Result>(
   budget: Budget,
   { params, model }: AiSdkCall,
+  isStream: boolean,
   send: (turn: Turn) => Promise<Result>,
 ): Promise<Result> {
   const { prompt, tools, responseFormat, maxOutputTokens, abortSignal, headers } = params as Json;
@@ -65,6 +67,7 @@ async function inTurn<Result>(
     prompt: [prompt, tools, responseFormat],
     bound: countOf(maxOutputTokens) || undefined,
     answers: 1,
+    isStream,
     signal: abortSignal,
   });
   if (turn instanceof RefusedCall) throw turn;
@@ -75,18 +78,40 @@ async function inTurn<Result>(
 }
 
 /** Reads a part of a stream, or the result of a call without one. */
-function readPart({ delta, error, usage, finishReason }: Json): UsageReport {
-  if (usage === undefined) return { text: delta, error };
-  const { inputTokens, outputTokens, raw } = usage;
-  const tokens = {
+function readPart({
+  delta,
+  content,
+  error,
+  usage,
+  finishReason,
+  modelId,
+  response,
+}: Json): UsageReport {
+  if (usage === undefined) return { text: delta, error, model: modelId };
+  const hasFailed = ["error", "interrupted"].includes(finishReason?.unified);
+  return {
+    text: textsOf(content),
+    model: response?.modelId,
+    usage: tokensOf(usage),
+    // The Responses API reports a usage only at its end.
+    isFinal: !hasFailed || usage.raw?.input_tokens_details !== undefined,
+    // The SDK also ends a cut stream with a reason, but the provider has sent none.
+    finishReason: !hasFailed && finishReason?.raw ? finishReason.unified : undefined,
+  };
+}
+
+/** The SDK's numbers lack the lifetime of cache writes, an advisor's tokens, sound, and some servers' reasoning. */
+function tokensOf({ inputTokens, outputTokens, raw }: Json): Tokens {
+  if (raw?.cache_creation || raw?.iterations) return anthropicTokens(raw);
+  if (raw?.prompt_tokens !== undefined) return openAiTokens(raw);
+  const audioOf = (ofGoogle: Json) =>
+    countOf(listOf(ofGoogle).find(({ modality }) => modality === "AUDIO")?.tokenCount);
+  return {
     input: countOf(inputTokens?.total),
     output: countOf(outputTokens?.total),
     cacheRead: countOf(inputTokens?.cacheRead),
     cacheWrite: countOf(inputTokens?.cacheWrite),
-  };
-  return {
-    // The SDK's numbers lack the lifetime of cache writes, and the tokens of an advisor.
-    usage: raw?.cache_creation || raw?.iterations ? anthropicTokens(raw) : tokens,
-    isFinal: !["error", "interrupted"].includes(finishReason?.unified),
+    audioInput: audioOf(raw?.promptTokensDetails),
+    audioOutput: audioOf(raw?.candidatesTokensDetails),
   };
 }

@@ -13,13 +13,14 @@ import {
   describeBudget,
   type ModelCall,
   type Price,
+  type TokenUsage,
   UP_TO_A_DAY,
   validateBudget,
   validatePrice,
 } from "./options.ts";
 import { denialOf, type Failure, pauseMsOf, RefusedCall } from "./refused-call.ts";
-import { type Asked, TokenMeter, type UsageReport } from "./token-meter.ts";
-import { type CallCost, mapUnits } from "./tokens.ts";
+import { type Asked, type CallTokens, TokenMeter, type UsageReport } from "./token-meter.ts";
+import { type CallCost, mapUnits, unitsOf } from "./tokens.ts";
 import { watch } from "./watch.ts";
 
 /** An admitted call. */
@@ -37,9 +38,8 @@ export interface Turn {
 }
 
 const LOST = "The reservation of a model call was lost, so its true cost is not charged.";
-const NO_USAGE =
-  "A model's response ended without its usage, so the estimate stays charged. For a stream of Chat Completions, set " +
-  "stream_options: { include_usage: true }.";
+const NO_AUDIO_PRICE =
+  "A call had sound, which is charged as text. Add audioInput and audioOutput to the model's price.";
 
 export class Budget {
   readonly #readTimeoutMs: number;
@@ -64,8 +64,8 @@ export class Budget {
 
   readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
 
-  warn(code: MisuseCode, message: string): void {
-    this.#guard(() => reportOnce(this.#options.onWarning ?? emitWarning, code, message));
+  warn(code: MisuseCode, message: string, subject?: string): void {
+    this.#guard(() => reportOnce(this.#options.onWarning ?? emitWarning, code, message, subject));
   }
 
   #guard(run: () => void): void {
@@ -84,11 +84,12 @@ export class Budget {
     const keys = [own, account ?? []].flat();
     await limiter.connecting?.();
     const describe = () => keys.map((one) => describeBudget(limiter, one));
-    const price = priceOf(prices, call);
+    const meter = new TokenMeter(asked, this.#options);
+    let price: Price | undefined;
+    const estimate = unitsOf(meter.estimate, (usage) => (price = priceOf(prices, call, usage)));
     const refuse = () => (price ? undefined : this.#refuseUnpriced(call, describe()));
     const refusal = refuse();
     if (refusal !== undefined) return refusal;
-    const meter = new TokenMeter(asked, price, this.#options);
     const opened = Promise.withResolvers<Turn | RefusedCall>();
     const work = async (reservation: Reservation, costs: CallCost[]) => {
       // A client of the service has the key's override only now.
@@ -108,12 +109,20 @@ export class Budget {
           watch(source, { signal, timeoutMs: this.#readTimeoutMs, size, see, end }),
       });
       const [isComplete, failure] = await ended.promise;
-      if (isComplete && !meter.isFinal) this.warn("TIDEGATE_NO_USAGE", NO_USAGE);
+      for (const [code, message] of meter.differences(isComplete)) this.warn(code, message);
       // The block comes first, because the settlement wakes the next call.
       const pauseMs = pauseMsOf(failure);
       if (account !== undefined && pauseMs > 0)
         await limiter.block(account, pauseMs).catch(this.#report);
-      const used = costs.map((cost) => meter.used(cost, failure));
+      const { likely, least } = this.#costOf(meter.measure(isComplete, failure), call, price);
+      // The unknown part of a call stays as it was reserved.
+      const used = costs.map((reserved) =>
+        mapUnits(likely, (amount, unit) =>
+          reserved[unit]! < estimate[unit]!
+            ? Math.max(Math.min(amount, reserved[unit]!), least[unit]!)
+            : amount,
+        ),
+      );
       return limiter
         .settle(reservation, used, meter.outcome(isComplete, failure))
         .then(({ settled, pending }) => {
@@ -121,8 +130,8 @@ export class Budget {
         }, this.#report);
     };
     const options = signal ? { signal } : {};
-    const schedule = async (estimate: CallCost): Promise<Decision> => {
-      const costs = fit(estimate, describe());
+    const schedule = async (wanted: CallCost): Promise<Decision> => {
+      const costs = fit(wanted, describe());
       const requests = keys.map((one, index) => ({ ...one, cost: costs[index]! }));
       const run = (held: Reservation) => work(held, costs);
       const decision = await (maxWait
@@ -130,12 +139,26 @@ export class Budget {
         : scheduleSoon(limiter, requests, run, options));
       if (decision.allowed) return decision;
       // `describe` may have shown a higher limit: an override was unknown, or a fallback has only a share.
-      const lowered = deniedLimits(decision, describe()).reduce(lower, estimate);
+      const lowered = deniedLimits(decision, describe()).reduce(lower, wanted);
       const isChanged = JSON.stringify(fit(lowered, describe())) !== JSON.stringify(costs);
       return isChanged ? schedule(lowered) : decision;
     };
-    const scheduled = schedule(meter.estimate);
+    const scheduled = schedule(estimate);
     return Promise.race([opened.promise, scheduled.then(denialOf)]);
+  }
+
+  /** @param before the price of the estimate. It applies if `prices` fails or has none for the usage. */
+  #costOf({ likely, least }: CallTokens, call: ModelCall, before: Price | undefined) {
+    const priceAfter = (usage: TokenUsage) => {
+      let price = before;
+      this.#guard(() => (price = priceOf(this.#options.prices, call, usage) ?? before));
+      const lacks = (kind: keyof Price) => usage[kind] > 0 && price && price[kind] === undefined;
+      if (lacks("audioInput") || lacks("audioOutput"))
+        this.warn("TIDEGATE_NO_PRICE", NO_AUDIO_PRICE, "audio");
+      return price;
+    };
+    const cost = unitsOf(likely, priceAfter);
+    return { likely: cost, least: least === likely ? cost : unitsOf(least, priceAfter) };
   }
 
   #refuseUnpriced({ model }: ModelCall, policies: PolicyDescription[]): RefusedCall | undefined {
@@ -148,10 +171,14 @@ export class Budget {
   }
 }
 
-function priceOf(prices: BudgetOptions["prices"] = {}, call: ModelCall): Price | undefined {
+function priceOf(
+  prices: BudgetOptions["prices"] = {},
+  call: ModelCall,
+  usage: TokenUsage,
+): Price | undefined {
   if (typeof prices !== "function")
     return Object.hasOwn(prices, call.model) ? prices[call.model] : undefined;
-  const price = prices(call);
+  const price = prices(call, usage);
   if (price !== undefined) validatePrice(call.model, price);
   return price;
 }

@@ -1,13 +1,21 @@
 // The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
 
-import { APIS, outputOf } from "./apis.ts";
+import { validateWord } from "../../options/options.ts";
+import { requireFunction } from "../core/options.ts";
+import { APIS, type Api, FREE_PATH, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import type { BudgetOptions } from "./options.ts";
 import { type Failure, RefusedCall } from "./refused-call.ts";
 import type { Json } from "./tokens.ts";
 
+/** Options of `limitAnthropic`. */
+export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
+  /** For a POST that no budget counts, such as one for an image: "pass" with a warning (default), or "refuse". */
+  readonly otherPaths?: "pass" | "refuse";
+}
+
 /** Options of `limitFetch`. */
-export interface FetchOptions<Name extends string = string> extends BudgetOptions<Name> {
+export interface FetchOptions<Name extends string = string> extends HttpBudgetOptions<Name> {
   /** Sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof fetch;
 }
@@ -27,11 +35,12 @@ const DONE = "[DONE]";
 
 /**
  * Creates a `fetch` with a budget: `new OpenAI({ fetch: limitFetch(options) })`. It counts Chat Completions, Responses,
- * embeddings and Anthropic's Messages, and passes other requests on. A denial is a response with status 429.
+ * embeddings, Anthropic's Messages and Ollama's own API. A denial is a response with status 429.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
 export function limitFetch<Name extends string>(options: FetchOptions<Name>): typeof fetch {
-  const budget = new Budget("limitFetch", options, ["fetch"]);
+  const exchange = createExchange("limitFetch", options, ["fetch"]);
+  if (options.fetch !== undefined) requireFunction("fetch", options.fetch);
   return async (input, init) => {
     const send = options.fetch ?? fetch;
     const given = input instanceof Request ? input : undefined;
@@ -46,7 +55,7 @@ export function limitFetch<Name extends string>(options: FetchOptions<Name>): ty
       sent = [whole, { ...init, body: null }];
       return whole.clone().text();
     };
-    return exchange(budget, request, readBody, () => send(...sent));
+    return exchange(request, readBody, () => send(...sent));
   };
 }
 
@@ -55,43 +64,56 @@ export function limitFetch<Name extends string>(options: FetchOptions<Name>): ty
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
 export function limitAnthropic<Name extends string>(
-  options: BudgetOptions<Name>,
+  options: HttpBudgetOptions<Name>,
 ): <Sent extends AnthropicRequest>(
   request: Sent,
   next: (request: Sent) => Promise<Response>,
 ) => Promise<Response> {
-  const budget = new Budget("limitAnthropic", options);
+  const exchange = createExchange("limitAnthropic", options);
   return (request, next) =>
     exchange(
-      budget,
       request,
       () => request.body,
       () => next(request),
     );
 }
 
-async function exchange(
+function createExchange(owner: string, options: HttpBudgetOptions, own: string[] = []) {
+  const budget = new Budget(owner, options, ["otherPaths", ...own]);
+  const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "refuse"]);
+  return async (
+    request: AnthropicRequest,
+    readBody: () => unknown,
+    send: () => Promise<Response>,
+  ) => {
+    if (request.method?.toUpperCase() !== "POST") return send();
+    const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
+    const api = APIS.find((one) => one.path.test(path));
+    if (api !== undefined) return sendCounted(budget, api, request, parse(await readBody()), send);
+    if (FREE_PATH.test(path)) return send();
+    const notCounted = `No budget counts a POST to …/${path.split("/").at(-1)}.`;
+    if (otherPaths === "refuse")
+      return new RefusedCall(400, notCounted, null).toResponse(/\/api\/\w+$/.test(path));
+    budget.warn("TIDEGATE_NOT_COUNTED", `${notCounted} To refuse it, set otherPaths: "refuse".`);
+    return send();
+  };
+}
+
+async function sendCounted(
   budget: Budget,
+  api: Api,
   request: AnthropicRequest,
-  readBody: () => unknown,
+  body: Json,
   send: () => Promise<Response>,
 ): Promise<Response> {
-  if (request.method?.toUpperCase() !== "POST") return send();
-  const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
-  const api = APIS.find((one) => one.path.test(path));
-  if (api === undefined) {
-    const message = `No budget counts a POST to …/${path.split("/").at(-1)}, or to other APIs than those for text.`;
-    if (!path.endsWith("_tokens")) budget.warn("TIDEGATE_NOT_COUNTED", message);
-    return send();
-  }
-  const body = parse(await readBody());
   if (body === undefined)
-    return new RefusedCall(400, "The body must be a JSON object.", null).toResponse();
+    return new RefusedCall(400, "The body must be a JSON object.", null).toResponse(api.isOllama);
   const signal = request.signal ?? undefined;
   const model = typeof body.model === "string" ? body.model : "";
   const call = { model, body, headers: request.headers };
-  const turn = await budget.open({ call, prompt: body, ...outputOf(api, body), signal });
-  if (turn instanceof RefusedCall) return turn.toResponse();
+  const output = outputOf(api, body);
+  const turn = await budget.open({ call, prompt: body, ...output, signal });
+  if (turn instanceof RefusedCall) return turn.toResponse(api.isOllama);
   try {
     const response = await send();
     if (!response.ok || response.body === null) {
@@ -99,9 +121,9 @@ async function exchange(
       await turn.end(false, { statusCode: response.status, responseHeaders });
       return response;
     }
-    const read = api.reader();
-    const isStream =
-      response.headers.get("content-type")?.includes("event-stream") ?? body.stream === true;
+    const read = api.reader(body);
+    const type = response.headers.get("content-type");
+    const isStream = type === null ? output.isStream : /event-stream|ndjson/.test(type);
     const see = createEventReader(isStream, (event) =>
       // OpenAI's client cancels the stream at this mark, which must not look like an abort.
       event === DONE ? turn.end(true) : turn.note(event, read),
@@ -114,7 +136,7 @@ async function exchange(
   }
 }
 
-/** Returns a function for the chunks of a body; without a chunk, the body is over. Each `data:` line is one event. */
+/** Returns a function for the chunks of a body; without a chunk, the body is over. A stream has an event a line. */
 function createEventReader(
   isStream: boolean,
   onEvent: (event: Json) => void,
@@ -123,7 +145,7 @@ function createEventReader(
   /** The unfinished line; undefined if it is too long. */
   let line: string | undefined = "";
   const finish = () => {
-    const data = isStream ? line?.startsWith("data:") && line.slice(5).trim() : line;
+    const data = isStream ? line?.replace(/^data:/, "").trim() : line;
     const event = data === DONE ? DONE : parse(data);
     line = "";
     if (event !== undefined) onEvent(event);

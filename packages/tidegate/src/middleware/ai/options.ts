@@ -11,6 +11,7 @@ import {
   validateNumber,
   validateOptions,
   validatePort,
+  validateWord,
 } from "../../options/options.ts";
 import { show } from "../../options/problem.ts";
 import type { Warning } from "../../runtime/warnings.ts";
@@ -37,7 +38,17 @@ export interface Price {
   readonly cacheWrite?: number;
   /** Writes to a cache that lasts an hour or more. Default: as `cacheWrite`. */
   readonly cacheWriteLong?: number;
+  /** Sound in the prompt. Default: as `input`, with a warning. */
+  readonly audioInput?: number;
+  /** Sound in the answer. Default: as `output`, with a warning. */
+  readonly audioOutput?: number;
 }
+
+/**
+ * The tokens of a call, of each kind that has a price. `input` and `output` are the totals, and include the other
+ * kinds; `cacheWrite` includes `cacheWriteLong`.
+ */
+export type TokenUsage = Required<Price>;
 
 /**
  * Options of a budget. Limits may have the units "input", "uncachedInput", "output", "tokens" and "microdollars". A
@@ -53,12 +64,22 @@ export interface BudgetOptions<Name extends string = string> {
   >;
   /** One more budget, for your account at the provider. A 429 of the provider blocks this key for its stated time. */
   readonly provider?: ByRequest<BudgetKey<NoInfer<Name>>, [call: ModelCall]>;
-  /** Prices by the exact name of the model. If a budget counts money, a model without a price is refused. */
-  readonly prices?: Readonly<Record<string, Price>> | ((call: ModelCall) => Price | undefined);
+  /**
+   * Prices by the exact name of the model. If a budget counts money, a model without a price is refused. A function
+   * receives the estimate before the call, and the usage after it, so a price may depend on the length of the input.
+   */
+  readonly prices?:
+    | Readonly<Record<string, Price>>
+    | ((call: ModelCall, usage: TokenUsage) => Price | undefined);
   /** Counts the tokens of a text, for estimates. Default: 0.25 for a character, and 0.8 for an East Asian one. */
   readonly countTokens?: (text: string) => number;
   /** The estimate of the output if a request sets no maximum. Default 4,096. */
   readonly defaultOutputTokens?: number;
+  /**
+   * The cost of a call that times out or is aborted before the response begins. Default: "input" for a stream without
+   * hidden reasoning. Otherwise "estimate", because the model may have made the whole answer.
+   */
+  readonly unansweredCost?: "input" | "estimate";
   /** How long a call may wait for its turn, e.g. "30s". Default: it is denied at once. */
   readonly maxWait?: string | number;
   /** A response is ended if its buffer is full and nobody reads it for this long. Default "1m". */
@@ -72,11 +93,26 @@ export interface BudgetOptions<Name extends string = string> {
 export const UP_TO_A_DAY = { leastMs: 1, mostMs: 86_400_000, range: "from 1ms to 1d" };
 
 const FUNCTIONS = ["countTokens", "onError", "onWarning"];
-const VALUES = ["limiter", "budgets", "provider", "prices", "defaultOutputTokens"];
+const VALUES = [
+  "limiter",
+  "budgets",
+  "provider",
+  "prices",
+  "defaultOutputTokens",
+  "unansweredCost",
+];
 const UNITS = ["input", "uncachedInput", "output", "tokens", "microdollars"];
-const KINDS = ["input", "output", "cacheRead", "cacheWrite", "cacheWriteLong"] as const;
+const KINDS = [
+  "input",
+  "output",
+  "cacheRead",
+  "cacheWrite",
+  "cacheWriteLong",
+  "audioInput",
+  "audioOutput",
+] as const;
 
-/** @param own names of further options, which are functions. */
+/** @param own names of further options, which the caller validates. */
 export function validateBudget(owner: string, options: BudgetOptions, own: string[] = []): void {
   validateOptions(owner, options, [...VALUES, "maxWait", "readTimeout", ...FUNCTIONS, ...own]);
   const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1, maxWait } = options;
@@ -85,11 +121,12 @@ export function validateBudget(owner: string, options: BudgetOptions, own: strin
   if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
   for (const one of given) if (typeof one !== "function") describeBudget(limiter, one);
   for (const [name, value] of Object.entries(options))
-    if (value !== undefined && [...FUNCTIONS, ...own].includes(name)) requireFunction(name, value);
+    if (value !== undefined && FUNCTIONS.includes(name)) requireFunction(name, value);
   if (Object(prices) !== prices)
     throw optionError("prices", "an object by model, or a function", prices);
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
   positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
+  validateWord("unansweredCost", options.unansweredCost ?? "input", ["input", "estimate"]);
   if (maxWait !== undefined && maxWait !== 0) validateDuration("maxWait", maxWait, UP_TO_A_DAY);
 }
 

@@ -56,8 +56,9 @@ export class RefusedCall extends Error {
     });
   }
 
-  toResponse(): Response {
-    return new Response(this.responseBody, {
+  /** Ollama's clients expect the message alone as the error. */
+  toResponse(isOllama = false): Response {
+    return new Response(isOllama ? JSON.stringify({ error: this.message }) : this.responseBody, {
       status: this.statusCode,
       headers: this.responseHeaders,
     });

@@ -15,6 +15,8 @@ export type MisuseCode =
   | "TIDEGATE_NOT_HTTP"
   | "TIDEGATE_NO_PRICE"
   | "TIDEGATE_NO_USAGE"
+  | "TIDEGATE_WRONG_USAGE"
+  | "TIDEGATE_MAXIMUM_IGNORED"
   | "TIDEGATE_NOT_COUNTED";
 
 export type Warn = (warning: Warning) => void;

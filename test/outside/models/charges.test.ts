@@ -1,0 +1,269 @@
+// What the real llama.cpp and Ollama make, and what tidegate/ai charges. The tables in
+// docs/measurements/model-servers.md must equal the results; TIDEGATE_WRITE_TABLES=1 writes them.
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { text } from "node:stream/consumers";
+import { after, before, describe, it, type TestContext } from "node:test";
+import OpenAI from "openai";
+import { calendarWindow, concurrency, createLimiter, manualClock, tokenBucket } from "tidegate";
+import { type BudgetOptions, limitFetch } from "tidegate/ai";
+import { type Client, type Connect, listen, model } from "../../behaviour/ai/clients.ts";
+import { eventually } from "../../support/eventually.ts";
+import { FOR_BOTH, FOR_OLLAMA, require } from "./clients.ts";
+import {
+  type LlamaCpp,
+  MODEL,
+  type ModelServer,
+  startLlamaCpp,
+  startOllama,
+} from "./model-servers.ts";
+
+const PAGE = new URL("../../../docs/measurements/model-servers.md", import.meta.url);
+const USER = { policy: "user", key: "ada" };
+const PROMPT = "Hi";
+const messages = [{ role: "user" as const, content: PROMPT }];
+
+let llama: LlamaCpp;
+let ollama: ModelServer;
+before(async () => {
+  [llama, ollama] = await Promise.all([startLlamaCpp(), startOllama({ context: 32 })]);
+  await post(`${ollama.url}/api/copy`, { source: MODEL, destination: model });
+});
+after(() => [llama, ollama].map((server) => server?.stop()));
+
+const post = (url: string, body: object) =>
+  fetch(url, { method: "POST", body: JSON.stringify(body) });
+const wordsIn = (answer: string | null | undefined) => answer?.match(/l[ai]/g)?.length ?? 0;
+
+/** Asks a server without a budget. */
+async function usageOf({ url }: ModelServer, fields: object): Promise<OpenAI.CompletionUsage> {
+  const response = await post(`${url}/v1/chat/completions`, { model, messages, ...fields });
+  return ((await response.json()) as OpenAI.ChatCompletion).usage!;
+}
+
+async function drain(answer: object): Promise<void> {
+  if (Symbol.asyncIterator in answer) for await (const _ of answer as AsyncIterable<unknown>);
+}
+
+function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
+  const limits = [
+    calendarWindow({ name: "input", unit: "input", limit: 1_000_000, per: "month" }),
+    calendarWindow({ name: "output", unit: "output", limit: 1_000_000, per: "month" }),
+    concurrency({ name: "calls", limit: 20, ttl: "1m" }),
+  ];
+  const minute = [tokenBucket({ unit: "tokens", capacity: 20_000, refill: "20000/m" })];
+  const policies = { user: { limits }, minute: { limits: minute } };
+  const limiter = createLimiter<string>({ policies, clock: manualClock() });
+  t.after(() => limiter.close());
+  const warnings: string[] = [];
+  const onWarning = ({ code }: { code: string }) =>
+    void warnings.push(code.replace("TIDEGATE_", ""));
+  const budget = { limiter, budgets: USER, onWarning, onError: assert.ifError, ...options };
+  const charged = () =>
+    eventually(async () => {
+      const [input, output, calls] = (await limiter.usage(USER)).limits;
+      assert.equal(calls!.remaining, calls!.limit);
+      return { input: input!.used, output: output!.used };
+    });
+  const openAi = ({ url }: ModelServer) =>
+    new OpenAI({ apiKey: "none", baseURL: `${url}/v1`, maxRetries: 0, fetch: limitFetch(budget) });
+  return { limiter, budget, warnings, charged, openAi };
+}
+
+/** Passes on the first 12 lines of a server's answer. Then it breaks the connection, or stays silent. */
+function startRelay(t: TestContext, upstream: string, breaks: boolean): Promise<string> {
+  const relay = createServer(async (request, response) => {
+    const answer = await post(upstream + request.url, JSON.parse(await text(request)));
+    const start = /^(?:.+\n+){12}/.exec(await answer.text())![0];
+    response.writeHead(200, { "content-type": answer.headers.get("content-type")! }).write(start);
+    if (breaks) response.socket?.end();
+  });
+  return listen(t, relay);
+}
+
+async function read(client: Client, aborts = false): Promise<string> {
+  const abort = new AbortController();
+  let answer = "";
+  for await (const word of client.stream(PROMPT, abort.signal)) {
+    answer += word ?? "";
+    if (word && aborts) abort.abort();
+  }
+  return answer;
+}
+
+/** Returns the cells of a client's row, each with the tokens that were made and charged. */
+async function runEndings(
+  t: TestContext,
+  server: ModelServer,
+  connect: Connect,
+  warned: Set<string>,
+) {
+  const input = (await usageOf(server, { max_tokens: 1 })).prompt_tokens;
+  const cells: string[] = [];
+  let output = 0;
+  for (const ending of ["no stream", "stream", "broken", "aborted"]) {
+    const { budget, charged, warnings } = setUp(t);
+    const isWhole = ending.endsWith("stream");
+    const client = connect(
+      isWhole ? server.url : await startRelay(t, server.url, ending === "broken"),
+      budget,
+    );
+    const earlier = await llama.metric("tokens_predicted_total");
+    if (!isWhole) await read(client, ending === "aborted").catch(() => undefined);
+    else output = wordsIn(ending === "stream" ? await read(client) : await client.ask(PROMPT));
+    const charge = await charged();
+    if (server === llama)
+      assert.equal((await llama.metric("tokens_predicted_total")) - earlier, output);
+    if (isWhole) assert.equal(charge.output, output, ending);
+    if (isWhole && !warnings.includes("NO_USAGE")) assert.equal(charge.input, input, ending);
+    if (isWhole) for (const code of warnings) warned.add(code);
+    cells.push(`${input} + ${output} → ${charge.input} + ${charge.output}`);
+  }
+  return cells;
+}
+
+const tables: Record<string, string[]> = { "llama.cpp": [], Ollama: [], "Other cases": [] };
+
+function addRow(table: string, cells: string[], warnings: Iterable<string>): void {
+  tables[table]!.push(`| ${[...cells, [...warnings].join(", ")].join(" | ")} |`);
+}
+
+for (const [table, serverOf, clients] of [
+  ["llama.cpp", () => llama, FOR_BOTH],
+  ["Ollama", () => ollama, { ...FOR_BOTH, ...FOR_OLLAMA }],
+] as const)
+  describe(table, () => {
+    for (const [name, connect] of Object.entries(clients))
+      it(name, async (t) => {
+        const warned = new Set<string>();
+        addRow(table, [name, ...(await runEndings(t, serverOf(), connect, warned))], warned);
+      });
+  });
+
+type Setup = ReturnType<typeof setUp>;
+
+/** Adds a case. `run` returns the output that the server made. */
+function otherCase(name: string, run: (setup: Setup) => Promise<number>, options = {}): void {
+  it(name, async (t) => {
+    const setup = setUp(t, options);
+    const made = await run(setup);
+    const { input, output } = await setup.charged();
+    assert.ok(output >= made, `${output} of ${made}`);
+    addRow("Other cases", [name, `${made}`, `${output}`, `${input}`], setup.warnings);
+  });
+}
+
+async function madeByLlama(run: () => Promise<unknown>): Promise<number> {
+  const earlier = await llama.metric("tokens_predicted_total");
+  await run();
+  return (await llama.metric("tokens_predicted_total")) - earlier;
+}
+
+describe("other cases", () => {
+  for (const [name, serverOf] of [
+    ["llama.cpp", () => llama],
+    ["Ollama", () => ollama],
+  ] as const)
+    otherCase(
+      `${name}: 20 short streams without a maximum or \`include_usage\`, under 20,000 tokens a minute`,
+      async ({ openAi }) => {
+        const body = { model, messages, stop: [" li"] };
+        const usage = await usageOf(serverOf(), body);
+        for (let turn = 0; turn < 20; turn += 1)
+          await drain(await openAi(serverOf()).chat.completions.create({ ...body, stream: true }));
+        return 20 * usage.completion_tokens;
+      },
+      { budgets: [USER, { ...USER, policy: "minute" }] },
+    );
+
+  for (const stream of [false, true]) {
+    const form = stream ? "a stream" : "no stream";
+    otherCase(`llama.cpp: \`n: 4\`, ${form}`, ({ openAi }) =>
+      madeByLlama(() =>
+        openAi(llama)
+          .chat.completions.create({ model, messages, max_tokens: 100, n: 4, stream })
+          .then(drain),
+      ),
+    );
+    otherCase(`llama.cpp: a list of four prompts, ${form}`, ({ openAi }) =>
+      madeByLlama(() =>
+        openAi(llama)
+          .completions.create({
+            model,
+            prompt: ["a", "bb", "ccc", "dddd"],
+            max_tokens: 100,
+            stream,
+          })
+          .then(drain),
+      ),
+    );
+  }
+
+  otherCase("Ollama: twelve calls at once with `max_completion_tokens: 10`", async ({ openAi }) => {
+    const ask = () =>
+      openAi(ollama).chat.completions.create({ model, messages, max_completion_tokens: 10 });
+    const answers = await Promise.all(Array.from({ length: 12 }, ask));
+    return answers.reduce((sum, { usage }) => sum + usage!.completion_tokens, 0);
+  });
+
+  it("embeddings are charged as each server reports them", async (t) => {
+    const { openAi, budget, charged, warnings } = setUp(t);
+    const body = { model, input: ["Hi", "there"] };
+    const own = new (require("ollama").Ollama)({ host: ollama.url, fetch: limitFetch(budget) });
+    let input = (await own.embed(body)).prompt_eval_count;
+    for (const server of [llama, ollama])
+      input += (await openAi(server).embeddings.create(body)).usage.prompt_tokens;
+    assert.deepEqual([await charged(), warnings], [{ input, output: 0 }, []]);
+  });
+
+  it("clients of Ollama's own API are denied, with the reason, if nothing is left", async (t) => {
+    const { limiter, budget } = setUp(t);
+    await limiter.check({ ...USER, cost: { output: 1_000_000 } });
+    for (const connect of Object.values(FOR_OLLAMA))
+      await assert.rejects(connect(ollama.url, budget).ask(PROMPT), {
+        status_code: 429,
+        message: /try again in/,
+      });
+  });
+
+  it("an aborted stream pays no less than llama.cpp made", async (t) => {
+    const { openAi, charged } = setUp(t);
+    const earlier = await llama.metric("n_decode_total");
+    const body = { model, messages, max_tokens: 8_000, stream: true } as const;
+    for await (const chunk of await openAi(llama).chat.completions.create(body))
+      if (chunk.choices[0]?.delta.content) break;
+    await eventually(async () => assert.equal(await llama.metric("requests_processing"), 0));
+    assert.ok((await charged()).output >= (await llama.metric("n_decode_total")) - earlier);
+  });
+
+  for (const [name, stream, options] of [
+    ["streams", true, {}],
+    ["calls without a stream", false, {}],
+    ['such calls with `unansweredCost: "input"`', false, { unansweredCost: "input" }],
+  ] as const)
+    otherCase(
+      `llama.cpp: three ${name} time out before any byte`,
+      async ({ openAi }) => {
+        // A stopped server is busy for certain, however fast this machine is.
+        const busy = await startLlamaCpp({ slots: 1 });
+        process.kill(busy.pid, "SIGSTOP");
+        const asked = openAi(busy).chat.completions.create(
+          { model, messages, stream },
+          { timeout: 50, maxRetries: 2 },
+        );
+        await assert.rejects(asked, OpenAI.APIConnectionTimeoutError).finally(busy.stop);
+        return 0;
+      },
+      options,
+    );
+});
+
+it("the page has these results", () => {
+  const page = readFileSync(PAGE, "utf8");
+  const table = /^(## (.+)\n[^|]*.+\n\|-.+\n)(?:\|.+\n)*/gm;
+  const filled = page.replace(table, (_, head, name) => `${head}${tables[name]!.join("\n")}\n`);
+  if (process.env.TIDEGATE_WRITE_TABLES) writeFileSync(PAGE, filled);
+  else assert.equal(page, filled);
+});

@@ -1,0 +1,81 @@
+// The clients of the short tests, and those that only a real server can answer.
+
+import { limitFetch } from "tidegate/ai";
+import {
+  aiSdk,
+  CLIENTS,
+  type Connect,
+  chatWith,
+  MAX_TOKENS,
+  model,
+} from "../../behaviour/ai/clients.ts";
+import { usePackages } from "../../support/side-by-side.ts";
+
+export const require = usePackages(
+  "ollama@0.6.4",
+  "@langchain/core@1.5.1",
+  "@langchain/ollama@1.3.1",
+  "@langchain/openai@1.8.5",
+  "@ai-sdk/openai-compatible@3.0.103",
+);
+
+interface LangChainModel {
+  invoke(prompt: string): Promise<{ text: string }>;
+  stream(prompt: string, options: object): Promise<AsyncIterable<{ text: string }>>;
+}
+
+function langChain(create: (url: string, send: typeof fetch) => LangChainModel): Connect {
+  return (url, budget) => {
+    const chat = create(url, limitFetch(budget!));
+    return {
+      ask: async (prompt) => (await chat.invoke(prompt)).text,
+      async *stream(prompt, signal) {
+        for await (const chunk of await chat.stream(prompt, { signal })) yield chunk.text;
+      },
+    };
+  };
+}
+
+function ollama(method: "chat" | "generate"): Connect {
+  return (host, budget) => {
+    const client = new (require("ollama").Ollama)({ host, fetch: limitFetch(budget!) });
+    const send = (prompt: string, stream: boolean) => {
+      const input =
+        method === "chat" ? { messages: [{ role: "user", content: prompt }] } : { prompt };
+      return client[method]({ model, ...input, stream, options: { num_predict: MAX_TOKENS } });
+    };
+    const textOf = (part: { message?: { content: string }; response?: string }) =>
+      part.message?.content ?? part.response;
+    return {
+      ask: async (prompt) => textOf(await send(prompt, false)),
+      async *stream(prompt, signal) {
+        signal.addEventListener("abort", () => client.abort());
+        for await (const part of await send(prompt, true)) yield textOf(part);
+      },
+    };
+  };
+}
+
+export const FOR_BOTH: Record<string, Connect> = {
+  ...CLIENTS,
+  "OpenAI, chat, `max_tokens`, no `include_usage`": chatWith({ max_tokens: MAX_TOKENS }, {}),
+  "AI SDK, openai-compatible": aiSdk((settings) =>
+    require("@ai-sdk/openai-compatible").createOpenAICompatible({ name: "own", ...settings })(
+      model,
+    ),
+  ),
+  "LangChain, `ChatOpenAI`": langChain((url, fetch) => {
+    const configuration = { baseURL: `${url}/v1`, fetch, logLevel: "off" };
+    const settings = { model, apiKey: "none", maxTokens: MAX_TOKENS, maxRetries: 0, configuration };
+    return new (require("@langchain/openai").ChatOpenAI)(settings);
+  }),
+};
+
+export const FOR_OLLAMA: Record<string, Connect> = {
+  "`ollama`, chat": ollama("chat"),
+  "`ollama`, generate": ollama("generate"),
+  "LangChain, `ChatOllama`": langChain((baseUrl, fetch) => {
+    const settings = { model, baseUrl, fetch, numPredict: MAX_TOKENS, maxRetries: 0 };
+    return new (require("@langchain/ollama").ChatOllama)(settings);
+  }),
+};
