@@ -205,8 +205,9 @@ class Drawer {
     const others = before.overrides!.filter(({ key }) => key !== override.key);
     const next = { ...before, overrides: [...others, override] };
     // The admin API lays a plan and another override of one key over each other, so only a reload replaces them.
+    // And when its override ends, that of the file applies again.
     const earlier = before.overrides!.find(({ key }) => key === override.key);
-    const isLayered = earlier !== undefined && (earlier.plan ?? override.plan) !== undefined;
+    const isLayered = earlier !== undefined && (earlier.plan ?? override.plan ?? override.until) !== undefined;
     return isLayered
       ? { kind: "reload", policy, options: next }
       : { kind: "change", policy, options: next, override };

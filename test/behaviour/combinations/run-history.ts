@@ -157,9 +157,6 @@ class Runner {
 
   async #decide(ask: Ask & { kind: "check" | "reserve" }) {
     const { kind, requests, id } = ask;
-    // A cached denial of one key keeps the store from seeing, and blocking, the others.
-    if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor))
-      await this.#world.pass(CALM_MS[this.#kind.coordination]);
     const asked = oneOrList(requests);
     const answer: Answer & Partial<Held> = await (kind === "check"
       ? this.#call(kind, ask, (check) => check(asked, { id }))
@@ -175,6 +172,9 @@ class Runner {
       // A candidate may have admitted the id before. It would then not count another try.
       const hasNewId = first.id !== undefined && this.#tried(requests).length > 0;
       const ask = hasNewId ? { ...first, id: `${first.id}-${tries}` } : first;
+      // A cached denial of one key keeps the store from seeing, and blocking, the others.
+      if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor))
+        await this.#world.pass(CALM_MS[this.#kind.coordination]);
       const answer = await this.#decide(ask);
       const take = () => this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
       const open = this.#judgeCrossed(ask, answer, take);
