@@ -207,7 +207,8 @@ class Drawer {
     // The admin API lays a plan and another override of one key over each other, so only a reload replaces them.
     // And when its override ends, that of the file applies again.
     const earlier = before.overrides!.find(({ key }) => key === override.key);
-    const isLayered = earlier !== undefined && (earlier.plan ?? override.plan ?? override.until) !== undefined;
+    const isLayered =
+      earlier !== undefined && (earlier.plan ?? override.plan ?? override.until) !== undefined;
     return isLayered
       ? { kind: "reload", policy, options: next }
       : { kind: "change", policy, options: next, override };

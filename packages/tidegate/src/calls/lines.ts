@@ -120,9 +120,8 @@ export class WaitingLines {
     else if (before === undefined) line.waiters.first.wake();
   }
 
-  /** Lets the first of a line ask again; without a name, of all lines. */
-  wake(name?: string): void {
-    for (const line of name === undefined ? this.#lines.values() : [this.#lines.get(name)])
-      line?.waiters.first?.wake();
+  /** Lets the first of each line ask again; without names, of all lines. */
+  wake(names: Iterable<string> = this.#lines.keys()): void {
+    for (const name of names) this.#lines.get(name)?.waiters.first?.wake();
   }
 }

@@ -131,6 +131,8 @@ export class Turns {
       throw error;
     } finally {
       this.#places?.count(waiter.names, -step);
+      // The next job then asks right behind the settlement, in the same round trip.
+      if (step > 0) this.#lines.wake(waiter.names);
       await this.#end(reservation, outcome);
     }
   }
@@ -149,7 +151,7 @@ export class Turns {
     }
     if (this.#lines.size === 0) return result;
     return result.then((value) => {
-      for (const name of namesOf(requestsOf(held))) this.#lines.wake(name);
+      this.#lines.wake(namesOf(requestsOf(held)));
       return value;
     });
   }

@@ -36,7 +36,7 @@ export function partsOf(command: Command): readonly Part[] {
 
 /** Whether a take only decides: it keeps nothing for later, and charges no denial. */
 export function isPlainTake(take: Omit<TakeCommand, "kind" | "parts">): boolean {
-  return !(take.record || take.permit || take.receiptUs || take.chargeDenied);
+  return !(take.record || take.permit || take.receiptUs || take.chargeDenied || take.waiter);
 }
 
 /** Whether all limits are concurrency limits. A take of such parts needs no record. */

@@ -20,10 +20,10 @@ const slots = (limit: number) => concurrency({ limit, ttl: "30s" });
 const BUCKET = tokenBucket({ capacity: 5, refill: "10/s" });
 
 /** Creates four limiters. `starts` has the limiter of each job that has begun. */
-function create(limits: Limit[], workMs: number) {
+function create(limits: Limit[], workMs: number, hasSlots = false) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
-  const store = createSharedStore(clock);
+  const store = createSharedStore(clock, { slots: hasSlots });
   const nodes = [0, 1, 2, 3].map(() =>
     createTestLimiter({ api: { limits } }, { clock, store, timer }),
   );
@@ -77,6 +77,19 @@ for (const [limit, workMs] of [
   });
 }
 
+test("the next job asks right behind a settlement, without waiting for its answer", async () => {
+  const { timer, store, starts, run } = create([slots(1)], 10);
+  const send = store.run;
+  store.run = (command) => {
+    const outcome = send(command);
+    return command.kind === "settle" ? new Promise(() => {}) : outcome;
+  };
+  run(0);
+  run(0);
+  await timer.advanceMs(10);
+  assert.deepEqual(starts, [0, 0]);
+});
+
 test("a waiter goes before a large burst that another process gets just after it", async () => {
   const { timer, starts, run } = create([slots(1)], 100);
   run(0);
@@ -87,16 +100,24 @@ test("a waiter goes before a large burst that another process gets just after it
   assert.equal(starts.slice(0, 4).join(""), "0001");
 });
 
-test("a list gets its turn although other processes keep both of its keys busy", async () => {
-  const { timer, starts, run, keepBusy } = create([slots(1)], 1_000);
-  const other = { ...request, key: "other" };
-  keepBusy(0, 2);
-  await timer.advanceMs(500);
-  keepBusy(1, 2, other);
-  run(2, [request, other]);
-  await timer.advanceMs(8_000);
-  assert.ok(starts.includes(2), starts.join(""));
-});
+for (const hasSlots of [false, true]) {
+  for (const [name, limit] of [
+    ["permits", slots(1)],
+    ["units", tokenBucket({ capacity: 1, refill: "1/s" })],
+  ] as const) {
+    const where = hasSlots ? "two slots" : "one slot";
+    test(`a list gets its turn although other processes use all ${name} of both its keys, in ${where}`, async () => {
+      const { timer, starts, run, keepBusy } = create([limit], 1_000, hasSlots);
+      const other = { ...request, key: "other" };
+      keepBusy(0, 2);
+      await timer.advanceMs(500);
+      keepBusy(1, 2, other);
+      run(2, [request, other]);
+      await timer.advanceMs(8_000);
+      assert.ok(starts.includes(2), starts.join(""));
+    });
+  }
+}
 
 test("a list that waits for an exhausted key holds up no other process at its other key", async () => {
   const { timer, nodes, starts, run } = create([BUCKET], 1);

@@ -112,13 +112,18 @@ function isReusedId(error: unknown): boolean {
 function giveBack(
   parts: Group,
   outcome: Outcome | undefined,
-  { record, permit }: TakeOptions,
+  { record, permit, waiter }: TakeOptions,
   deniedUs: number,
 ): Promise<unknown>[] {
   if (outcome === undefined) return [];
   const { receipts, at: takenAt } = outcome;
   const first = parts[0]!;
   const commands: Command[] = [];
+  // The take has ended the waiter's places. A cost that is never admitted takes them again, before any unit is back.
+  const placed = parts
+    .filter(({ policy, keepUs }) => keepUs && Number.isFinite(policy.maxCost))
+    .map((part) => ({ ...part, cost: part.policy.maxCost + 1 }));
+  if (outcome.done && placed.length > 0) commands.push({ kind: "take", parts: placed, waiter });
   for (const [index, part] of parts.entries()) {
     const receipt = receipts[index];
     if (receipt === undefined) continue;
