@@ -19,11 +19,14 @@ const waitingOf = memoize((_: Limiter) => new Map<string, { count: number; limit
 
 const nameOf = ({ policy, key }: CheckRequest) => `${policy}:${key}`;
 
-/** Reserves by `ask`. If a concurrency limit denies that, asks again for up to 50 ms. */
+/**
+ * Reserves by `ask`. If a concurrency limit denies that, asks again for up to 50 ms.
+ * @param ask must call `leave` before it runs any work: a request that runs no longer counts as waiting.
+ */
 export async function awaitPermit<Result extends MaybeProvisional>(
   limiter: Limiter,
   requests: Requests,
-  ask: (hints?: ReserveHints) => Promise<Result>,
+  ask: (hints?: ReserveHints, leave?: () => void) => Promise<Result>,
 ): Promise<Result> {
   const waiting = waitingOf(limiter);
   // A caller who keeps the limit has no more requests in flight than that. So a flood is denied at once.
@@ -39,15 +42,21 @@ export async function awaitPermit<Result extends MaybeProvisional>(
   const line = waiting.get(nameOf(request)) ?? { count: 0, limit: decision.limit };
   waiting.set(nameOf(request), line);
   line.count += 1;
+  let hasLeft = false;
+  const leave = () => {
+    if (hasLeft) return;
+    hasLeft = true;
+    line.count -= 1;
+    if (line.count === 0) waiting.delete(nameOf(request));
+  };
   try {
     for (let index = 0; decision.provisional; index += 1) {
       await new Promise<void>((resolve) => systemTimer.after(PAUSES_MS[index]!, resolve));
-      decision = await ask({ awaitsPermit: index + 1 < PAUSES_MS.length });
+      decision = await ask({ awaitsPermit: index + 1 < PAUSES_MS.length }, leave);
     }
     return decision;
   } finally {
-    line.count -= 1;
-    if (line.count === 0) waiting.delete(nameOf(request));
+    leave();
   }
 }
 
@@ -60,7 +69,11 @@ export function scheduleSoon(
 ): Promise<Decision> {
   const schedule: (...all: [Requests, Work<unknown>, object, unknown]) => Promise<Decision> =
     limiter.schedule.bind(limiter);
-  return awaitPermit(limiter, requests, (hints) =>
-    schedule(requests, work, { retry: false, signal }, hints),
-  );
+  return awaitPermit(limiter, requests, (hints, leave) => {
+    const run: Work<unknown> = (...all) => {
+      leave?.();
+      return work(...all);
+    };
+    return schedule(requests, run, { retry: false, signal }, hints);
+  });
 }

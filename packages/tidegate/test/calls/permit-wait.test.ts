@@ -69,3 +69,18 @@ test("in a flood, only as many requests wait as the limit is", async () => {
   await Promise.all([first, ...Array.from({ length: 20 }, ask)]);
   assert.equal(takes(), 1 + 4 + 20);
 });
+
+test("a request that has waited, and now runs, leaves its place to the next one", async () => {
+  const { limiter, ask, takes } = create({ limits: [ONE] });
+  const held = await limiter.reserve(request);
+  const work = async () => {
+    const before = takes();
+    await ask();
+    assert.equal(takes() - before, 4);
+  };
+  const [decision] = await Promise.all([
+    scheduleSoon(limiter, request, work, {}),
+    limiter.settle(held),
+  ]);
+  assert.equal(decision.allowed, true);
+});
