@@ -67,6 +67,10 @@ const PYTHON = [
   "gguf==0.19.0",
   PYTHON_CLIENT,
 ];
+/** For examples/ai-gateway. Not on the PYTHONPATH, because FastAPI has some of their dependencies too. */
+const MODEL_CLIENTS =
+  "openai==3.76.1 anthropic==2.25.0 langchain-openai==1.8.11 langchain-anthropic==1.9.3 " +
+  "pydantic-ai-slim==2.82.0 openai-agents==0.28.0";
 const JAVA = [
   "io.grpc:grpc-netty-shaded:1.85.1",
   "io.grpc:grpc-stub:1.85.1",
@@ -85,7 +89,7 @@ const problem = [
   onlyDownloads ? undefined : downloadPrograms(DEBIAN),
   ...[...CONDA, ...STORES].map(installCondaProgram),
   ...GO.map(buildGoProgram),
-  ...PYTHON.map(installPythonPackage),
+  ...[...PYTHON, MODEL_CLIENTS].map(installPythonPackage),
   ...JAVA.map(downloadJavaLibrary),
 ].find((reason) => reason !== undefined);
 if (problem !== undefined) {
@@ -108,6 +112,7 @@ const env = {
   ...process.env,
   PATH: list(...programs, process.env.PATH),
   TIDEGATE_TEST_STORES: JSON.stringify(STORES.map((store) => [store, condaDirectory(store)])),
+  TIDEGATE_TEST_MODEL_CLIENTS: pythonDirectory(MODEL_CLIENTS),
   PYTHONPATH: list(...python),
   CLASSPATH: list(...JAVA.map((library) => join(javaDirectory(library), "*"))),
 };

@@ -2,92 +2,137 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
-import { calendarWindow, concurrency, type Limiter, tokenBucket } from "tidegate";
+import type { Limiter } from "tidegate";
 import { limitFetch } from "tidegate/ai";
-import { MAXIMUMS, problemOf } from "./requests.ts";
+import { hideUsage } from "./hide-usage.ts";
+import { bound, CHAT, fieldsOf, MAXIMUMS, problemOf } from "./requests.ts";
+import { type GatewayCaller, type GatewaySettings, hashOf, type Upstream } from "./settings.ts";
 
-export const policies = {
-  user: {
-    limits: [
-      tokenBucket({ name: "calls", capacity: 60, refill: "60/m" }),
-      tokenBucket({ name: "tokens", unit: "tokens", capacity: 20_000, refill: "20000/m" }),
-      concurrency({ name: "streams", limit: 4, ttl: "30s" }),
-    ],
-  },
-  org: {
-    limits: [
-      calendarWindow({ name: "money", unit: "microdollars", limit: 50_000_000, per: "month" }),
-    ],
-  },
-  provider: {
-    limits: [
-      tokenBucket({ name: "provider", unit: "tokens", capacity: 500_000, refill: "500000/m" }),
-    ],
-  },
-};
-
-/** Dollars for a million tokens. Other models are refused. */
-export const prices = {
-  small: { input: 1, cacheRead: 0.1, output: 5 },
-  large: { input: 5, cacheRead: 0.5, output: 25 },
-};
-
-/** A real gateway finds its callers in a database, by a hash of their key. */
-const CALLERS = new Map([
-  ["key-of-ada", { user: "ada", org: "acme" }],
-  ["key-of-bob", { user: "bob", org: "acme" }],
-]);
 const MAX_BODY_BYTES = 8_000_000;
+/** For each user. It bounds the memory of bodies, which are read before the budget can decide. */
+const MAX_OPEN_REQUESTS = 16;
+/** Connections stay longer than those of most load balancers. A request must arrive within a minute. */
+const TIMEOUTS = { keepAliveTimeout: 65_000, requestTimeout: 60_000 };
 const PASSED_BACK = ["content-type", "retry-after", "retry-after-ms", "x-should-retry"];
 
-export function createGateway(limiter: Limiter, upstream: string): Server {
-  async function forward(request: IncomingMessage, response: ServerResponse) {
-    const { authorization = "", "x-api-key": key = authorization.replace(/^Bearer /, "") } =
-      request.headers;
-    const caller = CALLERS.get(String(key));
+export function createGateway(limiter: Limiter, settings: GatewaySettings): Server {
+  const callers = new Map(settings.callers.map((caller) => [caller.keySha256, caller]));
+  const openRequests = new Map<string, number>();
+  const count = (user: string, change: number) =>
+    openRequests.set(user, (openRequests.get(user) ?? 0) + change).get(user)!;
+
+  async function route(request: IncomingMessage, response: ServerResponse) {
     const path = request.url!.split("?")[0]!;
+    if (path === "/healthz")
+      return limiter.ping().then(
+        () => sendJson(response, 200, { status: "ok" }),
+        () => refuse(response, 503, "The store of the budgets does not answer."),
+      );
+    const { authorization = "", "x-api-key": key = authorization.replace(/^Bearer /i, "") } =
+      request.headers;
+    const caller = callers.get(hashOf(String(key)));
     if (caller === undefined) return refuse(response, 401, "The API key is unknown.");
+    if (request.method === "GET" && path === "/v1/models")
+      return sendJson(response, 200, listModels(settings));
     if (request.method !== "POST" || !MAXIMUMS.has(path))
       return refuse(response, 404, "There is no such API.");
-    const text = await readBody(request);
-    if (text === undefined) return refuse(response, 413, "The request is too large.");
-    const body = await new Response(text).json().catch(() => undefined);
-    const problem = problemOf(path, body);
-    if (problem !== undefined) return refuse(response, 400, problem);
-
-    const limitedFetch = limitFetch({
-      limiter,
-      budgets: [
-        { policy: "user", key: caller.user },
-        { policy: "org", key: caller.org },
-      ],
-      provider: { policy: "provider", key: "main" },
-      prices,
-    });
-    const left = new AbortController();
-    response.on("close", () => left.abort());
-    // For a real provider, add your own API key here, and for Anthropic the header anthropic-version.
-    const headers = { "content-type": "application/json" };
-    const answer = await limitedFetch(upstream + path, {
-      method: "POST",
-      headers,
-      // Written anew, so that the provider reads the same value of a field that was sent twice.
-      body: JSON.stringify(body),
-      signal: left.signal,
-    });
-    response.writeHead(
-      answer.status,
-      [...answer.headers].filter(([name]) => PASSED_BACK.includes(name)).flat(),
-    );
-    await pipeline(answer.body ?? [], response);
+    try {
+      if (count(caller.user, 1) > MAX_OPEN_REQUESTS)
+        return refuse(response, 429, "Too many of your requests are open.");
+      await forward(request, response, { limiter, settings, path, caller });
+    } finally {
+      count(caller.user, -1);
+    }
   }
 
-  return createServer((request, response) =>
-    forward(request, response).catch(() => {
-      if (response.headersSent) response.destroy();
-      else refuse(response, 502, "The provider did not answer.");
+  return createServer(TIMEOUTS, (request, response) =>
+    route(request, response).catch((error) => {
+      if (response.headersSent || response.destroyed) return void response.destroy();
+      console.error(`A call failed: ${error.cause?.message || error.cause?.code || error.message}`);
+      refuse(response, 502, "The gateway got no answer from the provider.");
     }),
   );
+}
+
+interface Forwarding {
+  readonly limiter: Limiter;
+  readonly settings: GatewaySettings;
+  readonly path: string;
+  readonly caller: GatewayCaller;
+}
+
+async function forward(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { limiter, settings, path, caller }: Forwarding,
+) {
+  const left = new AbortController();
+  response.on("close", () => left.abort());
+  const text = await readBody(request);
+  if (text === undefined)
+    return refuse(response, 413, `The request has more than ${MAX_BODY_BYTES} bytes.`);
+  const body = fieldsOf(text);
+  const problem = problemOf(path, body);
+  if (problem !== undefined) return refuse(response, 400, problem);
+  const upstream = settings.upstreams.find(({ models }) =>
+    Object.hasOwn(models, String(body.model)),
+  );
+  if (upstream === undefined) return refuse(response, 404, "The model is not in /v1/models.");
+
+  const limitedFetch = limitFetch({
+    limiter,
+    budgets: [
+      { policy: "user", key: caller.user },
+      { policy: "org", key: caller.org },
+    ],
+    provider: { policy: "provider", key: upstream.name },
+    prices: upstream.models,
+    otherPaths: "refuse",
+  });
+  const answer = await limitedFetch(upstream.url + path.slice("/v1".length), {
+    method: "POST",
+    headers: headersFor(upstream, path),
+    // Written anew, so that the provider reads the same value of a field that was sent twice.
+    body: JSON.stringify(bound(path, body, upstream, settings)),
+    redirect: "error",
+    signal: left.signal,
+  });
+  // That answer may quote a part of the key, and the caller would doubt their own.
+  if (answer.status === 401)
+    throw new Error(`${upstream.name} refuses the key: check its keyVariable`);
+  response.writeHead(
+    answer.status,
+    [...answer.headers].filter(([name]) => PASSED_BACK.includes(name)).flat(),
+  );
+  const hides = path === CHAT && body.stream && !Object(body.stream_options).include_usage;
+  await pipeline(hides && answer.body ? hideUsage(answer.body) : (answer.body ?? []), response);
+}
+
+/** No header of the caller is passed on: some, such as anthropic-beta, can change the price. */
+function headersFor({ keyVariable }: Upstream, path: string): Headers {
+  const headers = new Headers({ "content-type": "application/json" });
+  const key = keyVariable && process.env[keyVariable];
+  if (path === "/v1/messages") {
+    headers.set("anthropic-version", "2023-06-01");
+    if (key) headers.set("x-api-key", key);
+  } else if (key) headers.set("authorization", `Bearer ${key}`);
+  return headers;
+}
+
+/** The list has the fields of both OpenAI and Anthropic. */
+function listModels({ upstreams }: GatewaySettings): object {
+  const data = upstreams.flatMap(({ name, models }) =>
+    Object.keys(models).map((id) => ({
+      id,
+      object: "model",
+      owned_by: name,
+      created: 0,
+      type: "model",
+      display_name: id,
+      created_at: "1970-01-01T00:00:00Z",
+    })),
+  );
+  return { object: "list", data, has_more: false };
 }
 
 async function readBody(request: IncomingMessage): Promise<string | undefined> {
@@ -101,6 +146,9 @@ async function readBody(request: IncomingMessage): Promise<string | undefined> {
 }
 
 function refuse(response: ServerResponse, status: number, message: string): void {
-  response.writeHead(status, { "content-type": "application/json" });
-  response.end(JSON.stringify({ type: "error", error: { type: "gateway_error", message } }));
+  sendJson(response, status, { type: "error", error: { type: "gateway_error", message } });
+}
+
+function sendJson(response: ServerResponse, status: number, body: object): void {
+  response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
 }

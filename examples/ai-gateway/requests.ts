@@ -1,47 +1,85 @@
 // The gateway forwards only requests whose cost the budget can bound. Other fields can raise the price (service_tier),
-// hide the input (previous_response_id), or let the model work on without a permit (background).
+// hide the input (previous_response_id), multiply the output (n), or let the model work without a permit (background).
 
+import { CHAT_MAXIMUMS, type GatewaySettings, type Upstream } from "./settings.ts";
+
+export type Fields = Record<string, unknown>;
+
+export const CHAT = "/v1/chat/completions";
 /** The APIs that the budget counts, with their fields for the maximum of the output. Any other would be free. */
-export const MAXIMUMS = new Map([
-  ["/v1/chat/completions", ["max_completion_tokens", "max_tokens"]],
+export const MAXIMUMS = new Map<string, readonly string[]>([
+  [CHAT, CHAT_MAXIMUMS],
   ["/v1/responses", ["max_output_tokens"]],
   ["/v1/messages", ["max_tokens"]],
+  ["/v1/embeddings", []],
 ]);
-/** Below a user's budget, so that no answer costs much more than was reserved. */
-const MAX_OUTPUT = 16_000;
 const FIELDS = [
-  "model",
-  "messages",
-  "input",
-  "system",
-  "instructions",
-  "stream",
-  "stream_options",
-  "temperature",
-  "top_p",
-  "stop",
-  "stop_sequences",
-  "response_format",
-  "text",
-  "tools",
-  "tool_choice",
-  "reasoning",
-  "reasoning_effort",
-  "thinking",
-];
+  "model messages input system instructions stream stream_options truncation",
+  "temperature top_p top_k seed logit_bias frequency_penalty presence_penalty stop stop_sequences",
+  "response_format text output_config verbosity logprobs top_logprobs include encoding_format dimensions",
+  "tools tool_choice parallel_tool_calls reasoning reasoning_effort thinking",
+  "user metadata safety_identifier store prompt_cache_key cache_control",
+].flatMap((names) => names.split(" "));
+/** Fields that are allowed with their default only. */
+const DEFAULTS: Fields = { n: 1, background: false };
 /** The caller runs these tools. The provider's own, such as a web search, have fees. */
-const TOOL_TYPES = [undefined, "function", "custom"];
+const TOOL_TYPES: unknown[] = [undefined, "function", "custom"];
+/** The estimate cannot count the pages of a file, or an item that the provider has stored. */
+const HIDDEN_TYPES: unknown[] = ["file", "input_file", "document", "item_reference"];
+
+/** Returns the fields of a JSON object, without those that are null. */
+export function fieldsOf(text: string): Fields {
+  try {
+    return Object.fromEntries(
+      Object.entries(JSON.parse(text)).filter(([, value]) => value !== null),
+    );
+  } catch {
+    return {};
+  }
+}
 
 /** Returns the reason to refuse a request, if there is one. */
-export function problemOf(path: string, json: unknown): string | undefined {
-  const body: Record<string, unknown> = Object(json);
+export function problemOf(path: string, body: Fields): string | undefined {
+  if (typeof body.model !== "string") return "Send a JSON object with a model.";
+  for (const [name, value] of Object.entries(body)) {
+    if (MAXIMUMS.get(path)!.includes(name)) {
+      if (!Number.isInteger(value) || Number(value) < 1)
+        return `${name} must be a whole number from 1.`;
+    } else if (!FIELDS.includes(name) && value !== DEFAULTS[name])
+      return `The field ${name} is not allowed; leave it out.`;
+  }
+  if (!objectsIn(body.tools).every(({ type }) => TOOL_TYPES.includes(type)))
+    return "The provider's tools are not allowed; use functions.";
+  // The type of a reference is optional.
+  const isHidden = ({ type, role, id }: Fields) =>
+    HIDDEN_TYPES.includes(type) || (id && !type && !role);
+  if (partsOf([body.messages, body.input]).some(isHidden))
+    return "Files and stored items are not allowed; send their text.";
+  return undefined;
+}
+
+function objectsIn(value: unknown): Fields[] {
+  return [value].flat(2).filter((one) => typeof one === "object" && one !== null) as Fields[];
+}
+
+function partsOf(value: unknown): Fields[] {
+  return objectsIn(value).flatMap((part) => [part, ...partsOf([part.content, part.output])]);
+}
+
+/** Returns the request for the upstream: with a maximum, and for a chat's stream with a request for its usage. */
+export function bound(
+  path: string,
+  body: Fields,
+  upstream: Upstream,
+  settings: GatewaySettings,
+): Fields {
+  const sent = { ...body };
   const names = MAXIMUMS.get(path)!;
-  const given = names.map((name) => body[name]).filter((most) => most !== undefined);
-  const isValid = (most: unknown) => typeof most === "number" && most >= 1 && most <= MAX_OUTPUT;
-  if (given.length === 0 || !given.every(isValid))
-    return `Send a JSON object with ${names[0]} from 1 to ${MAX_OUTPUT}.`;
-  const other = Object.keys(body).find((name) => !FIELDS.includes(name) && !names.includes(name));
-  if (other !== undefined) return `The field ${other} is not allowed; leave it out.`;
-  const isOwn = [body.tools ?? []].flat().every((tool) => TOOL_TYPES.includes(Object(tool).type));
-  return isOwn ? undefined : "The provider's tools are not allowed; use functions.";
+  const asked = names.map((name) => body[name]).find(Boolean) ?? settings.defaultOutputTokens;
+  for (const name of names) delete sent[name];
+  // Lowered, not refused: some clients ask for all that the model can write.
+  for (const name of path === CHAT ? upstream.maximumFields : names)
+    sent[name] = Math.min(Number(asked), settings.maxOutputTokens);
+  if (path === CHAT && body.stream) sent.stream_options = { include_usage: true };
+  return sent;
 }

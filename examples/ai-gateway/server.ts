@@ -1,32 +1,67 @@
-// Starts the gateway in front of a stand-in model. From the repository's root:
+// Starts the gateway; docs/recipes/llm-gateway.md has the steps. From the repository's root:
 //
-//   node --conditions=@tidegate/source examples/ai-gateway/server.ts [PORT]
+//   node --conditions=@tidegate/source examples/ai-gateway/server.ts [PORT] [FILE]
 //
-// For several gateways, give the limiter a redisStore(), or replace it by a client of the service.
+// Without a file, a stand-in model answers. The variables are REDIS_URL and HOST.
 
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { createLimiter } from "tidegate";
-import { createGateway, policies } from "./gateway.ts";
+import { createLimiter, type Limiter } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { parse } from "yaml";
+import { createGateway } from "./gateway.ts";
 import { createModelServer } from "./model-server.ts";
+import { policies } from "./policies.ts";
+import { readSettings, standInSettings } from "./settings.ts";
 
-async function listen(server: Server, port: number): Promise<string> {
-  await once(server.listen(port, "127.0.0.1"), "listening");
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
-
-const upstream = await listen(createModelServer(), 0);
-const url = await listen(
-  createGateway(createLimiter({ policies }), upstream),
-  Number(process.argv[2] ?? 3000),
-);
-const body = {
+/** Kubernetes kills a process after 30 s. */
+const STOP_MS = 25_000;
+const CALL_TO_TRY = {
   model: "small",
   max_tokens: 15_000,
   stream: true,
   messages: [{ role: "user", content: "#words=200 #pace=100" }],
 };
-console.log(`The gateway listens on ${url}. Run this twice at once; the second call is denied:
 
-curl -iN ${url}/v1/messages -H "x-api-key: key-of-ada" -d '${JSON.stringify(body)}'`);
+const [port = "3000", file] = process.argv.slice(2);
+const { REDIS_URL, HOST = "127.0.0.1" } = process.env;
+
+async function listen(server: Server, port: number, host: string): Promise<string> {
+  await once(server.listen(port, host), "listening");
+  return `http://${host}:${(server.address() as AddressInfo).port}`;
+}
+
+/** Lets running calls end, and settles them. */
+async function stop(gateway: Server, limiter: Limiter): Promise<void> {
+  setInterval(() => gateway.closeIdleConnections(), 100);
+  setTimeout(() => gateway.closeAllConnections(), STOP_MS);
+  await once(gateway.close(), "close");
+  // The last response closes one turn after the server. Its settlement starts then, and close() waits for that.
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  await limiter.close();
+  process.exit(0);
+}
+
+try {
+  const settings = file
+    ? readSettings(parse(readFileSync(file, "utf8")))
+    : standInSettings(await listen(createModelServer(), 0, "127.0.0.1"));
+  const store = REDIS_URL ? redisStore({ url: REDIS_URL, prefix: "ai-gateway" }) : undefined;
+  const limiter = createLimiter({ policies, store });
+  await limiter.ping();
+  const gateway = createGateway(limiter, settings);
+  const url = await listen(gateway, Number(port), HOST);
+  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop(gateway, limiter));
+  console.log(`The gateway listens on ${url}.`);
+  if (!file)
+    console.log(`Run this twice at once; the second call is denied:
+
+curl -iN ${url}/v1/messages -H "x-api-key: key-of-ada" -d '${JSON.stringify(CALL_TO_TRY)}'`);
+  else if (!store)
+    console.warn("REDIS_URL is not set, so each restart hands out all budgets again.");
+} catch (error) {
+  console.error(`The gateway cannot start:\n${(error as Error).message}`);
+  process.exit(1);
+}

@@ -6,8 +6,10 @@ import Anthropic from "@anthropic-ai/sdk";
 import { APICallError } from "ai";
 import OpenAI from "openai";
 import { createLimiter, type Limiter, manualClock, type SettleOptions } from "tidegate";
-import { createGateway, policies, prices } from "../../../examples/ai-gateway/gateway.ts";
+import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
+import { policies } from "../../../examples/ai-gateway/policies.ts";
+import { STAND_IN_PRICES, standInSettings } from "../../../examples/ai-gateway/settings.ts";
 import { eventually } from "../../support/eventually.ts";
 import { CLIENTS, type Client, type Connect, listen, MAX_TOKENS } from "./clients.ts";
 
@@ -86,12 +88,12 @@ async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
     t,
     createModelServer().on("request", () => (seen.requests += 1)),
   );
-  const url = isGateway ? await listen(t, createGateway(limiter, model)) : model;
+  const url = isGateway ? await listen(t, createGateway(limiter, standInSettings(model))) : model;
   const budget = {
     limiter,
     budgets: [USER, ORG],
     provider: PROVIDER,
-    prices,
+    prices: STAND_IN_PRICES,
     onWarning() {},
     onError: assert.ifError,
   };
@@ -173,22 +175,3 @@ for (const [name, connect] of Object.entries(CLIENTS))
         assert.deepEqual([(await inUse()).tokens, settled[0]?.outcome], [0, "overload"]);
       });
     });
-
-it("the gateway forwards no request whose cost it cannot bound", async (t) => {
-  const limiter: Limiter = createLimiter<string>({ policies });
-  t.after(() => limiter.close());
-  const url = await listen(t, createGateway(limiter, await listen(t, createModelServer())));
-  for (const [fields, status] of [
-    [{ tools: [{ type: "function" }] }, 200],
-    [{ max_output_tokens: undefined, max_tokens: 5 }, 400],
-    [{ max_output_tokens: 128_000 }, 400],
-    [{ background: true }, 400],
-    [{ service_tier: "priority" }, 400],
-    [{ tools: [{ type: "web_search" }] }, 400],
-  ] as const) {
-    const body = JSON.stringify({ model: "small", max_output_tokens: 5, ...fields });
-    const headers = { "x-api-key": "key-of-ada" };
-    const response = await fetch(`${url}/v1/responses`, { method: "POST", headers, body });
-    assert.equal(response.status, status, await response.text());
-  }
-});

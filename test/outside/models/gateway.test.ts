@@ -1,0 +1,151 @@
+// examples/ai-gateway between the libraries of its users and real servers. The server's own count is the truth.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, type TestContext, test } from "node:test";
+import { promisify } from "node:util";
+import OpenAI from "openai";
+import { createLimiter, fixedWindow, type Limiter } from "tidegate";
+import { parse } from "yaml";
+import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
+import { policies } from "../../../examples/ai-gateway/policies.ts";
+import { readSettings, standInSettings } from "../../../examples/ai-gateway/settings.ts";
+import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
+import { listen } from "../../behaviour/ai/clients.ts";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { MODEL, startLlamaCpp, startOllama } from "./model-servers.ts";
+
+const PYTHONPATH = process.env.TIDEGATE_TEST_MODEL_CLIENTS;
+const MOST = 40;
+const PRICE = { input: 1, output: 1 };
+const MODELS = { [MODEL]: PRICE, "gpt-5.6-luna": PRICE, "claude-sonnet-5": PRICE };
+/** The metrics leave out embeddings. "Hello" has a token for each byte, and two before them. */
+const EMBEDDED = [7, 0];
+const USER = { policy: "user", key: "ada" };
+const llama = await startLlamaCpp();
+after(llama.stop);
+
+async function startGateway(context: TestContext, origin: string) {
+  const limits = ["uncachedInput", "output"].map((unit) =>
+    fixedWindow({ name: unit, unit, limit: 1_000_000, window: "36500d" }),
+  );
+  const limiter: Limiter = createLimiter<string>({ policies: { ...policies, user: { limits } } });
+  context.after(() => limiter.close());
+  const settings = readSettings({
+    ...standInSettings(origin),
+    upstreams: [{ name: "real", url: `${origin}/v1`, models: MODELS }],
+    maxOutputTokens: MOST,
+  });
+  const statuses: number[] = [];
+  const gateway = createGateway(limiter, settings).on("request", (_, response) =>
+    response.on("close", () => statuses.push(response.statusCode)),
+  );
+  /** The input without the cache, and the output. */
+  const charged = async () => (await limiter.usage(USER)).limits.map(({ used }) => used);
+  return { url: await listen(context, gateway), statuses, charged };
+}
+
+const counted = () =>
+  Promise.all(["prompt_tokens_total", "tokens_predicted_total"].map(llama.metric));
+const minus = (now: number[], before: number[]) => now.map((one, index) => one - before[index]!);
+
+/** Runs a program that reports each call, and compares the charge of each with the count of llama.cpp. */
+async function holdToCount(context: TestContext, program: string, file: string) {
+  const { url, statuses, charged } = await startGateway(context, llama.url);
+  const env = {
+    PATH: process.env.PATH,
+    PYTHONPATH,
+    OPENAI_BASE_URL: `${url}/v1`,
+    OPENAI_API_KEY: "key-of-ada",
+    ANTHROPIC_BASE_URL: url,
+    ANTHROPIC_API_KEY: "key-of-ada",
+    OPENAI_AGENTS_DISABLE_TRACING: "1",
+  };
+  let before = { charged: await charged(), counted: await counted() };
+  const child = spawn(program, [file], { env, stdio: ["pipe", "pipe", "inherit"] });
+  context.after(() => child.kill("SIGKILL"));
+  const exited = once(child, "exit");
+  for await (const line of createInterface(child.stdout)) {
+    const { name, error } = JSON.parse(line);
+    // The tiny model follows a schema only if the server forces it to, so a library may reject its answer.
+    if (!name.endsWith("structured")) assert.equal(error, undefined, name);
+    await eventually(async () => {
+      const now = { charged: await charged(), counted: await counted() };
+      const truth = name.includes("embeddings") ? EMBEDDED : minus(now.counted, before.counted);
+      assert.deepEqual(
+        [name, statuses, minus(now.charged, before.charged)],
+        [name, [200], truth],
+        error,
+      );
+      assert.ok(truth[1]! <= MOST);
+      context.diagnostic(`${name}: ${truth.join(" + ")} tokens`);
+      before = now;
+    });
+    statuses.length = 0;
+    child.stdin.write("\n");
+  }
+  assert.deepEqual(await exited, [0, null]);
+}
+
+test("each call of five libraries of Python passes, and pays the count of llama.cpp", (context) =>
+  holdToCount(context, "python3", join(import.meta.dirname, "gateway-calls.py")));
+
+test("so does each call of the Agents SDK for JavaScript", async (context) => {
+  const folder = writeFiles(context, {});
+  const packages = ["@openai/agents@0.20.0", "zod@4.6.7"];
+  await promisify(execFile)("npm", ["install", "--prefix", folder, "--no-audit", ...packages]);
+  copyFileSync(join(import.meta.dirname, "gateway-calls.mjs"), join(folder, "calls.mjs"));
+  await holdToCount(context, process.execPath, join(folder, "calls.mjs"));
+});
+
+test("Ollama keeps to a maximum under either name, and to that of the gateway", async (context) => {
+  const ollama = await startOllama();
+  context.after(ollama.stop);
+  const { url, charged } = await startGateway(context, ollama.url);
+  const { completions } = new OpenAI({ baseURL: `${url}/v1`, apiKey: "key-of-ada" }).chat;
+  const messages = [{ role: "user" as const, content: "Hello" }];
+  for (const [fields, most] of [
+    [{ max_completion_tokens: 6 }, 6],
+    [{ max_tokens: 8 }, 8],
+    [{}, MOST],
+  ] as const) {
+    const before = await charged();
+    let text = "";
+    for await (const chunk of await completions.create({
+      model: MODEL,
+      messages,
+      stream: true,
+      ...fields,
+    }))
+      text += chunk.choices[0]!.delta.content;
+    assert.equal(text.trim().split(" ").length, most);
+    await eventually(async () => assert.equal(minus(await charged(), before)[1], most));
+  }
+});
+
+test("the page leads a user of Python to a 429", (context) =>
+  followPage("docs/recipes/llm-gateway.md", async (terminal, block) => {
+    const redis = await startRedis();
+    context.after(() => redis.stop());
+    Object.assign(terminal.ports, { 6379: redis.port, 8080: Number(new URL(llama.url).port) });
+    symlinkSync(join(ROOT, "examples"), join(terminal.directory, "examples"));
+    await terminal.write("gateway.yaml", block("name: local"));
+    await terminal.write("ask.py", block("import openai"));
+    await terminal.run(block("openssl"));
+    await terminal.start(block("server.ts"), "3000");
+    const asked = await terminal.run(
+      `export PYTHONPATH='${PYTHONPATH}'\n${block("python3 ask.py")}`,
+    );
+    assert.equal(asked, block("429 rate"));
+    assert.notDeepEqual(await redis.client.keys("ai-gateway:*acme*"), []);
+
+    Object.assign(process.env, { OPENAI_UPSTREAM_KEY: "a", ANTHROPIC_UPSTREAM_KEY: "b" });
+    readSettings({ ...standInSettings(llama.url), ...parse(block("name: openai")) });
+  }));

@@ -1,0 +1,210 @@
+// examples/ai-gateway in front of the stand-in model. test/behaviour/ai has the endings of its calls, and
+// test/outside/models has real servers and the libraries of Python.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { type IncomingHttpHeaders, request } from "node:http";
+import { text } from "node:stream/consumers";
+import { type TestContext, test } from "node:test";
+import { createLimiter, type Limiter } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
+import { hideUsage } from "../../../examples/ai-gateway/hide-usage.ts";
+import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
+import { policies } from "../../../examples/ai-gateway/policies.ts";
+import { readSettings, standInSettings } from "../../../examples/ai-gateway/settings.ts";
+import { listen } from "../../behaviour/ai/clients.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+const CHAT = "chat/completions";
+const ORG = { policy: "org", key: "acme" };
+const headers = { authorization: "Bearer key-of-ada", "anthropic-beta": "costly" };
+const post = (url: string, path: string, fields: object) =>
+  fetch(`${url}/v1/${path}`, {
+    method: "POST",
+    headers,
+    body: JSON.stringify({ model: "small", ...fields }),
+  });
+
+async function start(context: TestContext, upstream: object = {}) {
+  const limiter: Limiter = createLimiter<string>({ policies });
+  context.after(() => limiter.close());
+  const received: { headers: IncomingHttpHeaders; body: object }[] = [];
+  const model = createModelServer();
+  const settings = standInSettings(await listen(context, model));
+  const send = fetch;
+  context.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
+    if (url.startsWith(settings.upstreams[0]!.url))
+      received.push({
+        headers: Object.fromEntries(init.headers as Headers),
+        body: JSON.parse(`${init.body}`),
+      });
+    return send(url, init);
+  });
+  const upstreams = [{ ...settings.upstreams[0], ...upstream }];
+  const gateway = createGateway(limiter, readSettings({ ...settings, upstreams }));
+  return { url: await listen(context, gateway), limiter, gateway, model, received };
+}
+
+test("the gateway forwards no request whose cost it cannot bound", async (context) => {
+  const { url } = await start(context);
+  for (const [fields, status] of [
+    [{ tools: [{ type: "function" }] }, 200],
+    [{ include: [], background: false, previous_response_id: null }, 200],
+    [{ max_output_tokens: undefined, max_tokens: 5 }, 400],
+    [{ max_output_tokens: -1 }, 400],
+    [{ max_output_tokens: "5" }, 400],
+    [{ background: true }, 400],
+    [{ n: 4 }, 400],
+    [{ service_tier: "priority" }, 400],
+    [{ previous_response_id: "resp_1" }, 400],
+    [{ tools: [{ type: "web_search" }] }, 400],
+    [{ input: [{ id: "msg_1" }] }, 400],
+    [{ input: [{ role: "user", content: [{ type: "input_file", file_id: "f" }] }] }, 400],
+    [{ input: "x".repeat(8_000_000) }, 413],
+    [{ model: undefined }, 400],
+    [{ model: "constructor" }, 404],
+  ] as const) {
+    const response = await post(url, "responses", { max_output_tokens: 5, ...fields });
+    assert.equal(response.status, status, `${Object.keys(fields)}: ${await response.text()}`);
+  }
+});
+
+test("each call gets a maximum that the budget can hold, under the names of its upstream", async (context) => {
+  const both = (most: number) => ({ max_completion_tokens: most, max_tokens: most });
+  for (const [path, fields, sent, maximumFields] of [
+    [CHAT, {}, both(4_096)],
+    [CHAT, { max_completion_tokens: 5 }, both(5)],
+    [CHAT, { max_tokens: 7 }, both(7)],
+    [CHAT, { max_tokens: 7 }, { max_completion_tokens: 7 }, ["max_completion_tokens"]],
+    ["responses", { max_output_tokens: 128_000 }, { max_output_tokens: 16_000 }],
+    ["messages", { max_tokens: 5 }, { max_tokens: 5 }],
+    ["embeddings", {}, {}],
+  ] as const) {
+    const { url, received } = await start(context, { maximumFields });
+    await (await post(url, path, fields)).text();
+    assert.deepEqual(received[0]!.body, { model: "small", ...sent });
+    context.mock.restoreAll();
+  }
+});
+
+test("a stream is charged by its usage, which only a caller who asked for it sees", async (context) => {
+  for (const include_usage of [undefined, false, true]) {
+    const { url, limiter } = await start(context);
+    const events = await (
+      await post(url, CHAT, { stream: true, stream_options: { include_usage } })
+    ).text();
+    assert.equal(/"usage"|"choices":\[\]/.test(events), include_usage === true);
+    assert.match(events, /(?:"sea ".*){12}\[DONE\]\n\n$/s);
+    await eventually(async () =>
+      assert.equal((await limiter.peek({ ...ORG, cost: 0 })).remaining, 50_000_000 - 81),
+    );
+    context.mock.restoreAll();
+  }
+});
+
+test("the usage is hidden also beside text, and if a line arrives in pieces", async () => {
+  const event = (chunk: object) => `data: ${JSON.stringify(chunk)}\n\n`;
+  const choices = [{ delta: { content: "Grüße" } }];
+  const bytes = Buffer.from(
+    event({ choices, usage: INPUT }) + event({ choices: [], usage: INPUT }),
+  );
+  const body = ReadableStream.from([...bytes].map((byte) => Uint8Array.of(byte)));
+  assert.equal(await text(hideUsage(body)), `${event({ choices })}\n\n`);
+});
+
+test("the upstream gets its own key, and the caller never sees a refusal of it", async (context) => {
+  process.env.UPSTREAM_KEY = "secret";
+  const { url, received, model } = await start(context, { keyVariable: "UPSTREAM_KEY" });
+  for (const path of [CHAT, "messages"]) await (await post(url, path, {})).text();
+  const json = { "content-type": "application/json" };
+  assert.deepEqual(
+    received.map((one) => one.headers),
+    [
+      { ...json, authorization: "Bearer secret" },
+      { ...json, "x-api-key": "secret", "anthropic-version": "2023-06-01" },
+    ],
+  );
+  model
+    .removeAllListeners("request")
+    .on("request", (_, response) => response.writeHead(401).end("secret"));
+  const log = context.mock.method(console, "error", () => {});
+  const refused = await post(url, CHAT, {});
+  assert.equal(refused.status, 502);
+  assert.doesNotMatch(await refused.text(), /secret/);
+  assert.match(log.mock.calls[0]!.arguments[0], /main refuses the key/);
+});
+
+test("a user cannot hold any number of uploads open", async (context) => {
+  const { url, gateway } = await start(context);
+  const uploads = [];
+  for (let open = 0; open < 16; open += 1) {
+    uploads.push(request(`${url}/v1/${CHAT}`, { method: "POST", headers }).on("error", () => {}));
+    uploads[open]!.write("{");
+    await once(gateway, "request");
+  }
+  assert.equal((await post(url, CHAT, {})).status, 429);
+  uploads[0]!.destroy();
+  await eventually(async () => assert.equal((await post(url, CHAT, {})).status, 200));
+});
+
+test("wrong settings are named", () => {
+  const upstream = {
+    name: "a",
+    url: "https://host",
+    keyVariable: "NOT_SET",
+    models: { m: { input: 1 } },
+  };
+  const callers = [{ user: "ada", org: "acme", keySha256: "key-of-ada" }];
+  const read = () => readSettings({ upstreams: [upstream], callers, redis: "" });
+  for (const line of [
+    /upstreams.0.url: Write it like/,
+    /upstreams.0.keyVariable: Set the variable NOT_SET/,
+    /upstreams.0.models.m.output: /,
+    /callers.0.keySha256: Write the key's SHA-256, as sha256sum prints it\n/,
+    /redis: There is no such setting/,
+  ])
+    assert.throws(read, line);
+});
+
+async function startProcess(context: TestContext) {
+  const redis = await startRedis();
+  const args = ["--conditions=@tidegate/source", "examples/ai-gateway/server.ts", "0"];
+  const child = spawn(process.execPath, args, { env: { REDIS_URL: redis.url } });
+  context.after(() => child.kill("SIGKILL"));
+  context.after(() => redis.stop());
+  const url = /http:\S+\d/.exec(String(await once(child.stdout, "data")))![0];
+  return { redis, child, url };
+}
+
+test("after SIGTERM, running calls end and are settled in Redis", {
+  skip: withoutRedis,
+}, async (context) => {
+  const { redis, child, url } = await startProcess(context);
+  const stream = (input: string) => post(url, "responses", { stream: true, input });
+  const [stalled, running] = [await stream("#stall"), await stream("#pace=30")];
+  const exited = once(child, "exit");
+  child.kill("SIGTERM");
+  assert.match(await running.text(), /response.completed/);
+  await stalled.body!.cancel();
+  assert.deepEqual(await exited, [0, null]);
+  const limiter = createLimiter({
+    policies,
+    store: redisStore({ url: redis.url, prefix: "ai-gateway" }),
+  });
+  const { limits } = await limiter.usage({ policy: "org", key: "acme" }).finally(limiter.close);
+  assert.equal(limits[0]!.held, 0);
+  assert.ok(limits[0]!.used > 81);
+});
+
+test("without Redis, the gateway is not healthy and forwards nothing", {
+  skip: withoutRedis,
+}, async (context) => {
+  const { redis, url } = await startProcess(context);
+  assert.equal((await fetch(`${url}/healthz`)).status, 200);
+  await redis.stop();
+  assert.equal((await fetch(`${url}/healthz`)).status, 503);
+  assert.equal((await post(url, CHAT, {})).status, 503);
+});
