@@ -147,7 +147,7 @@ function branchOf({ numbers, members }, body) {
     .replace(/local s = \{.*\}/, `local ${state} = ${state.map(() => 0)}`)
     .replaceAll(/\bs\[(\d)\]/g, "s$1")
     .replaceAll(/\blimit\.(\w+)/g, (_all, name) => variables.get(name) ?? "nil")
-    .replaceAll(/\bkind\.(\w+)/g, (_all, name) => numbers.get(name))
+    .replaceAll(/\bkind\.(\w+)/g, (_all, name) => numbers.get(name) ?? "nil")
     .replaceAll(/\b(\d|nil) == (\d)\b/g, (_all, a, b) => a === b)
     .replaceAll(/\b(\d) > (\d)\b/g, (_all, a, b) => a > b);
 }

@@ -14,8 +14,8 @@ const GROUPS = [
   "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
   "take peekAll takeFrom",
   "partText writeRecord keepRefunds latestStart",
-  "loadHistory historyOf changeClaim",
-  "settle eachReserved settlePart release readPart changeRecord receiptOf",
+  "loadHistory historyOf changeClaim withClaim",
+  "settle eachReserved settlePart release readPart changeRecord receiptOf readRecord",
   "tokenBucket takeBucket consumedOfBucket",
   "answerStanding lookAt",
 ].map(namesIn);

@@ -12,6 +12,7 @@ local function calendarWindow()
   return {
     width = 3,
     arity = 4,
+    period = 1,
     isPlain = true,
     -- The arguments are the boundaries of two adjacent windows, in seconds. One of the windows contains now.
     create = function(capacity, start, middle, finish)

@@ -6,6 +6,7 @@ local function calendarWithPrevious()
   return {
     width = 4,
     arity = 4,
+    period = 1,
     isPlain = true,
     create = function(capacity, start, middle, finish)
       if now < middle * 1e6 then finish = middle else start = middle end

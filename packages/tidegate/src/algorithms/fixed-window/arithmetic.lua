@@ -6,6 +6,7 @@ local function fixedWindow()
   return {
     width = 2,
     arity = 3,
+    period = 1,
     isPlain = true,
     -- `grid` is 1 if a key's first request starts its window.
     create = function(capacity, window, grid)

@@ -89,15 +89,14 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
     case "take": {
       const { permit = "", freshPermit = false, receiptUs = 0 } = command;
       if (command.chargeDenied) return ["c"];
-      if (isPlainTake(command))
-        return [
-          command.parts.every(({ policy, cost }) => policy.plain && !policy.thresholds && cost > 0)
-            ? "T"
-            : "t",
-        ];
+      const isPlain = command.parts.every(
+        ({ policy, cost }) => policy.plain && !policy.thresholds && cost > 0,
+      );
+      if (isPlainTake(command)) return [isPlain ? "T" : "t"];
       const record = writeRecord(command, recordOf);
-      const start = ["t", escapeText(permit), freshPermit, receiptUs > 0 && receiptUs];
       const holds = command.record?.holds === true;
+      const isEarly = isPlain && holds && receiptUs === command.record!.ttlUs && !command.waiter;
+      const start = [isEarly ? "T" : "t", escapeText(permit), freshPermit, receiptUs || false];
       if (command.waiter === undefined) return [...start, ...record, ...(holds ? [true] : [])];
       const waiter = writeWaiter(command, recordOf);
       return [...start, ...(record.length > 0 ? record : NO_RECORD), holds, waiter];

@@ -13,6 +13,7 @@
 --   consumed(limit, s, at)                units in use
 --   unusedFrom(limit, s, at)              the instant from which the state is as if never used, or any past one
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
+--   period                                1 if the first number of the state is the start of a period
 --   isPlain                               whether plain-checks.lua decides it
 -- The linker pastes a plain kind's `create`, `advance`, `wait`, `take`, `consumed` and `unusedFrom` into
 -- plain-checks.lua. So these call no function of ours, and return from no loop. Each field of its limit is a variable

@@ -1,27 +1,36 @@
 -- Claims: the units of a key that leases and reservations hold. Twin of algorithms/claims.ts.
 
-local pack, unpackNumbers, sub, LARGEST, now, CLAIM, CLAIM_SIZE, MAX_CLAIMS, historyOf = ...
+local pack, unpackNumbers, sub, LARGEST, now, CLAIM, CLAIM_SIZE, MAX_CLAIMS = ...
 
 -- Stands for reservations in the place of a node's id.
 local NO_NODE = '        '
 
--- Adds units to the claim of a reservation that ends at `ends`; below 0, removes them.
-local function changeClaim(state, since, ends, ttlUs, units)
-  local history, kept = state.history or historyOf(state), ''
-  local claims, last = history.claims, ends + -ends % ttlUs
-  for position = 1, #claims, CLAIM_SIZE do
-    local at, _, held, own, node = unpackNumbers(CLAIM, claims, position)
-    if own == last and at == since and node == NO_NODE then
-      units = units + held
+-- Returns the end and the last reset of the history at `offset` of a value, and the first and last position of its
+-- claims; nil if it has refunds or is malformed. See history.lua.
+local function readClaims(value, offset)
+  if not value or #value < offset then return 0, 0, 1, 0 end
+  if #value < offset + 23 then return nil end
+  local ends, resetAt, nodes = unpackNumbers('<ddd', value, offset)
+  local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST
+  if not (isRead and offset + 23 + CLAIM_SIZE * nodes == #value) then return nil end
+  if ends <= now then return ends, 0, 1, 0 end
+  return ends, resetAt, offset + 24, #value
+end
+
+-- Adds units to the claim of a reservation that ends at `ends`, among the claims in value[first..last]; below 0,
+-- removes them. Returns the new claims, and whether that one is among them.
+local function withClaim(value, first, last, since, ends, ttlUs, units)
+  local kept, total, spanEnd = '', units, ends + -ends % ttlUs
+  for position = first, last, CLAIM_SIZE do
+    local at, _, held, own, node = unpackNumbers(CLAIM, value, position)
+    if own == spanEnd and at == since and node == NO_NODE then
+      total = total + held
     elseif own > now then
-      kept = kept .. sub(claims, position, position + CLAIM_SIZE - 1)
+      kept = kept .. sub(value, position, position + CLAIM_SIZE - 1)
     end
   end
-  if units > 0 and #kept < MAX_CLAIMS * CLAIM_SIZE then
-    kept = kept .. pack(CLAIM, since, 0, units, last, NO_NODE)
-    if ends > history.ends then history.ends = ends end
-  end
-  history.claims = kept
+  if total <= 0 or #kept >= MAX_CLAIMS * CLAIM_SIZE then return kept, false end
+  return kept .. pack(CLAIM, since, 0, total, spanEnd, NO_NODE), true
 end
 
 -- Returns the units of a key that are held. Calls `each`, if there is one, with instant, units and node of each claim.
@@ -39,12 +48,12 @@ end
 
 -- Returns the start of a key's newest period, or 0.
 local function latestStart(state)
-  local latest, limits = 0, state.limits
-  for i = 1, #limits do
-    local kind, start = limits[i].kind, state.s[state.policy.ats[i]]
-    if (kind == 'fw' or kind == 'cw' or kind == 'cp') and start > latest then latest = start end
+  local latest, kinds = 0, state.policy.kinds
+  for i = 1, #kinds do
+    local start = state.s[state.policy.ats[i]]
+    if kinds[i].period and start > latest then latest = start end
   end
   return latest
 end
 
-return NO_NODE, changeClaim, heldOf, latestStart
+return NO_NODE, readClaims, withClaim, heldOf, latestStart

@@ -42,7 +42,8 @@ local function give(i, _, takenAt, marks, lacking, undone, deniedUs, claim, numb
   local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking)
   if done and claim then changeClaim(state, claim[1], takenAt + claim[2], claim[2], -list[i + 1]) end
   answerStanding(done and 1 or 0, i, i)
-  if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, partText(state, 0, from)) end
+  local parts = number and partText(state.key, state.policy.rules, 0, from)
+  if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, parts) end
 end
 
 -- Grants a lease. `returned` lists the unspent units of earlier ones: { units, granted at, marks }.

@@ -5,7 +5,7 @@
 -- latest last: its instant, the units wanted, the units held, its end, and the node's id of eight characters. Then, if
 -- there are refunds, the id of the rules that they belong to and the refunds of all limits.
 
-local unpackNumbers, sub, LARGEST, now, createRefunds, readRefunds = ...
+local unpackNumbers, sub, LARGEST, now, createRefunds, readRefunds, withClaim = ...
 
 -- The format of one claim, its bytes, and the maximum number of claims.
 local CLAIM = '<ddddc8'
@@ -56,4 +56,12 @@ local function refundsOf(state)
   return history.refunds
 end
 
-return CLAIM, CLAIM_SIZE, MAX_CLAIMS, loadHistory, historyOf, refundsOf
+-- Like withClaim(), for the state of a key.
+local function changeClaim(state, since, ends, ttlUs, units)
+  local history = state.history or historyOf(state)
+  local claims, isAdded = withClaim(history.claims, 1, #history.claims, since, ends, ttlUs, units)
+  history.claims = claims
+  if isAdded and ends > history.ends then history.ends = ends end
+end
+
+return CLAIM, CLAIM_SIZE, MAX_CLAIMS, loadHistory, historyOf, refundsOf, changeClaim

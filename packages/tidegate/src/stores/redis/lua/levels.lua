@@ -9,9 +9,8 @@ local function addLevels(levels, position)
   peek(state, 0)
   levels = levels or {}
   for i, limit in ipairs(state.limits) do
-    local at, kind = state.policy.ats[i], limit.kind
-    local since = (kind == 'fw' or kind == 'cw' or kind == 'cp') and state.s[at] or 0
-    local used = state.policy.kinds[i].consumed(limit, state.s, at)
+    local at, kind = state.policy.ats[i], state.policy.kinds[i]
+    local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
     heldOf(state, function(instant, held, node)
       if node == NO_NODE and instant >= since then used = used - held end
     end)

@@ -25,7 +25,8 @@
 --       or false:
 --         t  permit id or "", whether it is new, us in which the units may be given back, record,
 --            whether the units are held until it is settled, waiter (see oldest-waiters.lua)          takes units
---         T                                                      like "t", for plain limits and costs above 0 only
+--         T  like "t", for plain limits and costs above 0 only: without arguments, or those of a reservation whose
+--            units may be given back for its ttl, without a permit or a waiter
 --         c                                                                 takes units, or charges them if denied
 --         p                                                                                                  looks
 --         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, position of a record
@@ -67,6 +68,8 @@ if expected and expected ~= '' then
   if ahead > 3600 or ahead < -3600 then return { now } end
 end
 link('leases')
+link('claims')
+link('records')
 local nextKey, nextCommand = link('plain-checks')
 if nextKey or list and list[nextCommand] then
   local runCommands = linkOthers()

@@ -1,18 +1,19 @@
--- The first stage: checks, takes and leases of plain limits, as long as the values of their keys are missing or of the
--- same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
+-- The first stage: checks, takes, reservations and leases of plain limits, as long as the values of their keys are
+-- missing or of the same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
 local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, CLAIM_SIZE,
-  readLeaseRequest, otherClaims, grantOf, claimOf = ...
+  readLeaseRequest, otherClaims, grantOf, claimOf, readClaims, withClaim, partText, writeRecord, TAKEN, CLAIMED = ...
 
 -- Brings the limits of the policy at given[from] to now, and takes the cost from each that admits it, if `isTaking`.
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
 -- admit; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
 -- a block, another choice or other limits, or if it is malformed. With `isLease`, the reply has the form for leases,
--- and the new value no history; it then also returns the units that were left, and the position of the old history.
-local function decideKey(from, value, cost, isTaking, isCheck, isLease)
+-- and the new value no history. Also returns the units that were left (for a lease), the position of the old history,
+-- and the start of the newest period (with `isHeld`).
+local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
   -- Each limit has several values, so a single one at the end is "watch".
   local header, at, last = given[from], from + 3, from + given[from + 2] - 1
-  local size, offset, room = value and #value, #header + 1, NEVER
+  local size, offset, room, since = value and #value, #header + 1, NEVER, 0
   local new, isAdmitted, old, later = (not value or find(value, header, 1, true) == 1) and header, true, 0, now
   while new and at < last do
     forPlainKind(given[at], function(kind)
@@ -31,6 +32,7 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
         if ends > old then old = ends end
       end
       kind.advance(limit, s, 1)
+      if kind.period == 1 and isHeld and s[1] > since then since = s[1] end
       if isLease and not isTaking then
         local used = kind.consumed(limit, s, 1)
         if limit.capacity - used < room then room = limit.capacity - used end
@@ -61,7 +63,7 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease)
     if new and ends > old then old = ends end
     if new and ends > later then later = ends end
   end
-  return new, isAdmitted, old, later, room, offset
+  return new, isAdmitted, old, later, room, offset, since
 end
 
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
@@ -72,7 +74,7 @@ local function checkKey(from, position, costs)
   if costs ~= true and type(costs) == 'table' then isList, cost = true, costs[1] end
   while cost do
     local start, isTaking = filled, cost > 0 and isWhole
-    local new, isAdmitted, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false)
+    local new, isAdmitted, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
     local hasClaims = new and value and #value >= offset + 24
     if not new or hasClaims and (not isAdmitted or cost < 0 or given[from + given[from + 2] - 1] == 'watch') then
       filled, value = begin, nil
@@ -99,24 +101,16 @@ local function leaseKey(from, position, text)
   local value, start = values[position], filled
   local request = readLeaseRequest(text)
   filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
-  local new, _, before, unused, room, offset = decideKey(from, value, 0, false, false, true)
-  local ends, resetAt, first, last = 0, 0, offset + 24, 0
-  if new and value and #value >= offset then
-    local nodes = -1
-    if #value >= first - 1 then ends, resetAt, nodes = unpackNumbers('<ddd', value, offset) end
-    last = first + CLAIM_SIZE * nodes - 1
-    local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST
-    if not (isRead and last == #value) then new = nil end
-    if ends > before then before = ends end
-    if ends <= now then ends, resetAt, last = 0, 0, 0 end
-  end
-  if not new then filled = start return false end
+  local new, _, before, unused, room, offset = decideKey(from, value, 0, false, false, true, false)
+  local ends, resetAt, first, last = readClaims(value, offset)
+  if not (new and ends) then filled = start return false end
+  if ends > before then before = ends end
   local demand, held, claims = otherClaims(value, first, last, request)
   reply[start + 2] = held
   local granted = grantOf(room, request, demand)
   if granted > 0 then
     filled = start + 2
-    local taken, isAdmitted, _, later = decideKey(from, value, granted, true, false, true)
+    local taken, isAdmitted, _, later = decideKey(from, value, granted, true, false, true, false)
     if not isAdmitted then filled = start return false end
     new, unused, reply[start + 1] = taken, later, 2 * granted
   end
@@ -132,23 +126,38 @@ local function leaseKey(from, position, text)
 end
 
 -- Takes the costs of the parts from index `first` to `last` of the list, if all are admitted. Returns whether they are.
-local function takeParts(first, last, starts)
-  local start, writes = filled, { nil, nil, nil, nil, nil, nil }
+-- With the `number` of a new record, they are a reservation: that saves 110,000 of 260,000 instructions.
+local function takeParts(first, last, starts, number)
+  local start, writes, parts = filled, { nil, nil, nil, nil, nil, nil }, ''
   filled = filled + 1
   reply[filled] = 1
   for i = first, last, 3 do
     filled = filled + 1
     reply[filled] = 1
-    local new, isAdmitted, old, later = decideKey(starts[list[i]], values[list[i]], list[i + 1], true, false, false)
-    if not (new and isAdmitted) then
-      filled = start
-      break
+    local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
+    local new, isAdmitted, old, later, _, offset, since = decideKey(from, value, cost, true, false, false, number)
+    if number and new and isAdmitted then
+      local ends, resetAt, begin, finish = readClaims(value, offset)
+      if not ends then filled = start break end
+      local ttlUs, head = list[last + 7], value and string.sub(new, 1, offset - 1) or new
+      local claims, isAdded = withClaim(value, begin, finish, since, now + ttlUs, ttlUs, cost)
+      if ends < now + ttlUs then ends = now + ttlUs end
+      if ends > later then later = ends end
+      new = isAdded and head .. pack('<ddd', ends, resetAt, #claims / CLAIM_SIZE) .. claims
+      reply[flags], reply[filled + 1], filled = TAKEN + CLAIMED, since, filled + 1
+      local rules = string.sub(given[from], (find(given[from], '@', 1, true) or 0) + 1, -2)
+      local text = partText(KEYS[list[i]], rules, cost, flags)
+      parts = parts .. text
     end
+    if not (new and isAdmitted) then filled = start break end
     writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, later, old
   end
   for i = first, filled > start and last or 0, 3 do
     values[list[i]] = writes[i - first + 1]
     write(KEYS[list[i]], writes[i - first + 1], writes[i - first + 2], writes[i - first + 3])
+  end
+  if number and filled > start then
+    writeRecord(number, 'A', list[last + 7], list[last + 8], list[last + 9], parts)
   end
   return filled > start
 end
@@ -180,9 +189,11 @@ do
   end
   while starts and not nextKey and list[nextCommand] == 'T' do
     local last = nextCommand + 3 * list[nextCommand + 1]
-    local isTaken = takeParts(nextCommand + 3, last, starts)
+    local number = list[nextCommand + 2] > 0 and list[last + 6]
+    if number and values[number] then break end
+    local isTaken = takeParts(nextCommand + 3, last, starts, number)
     if not isTaken then break end
-    nextCommand = last + 3
+    nextCommand = last + 3 + list[nextCommand + 2]
   end
 end
 

@@ -10,9 +10,6 @@ local HEAD, PART, FLAGGED_PART = '<c1ddddss', '<Hc0sdH', '<Hc0sdHd'
 -- Bytes of a head without its texts.
 local HEAD_SIZE = 35
 
--- The letters that this call has changed, by the number of their record. To copy a value would take longer.
-local changed = { nil, nil }
-
 -- Reads a record by its number, which is its position in KEYS. Returns its letter, its end, its ttl, its instant, the
 -- positions of its parts and after them, its request and its hash; nil if it has expired or is malformed.
 local function readRecord(number)
@@ -26,27 +23,26 @@ local function readRecord(number)
     if (from + length - #value - 1) % 8 ~= 0 then return nil end
     length, hash = 0, ''
   end
-  return changed[number] or status, ends, ttlUs, at, from, from + length, asked, hash
+  return status, ends, ttlUs, at, from, from + length, asked, hash
 end
 
 -- Returns the stored form of a part whose answer is in the reply from `first` on.
-local function partText(state, cost, first)
-  local key, count = state.key, filled - first + 1
-  return pack(PART .. string.rep('d', count), #key, key, state.policy.rules, cost, count, unpack(reply, first, filled))
+local function partText(key, rules, cost, first)
+  local count = filled - first + 1
+  return pack(PART .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, first, filled))
 end
 
 local function writeRecord(number, status, ttlUs, asked, hash, parts)
   local value = pack(HEAD, status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-  values[number], changed[number] = value, nil
+  values[number] = value
   call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + EXPIRY_SLACK_MS))
 end
 
 -- Changes the status of a record, and its end if there is one.
 local function changeRecord(number, status, ends)
   local key = KEYS[number]
-  changed[number] = status
+  values[number] = status .. (ends and pack('<d', ends) .. sub(values[number], 10) or sub(values[number], 2))
   if not ends then return call('SETRANGE', key, '0', status) end
-  values[number] = status .. pack('<d', ends) .. sub(values[number], 10)
   call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + EXPIRY_SLACK_MS))
 end
 

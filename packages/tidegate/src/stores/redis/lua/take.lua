@@ -95,7 +95,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     elseif append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then
       denialUs = HELD_RETRY_US
     end
-    if number then parts = partText(state, cost, from) end
+    if number then parts = partText(state.key, state.policy.rules, cost, from) end
     if texts then texts[count] = parts end
   end
   if not number then return longest end
@@ -117,7 +117,7 @@ local function takeShare(i)
   local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
   kind.advance(limit, s)
   local wait = kind.wait(limit, s, 1, cost)
-  local units = wait == 0 and kind.take(limit, s, 1, cost) and { cost, isCovered = true }
+  local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
   publish(policy.common, s)
   push(wait == 0 and 1 or 0)
   append({ policy = policy, s = s }, wait == 0 and TAKEN or 0, wait, wait > 0 and { wait }, units, nil, 0)
