@@ -64,8 +64,8 @@ export class Http2Stream implements ServerCall, Outgoing {
   unacknowledged = 0;
   /** Messages that the handler still works on. */
   pending = 0;
-  /** Time of the start. */
-  readonly startedMs: number;
+  /** Time of the first tick after its start. So the call is at least as old as this. */
+  firstTickMs: number | undefined = undefined;
   readonly #owner: CallOwner;
   #handler: StreamHandler | undefined;
   /** Runs when no message waits for the client's window. */
@@ -78,12 +78,11 @@ export class Http2Stream implements ServerCall, Outgoing {
   #partial = NOTHING;
   #length = 0;
 
-  constructor(owner: CallOwner, id: number, head: RequestHead, startedMs: number) {
+  constructor(owner: CallOwner, id: number, head: RequestHead) {
     this.#owner = owner;
     this.id = id;
     this.head = head;
     this.window = owner.sender.initialWindow;
-    this.startedMs = startedMs;
   }
 
   get metadata(): readonly HeaderField[] {

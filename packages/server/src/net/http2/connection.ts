@@ -49,7 +49,6 @@ export class Connection implements Tenant {
     this.#output = new FrameOutput(account, shared.timers);
     this.#control = new ControlFrames(this.#output);
     this.#streams = new Streams(account, this.#output, this.#control, shared);
-    this.#streams.nowMs = this.#bornMs;
     this.#reader = new FrameReader(this.#receive);
     account.tenant = this;
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
@@ -93,24 +92,25 @@ export class Connection implements Tenant {
 
   /** Checks all times. Call it every second. */
   tick(nowMs: number): void {
-    this.#streams.nowMs = nowMs;
     this.#control.startSecond();
     if (this.#state === "ended") this.#socket.destroy();
     if (this.#state === "announced") this.#leave();
     if (!this.#reader.hasPreface && nowMs - this.#bornMs > ARRIVAL_MS) this.#socket.destroy();
     this.#fullSinceMs = this.#output.isFull ? (this.#fullSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#fullSinceMs ?? nowMs) > ARRIVAL_MS) this.#socket.destroy();
-    for (const call of this.#streams.calls.values()) this.#checkTime(call, nowMs - call.startedMs);
+    for (const call of this.#streams.calls.values()) this.#checkTime(call, nowMs);
     if (this.#streams.calls.size > 0) this.#activeMs = nowMs;
     else this.#output.release();
     const isOld = nowMs - this.#bornMs > this.#maxAgeMs;
     if (isOld || nowMs - this.#activeMs > MAX_IDLE_MS || this.#account.mustLeave) this.shutDown();
   }
 
-  #checkTime(call: Http2Stream, ageMs: number): void {
-    if (ageMs > call.head.timeoutMs)
+  #checkTime(call: Http2Stream, nowMs: number): void {
+    call.firstTickMs ??= nowMs;
+    const ageMs = nowMs - call.firstTickMs;
+    if (ageMs >= call.head.timeoutMs)
       call.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
-    else if (call.isTransferring && ageMs > (this.#state === "leaving" ? LEAVE_MS : ARRIVAL_MS))
+    else if (call.isTransferring && ageMs >= (this.#state === "leaving" ? LEAVE_MS : ARRIVAL_MS))
       this.#streams.reset(call.id, ERROR.cancel);
   }
 

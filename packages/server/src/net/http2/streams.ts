@@ -34,8 +34,6 @@ export class Streams implements CallOwner {
   readonly calls = new Map<number, Http2Stream>();
   /** The highest stream that was accepted. */
   lastId = 0;
-  /** The time of the connection's last tick. It is exact enough for timeouts. */
-  nowMs = 0;
   readonly #unexpected: (error: unknown) => void;
   readonly #control: ControlFrames;
   readonly #heads: HeadCache;
@@ -158,7 +156,7 @@ export class Streams implements CallOwner {
     if (this.calls.size + this.abandoned >= MAX_STREAMS) this.reset(id, ERROR.refusedStream);
     else if (head === undefined) this.reset(id, ERROR.protocol);
     else {
-      const call = new Http2Stream(this, id, head, this.nowMs);
+      const call = new Http2Stream(this, id, head);
       this.calls.set(id, call);
       this.#callBytes += head.heldBytes;
       call.isReceived = isLast;

@@ -124,6 +124,21 @@ test("a call ends after its deadline, though its handler still works", async (co
   await until(() => answerOf(client, 3).status === STATUS.ok);
 });
 
+test("a call that starts just before the check of deadlines keeps its time", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port);
+  client.call(1, "/test/Echo");
+  await until(() => answerOf(client, 1).status === STATUS.ok);
+  timers.advance(990);
+  client.call(3, "/test/Hang", undefined, literal("grpc-timeout", "250m"));
+  await until(() => server.hanging.length === 1);
+  timers.advance(20);
+  server.hanging[0]!();
+  await until(() => answerOf(client, 3).status !== undefined);
+  assert.equal(answerOf(client, 3).status, STATUS.ok);
+});
+
 test("a request that does not arrive in 10 s is cancelled", async (context) => {
   const timers = createManualTimers();
   const { port } = await startTestServer(context, { timers });
