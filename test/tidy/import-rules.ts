@@ -69,6 +69,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
     "tidegate/gossip",
     "tidegate/internal",
     "tidegate/internal/saved-store",
+    "tidegate/internal/pay-later",
     "tidegate/internal/permit-wait",
     "tidegate-quota",
     "tidegate/redis",

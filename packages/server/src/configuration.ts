@@ -37,6 +37,12 @@ const timeout = optional(duration({ range: "from 1ms to 1h", mostMs: 3_600_000 }
   description: "how long the service waits for calls in flight when it stops, `1ms` to `1h`",
 });
 
+const delay = optional(duration({ range: "from 1ms to 1h", mostMs: 3_600_000 }), {
+  description:
+    "how long the service still accepts calls when it stops, so that proxies can drop it first; `1ms` to `1h`",
+  otherwise: "none; `5s` in `tidegate ratelimit`",
+});
+
 /** The schema of tidegate.yaml. `npm run generate` writes its JSON Schema and its tables. */
 export const configurationSchema = section(
   {
@@ -48,7 +54,7 @@ export const configurationSchema = section(
     ...accessFeature.schema,
     ...tlsFeature.schema,
     ...telemetrySchema,
-    drain: optional(section({ timeout }, "{ timeout: 10s }"), { default: {} }),
+    drain: optional(section({ delay, timeout }, "{ timeout: 10s }"), { default: {} }),
     ...dataSchema,
     ...changesSchema,
     ...historyFeature.schema,

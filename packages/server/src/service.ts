@@ -25,7 +25,7 @@ export interface Service {
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
-   * the counts of the peers. False once the service drains.
+   * the counts of the peers. False while it waits for its first limits by xDS, and once it drains.
    */
   ready(): Promise<boolean>;
   /** Pings the store; resolves to whether it answers in time. */
@@ -36,8 +36,8 @@ export interface Service {
    */
   reload(loaded: Reloaded): Promise<void>;
   /**
-   * Stops the service: readiness becomes false, the ports accept no new connections, and calls in flight have
-   * `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
+   * Stops the service: readiness becomes false. After `drain.delay`, the ports accept no new connections, and calls in
+   * flight have `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
    */
   drain(): Promise<void>;
 }
@@ -119,9 +119,11 @@ export async function startWithDoors(
   });
   const addresses = addressesOf([...doors, ["peers", node.gossip]]);
   logger.info({ addresses, policies: Object.keys(configuration.policies) }, "started");
-  async function drain(timeoutMs: number): Promise<void> {
-    logger.info({ timeoutMs }, "draining");
+  async function drain(): Promise<void> {
+    const { delay: delayMs, timeout: timeoutMs } = configuration.drain;
+    logger.info({ delayMs, timeoutMs }, "draining");
     node.readiness.startDraining();
+    if (delayMs) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
     const clean = await within(timeoutMs, timers, drainDoors(timeoutMs));
     if (!clean) logger.warn({ timeoutMs }, "calls in flight were cut off");
     await close();
@@ -134,7 +136,7 @@ export async function startWithDoors(
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
     reload: async (loaded) => (drained ? undefined : reload(loaded)),
-    drain: () => (drained ??= drain(configuration.drain.timeout)),
+    drain: () => (drained ??= drain()),
   };
 }
 

@@ -146,6 +146,22 @@ test("during a drain, a request on an open connection is answered, then the conn
   await drain;
 });
 
+test("during drain.delay, the service is not ready but still accepts calls", async (context) => {
+  const timers = createManualTimers();
+  const settings = { drain: { delay: 5_000, timeout: 10_000 } };
+  const { service, http, grpc } = await startTestService(context, settings, { timers });
+  await service.ready();
+  const drain = service.drain();
+  timers.advance(4_999);
+  assert.equal((await http("GET", "/readyz")).status, 503);
+  assert.equal((await http("POST", "/v1/check", { policy: "api", key: "a" })).status, 200);
+  await grpc.call("CheckLimit", { policy: "api", key: "a" });
+  grpc.close();
+  timers.advance(1);
+  await drain;
+  await assert.rejects(http("GET", "/healthz"), { code: "ECONNREFUSED" });
+});
+
 test("an idle connection does not delay a drain", async (context) => {
   const { service, http, log } = await startTestService(context);
   const agent = new Agent({ keepAlive: true });

@@ -77,7 +77,7 @@ export interface Decision {
   readonly soft: boolean;
   /** Whether a limit is now used to the policy's `nearLimit` or more. */
   readonly nearLimit: boolean;
-  /** Whether the limits denied the request and only shadow mode admitted it. It took nothing. */
+  /** Whether the limits denied the request and only shadow mode admitted it. As a denial, it took nothing. */
   readonly shadow: boolean;
   /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;

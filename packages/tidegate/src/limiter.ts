@@ -107,7 +107,8 @@ export interface IdOptions extends CallOptions {
 export interface CheckOptions extends IdOptions {
   /**
    * For work that is done already: a denied cost is charged too, in the same atomic step. That can put keys in debt,
-   * as `settle` can. Rejected together with an `id`, and by a client of the service.
+   * as `settle` can. Shadow mode charges it too, but its decision then has the numbers from before the charge.
+   * Rejected together with an `id`, and by a client of the service.
    */
   readonly chargeDenied?: boolean;
 }

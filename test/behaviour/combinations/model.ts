@@ -21,6 +21,8 @@ export type Answer = Pick<Decision, "allowed"> &
   Partial<KeyStatus> & {
     /** From a `Retry-After`. */
     readonly roundedWaitMs?: number | undefined;
+    /** Whether the door also charges a key that an override blocks. */
+    readonly chargesBlocked?: boolean;
   };
 
 /** The requests of a call for one policy and key. */
@@ -208,7 +210,8 @@ export class Model {
     const taken = this.take(requests, answer && (decision as Answer), {})?.taken ?? [];
     for (const target of targets) {
       const isTaken = taken.some(({ key }) => key === target.key);
-      if (isFixed(target) || isTaken || target.policy.shadow) continue;
+      if (isTaken || target.override?.unlimited) continue;
+      if (target.override?.blocked && !answer?.chargesBlocked) continue;
       this.#choose(target, true, false);
       for (const limit of target.limits)
         if (!limit.isPermit && (this.isExact || !limit.isSoft))

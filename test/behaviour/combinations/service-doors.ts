@@ -258,9 +258,9 @@ function envoyDoors({ channel }: GrpcClient, token: string): Door[] {
     },
     {
       name: "Envoy with chargeDenied",
-      // It charges only costs above 1, and each in a step of its own.
-      can: ([first, second]) => !second && hasRule(first!) && Number(first!.cost) > 1,
-      charge: (request) => ask("late", request),
+      // It charges each cost in a step of its own.
+      can: ([first, second]) => !second && hasRule(first!),
+      charge: async (request) => ({ ...(await ask("late", request)), chargesBlocked: true }),
     },
   ];
 }

@@ -195,6 +195,16 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     }
   });
 
+  test("chargeDenied charges a policy in shadow mode beyond its limit", async () => {
+    for (const limit of limitsOf(1_000)) {
+      const { limiter, request, left } = limiterOf([limit], { shadow: true });
+      const charge = () => limiter.check({ ...request, cost: 600 }, { chargeDenied: true });
+      const [first, second] = [await charge(), await charge()];
+      const results = [first.shadow, second.allowed, second.shadow, await left()];
+      assert.deepEqual(results, [false, true, true, 0], limit.algorithm);
+    }
+  });
+
   test("a look shows the limits of a charge that was denied", async () => {
     const { limiter, request } = limiterOf(limitsOf(1_000).slice(0, 1));
     const limits = limitsOf(5).slice(0, 1);

@@ -13,8 +13,9 @@ export async function main(): Promise<void> {
     stderr: process.stderr,
   };
   const args = process.argv.slice(2);
-  // /bin/ratelimit of the image passes its name, and so does a Compose file that has it as its command.
-  if (args[0] === "/bin/ratelimit") args[0] = "ratelimit";
+  // /bin/ratelimit of the image passes its name, and so does a Compose file that has it as its command. As in
+  // envoyproxy/ratelimit, no argument is an option.
+  if (args[0] === "/bin/ratelimit") args.splice(0, 1, "ratelimit", "--");
   const isService = args[0] === "serve" || args[0] === "ratelimit";
   // The warnings of a command are lost if they cannot be written. Its result is not.
   process.stderr.on("error", () => undefined);

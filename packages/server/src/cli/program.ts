@@ -75,9 +75,10 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
     .command("ratelimit")
     .description("Run the service in the place of envoyproxy/ratelimit, with its variables.")
     .option("-c, --config <file>", "more settings (default: tidegate.yaml, if present)")
-    .action(async (options: { config?: string }) => {
+    .argument("[ignored...]", "envoyproxy/ratelimit ignores its arguments too")
+    .action(async (ignored: string[], options: { config?: string }) => {
       const { ratelimit } = await import("./ratelimit/ratelimit.ts");
-      done(await ratelimit(options, context));
+      done(await ratelimit({ ...options, ignored }, context));
     });
 }
 

@@ -3,15 +3,14 @@
 import type { CheckRequest, Limiter } from "tidegate";
 
 /**
- * Whether the one limit of a request can deny it: the policy is no shadow, and no override has replaced that limit.
+ * Whether the one limit of a request decides it: no override has replaced that limit.
  * @throws TidegateError if the limit is invalid, or the policy does not accept it.
  */
-export function enforcesOwnLimit(
+export function usesOwnLimit(
   limiter: Limiter,
   request: CheckRequest & { readonly policy: string },
 ): boolean {
   const own = limiter.describe(request.policy, undefined, request);
-  if (own.shadow) return false;
   const { algorithm, limit, windowMs } = own.limits[0]!;
   return limiter
     .describe(request.policy, request.key, request)

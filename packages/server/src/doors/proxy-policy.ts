@@ -37,7 +37,7 @@ export function proxyProblems(
         remedy: didYouMean(value, known),
       });
     if (!isSuited) report(setting, SUITED, name);
-    if (setting === "overridePolicy" && coordination === "gossip")
+    if (setting !== "policy" && coordination === "gossip")
       report(
         setting,
         "a policy without gossip, which cannot count the limits that Envoy sends",

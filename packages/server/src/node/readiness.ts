@@ -7,12 +7,13 @@ import type { StoreCircuits } from "./store/store-circuits.ts";
 import type { StoreWatch } from "./store/store-watch.ts";
 
 /**
- * A node becomes ready when its ports are open, the first ping of the store has ended, and gossip, if used, has joined
- * the peers. It stays ready until the service drains.
+ * A node becomes ready when its ports are open, the first ping of the store has ended, gossip, if used, has joined the
+ * peers, and no door holds it back. It stays ready until the service drains.
  */
 export class Readiness {
   draining = false;
   #isOpen = false;
+  readonly #holds = new Set<symbol>();
   readonly #watchers: ((isReady: boolean) => void)[] = [];
   readonly #store: StoreWatch;
   readonly #circuits: StoreCircuits;
@@ -29,8 +30,9 @@ export class Readiness {
     // A store may answer pings and still be too slow for checks. Then its circuit is not closed.
     const isAway = state === "reachable" && this.#circuits.stateOf("") !== "closed";
     const gossip = this.#gossip?.readiness();
+    const isOpen = this.#isOpen && this.#holds.size === 0;
     return {
-      ready: this.#isOpen && state !== "unknown" && gossip?.joined !== false && !this.draining,
+      ready: isOpen && state !== "unknown" && gossip?.joined !== false && !this.draining,
       store: isAway ? "unavailable" : state,
       reason: this.#circuits.reason ?? reason,
       draining: this.draining,
@@ -48,6 +50,15 @@ export class Readiness {
   opened(): void {
     this.#isOpen = true;
     this.update();
+  }
+
+  /** Keeps a starting node from becoming ready, until the returned function is called. */
+  hold(): () => void {
+    const hold = Symbol();
+    this.#holds.add(hold);
+    return () => {
+      if (this.#holds.delete(hold)) this.update();
+    };
   }
 
   startDraining(): void {

@@ -19,10 +19,10 @@ export async function startRatelimit(
   context: TestContext,
   rules: string,
   variables: Record<string, string> = {},
+  args = ["ratelimit"],
 ) {
   const directory = writeFiles(context, {
     "ratelimit/config/config.yaml": rules,
-    ...(variables.REDIS_URL && { "tidegate.yaml": "envoy: { fileDefaults: { deadline: 1s } }" }),
   });
   const environment = {
     RUNTIME_ROOT: directory,
@@ -32,10 +32,11 @@ export async function startRatelimit(
     DEBUG_PORT: "0",
     USE_PROMETHEUS: "true",
     PROMETHEUS_ADDR: "127.0.0.1:0",
-    ...(!variables.REDIS_URL && { TIDEGATE_STORE: "memory" }),
+    TIDEGATE_DRAIN_DELAY: "1ms",
+    ...(variables.REDIS_URL ? { REDIS_TIMEOUT: "1s" } : { TIDEGATE_STORE: "memory" }),
     ...variables,
   };
-  const running = start(["ratelimit"], { directory, environment });
+  const running = start(args, { directory, environment });
   context.after(() => running.child.kill("SIGKILL"));
   const addresses: Record<
     "http" | "grpc" | "admin" | "prometheus",

@@ -31,6 +31,9 @@ const SETTINGS: [variables: string, path: string, expected: unknown][] = [
   ["GRPC_SERVER_TLS_CERT=cert", "tls", undefined],
   ["LOG_LEVEL=WARNING", "log.level", "warn"],
   ["SHADOW_MODE=True NEAR_LIMIT_RATIO=0.5", "envoy.fileDefaults", { shadow: true, nearLimit: 0.5 }],
+  ["REDIS_TIMEOUT=200ms", "envoy.fileDefaults", { deadline: "200ms" }],
+  ["REDIS_TIMEOUT=0m.5s1500us", "envoy.fileDefaults", { deadline: "502ms" }],
+  ["", "drain", { delay: "5s" }],
   ["TRACING_ENABLED=true OTEL_EXPORTER_OTLP_ENDPOINT=http://c:1", "tracing.url", "http://c:1"],
   [
     `${XDS} RUNTIME_ROOT=/data CONFIG_GRPC_XDS_NODE_METADATA=a=1,b=2=3 CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS=X:Y`,
@@ -59,6 +62,14 @@ test("variables become settings", () => {
   }
 });
 
+test("REDIS_TIMEOUT is a second at most", () => {
+  for (const REDIS_TIMEOUT of ["10s", "0"]) {
+    const { settings, warnings } = translateVariables({ REDIS_TIMEOUT });
+    assert.equal(valueAt(settings, "envoy.fileDefaults.deadline"), "1000ms");
+    assert.match(warnings.join(), /^REDIS_TIMEOUT is too long: a check waits 1000 ms/);
+  }
+});
+
 const UNSAFE: [variables: string, message: string][] = [
   ["GRPC_SERVER_USE_TLS=yes", 'GRPC_SERVER_USE_TLS must be true or false, got "yes"'],
   ["GRPC_SERVER_USE_TLS=true", "GRPC_SERVER_USE_TLS needs GRPC_SERVER_TLS_CERT"],
@@ -67,6 +78,7 @@ const UNSAFE: [variables: string, message: string][] = [
     "GRPC_CLIENT_TLS_SAN needs GRPC_CLIENT_TLS_CACERT",
   ],
   ["REDIS_TLS=on", "REDIS_TLS must be true or false"],
+  ["REDIS_TIMEOUT=200", 'REDIS_TIMEOUT must be a duration such as 200ms, got "200"'],
   ["GRPC_UDS=/run/a.sock", "GRPC_UDS is not supported"],
   ["BACKEND_TYPE=memcache", 'BACKEND_TYPE must be redis, got "memcache"'],
   ["CONFIG_TYPE=xds", "CONFIG_TYPE must be FILE or GRPC_XDS_SOTW"],

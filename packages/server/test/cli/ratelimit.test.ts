@@ -102,7 +102,12 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
 });
 
 test("series have a bound, gRPC health has its name, and files are followed", async (t) => {
-  const service = await startRatelimit(t, RULES);
+  const service = await startRatelimit(t, RULES, {}, [
+    "/bin/ratelimit",
+    "-config=a",
+    "--help",
+    "b",
+  ]);
   const { post, counts, addresses } = service;
   const send = async (entries: string) => (await post(requestOf(entries))).status;
   const grpc = createGrpcClient(addresses.grpc.port);
@@ -129,6 +134,16 @@ test("series have a bound, gRPC health has its name, and files are followed", as
       ),
     );
     assert.deepEqual(status, Buffer.from([8, 1]));
+  });
+
+  await t.test("/bin/ratelimit ignores its arguments, and says so", () => {
+    assert.match(service.stderr(), /the arguments are ignored/);
+  });
+
+  await t.test("a denied cost of 0 is one hit over the limit", async () => {
+    for (const hitsAddend of [0, 5, 0, 0])
+      await post(requestOf(descriptor("user=ann", { hitsAddend })));
+    assert.equal((await counts())['over_limit{domain="edge",key1="user"}'], 2);
   });
 
   await t.test("a changed file applies", async () => {

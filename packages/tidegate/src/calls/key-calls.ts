@@ -2,7 +2,14 @@
 
 import { type Decision, isCounted, type LimitStatus } from "../decision.ts";
 import { MEMORY_FULL, TidegateError } from "../errors.ts";
-import type { CheckRequest, KeyRequest, KeyStatus, KeyUsage, Limiter } from "../limiter.ts";
+import type {
+  CallOptions,
+  CheckRequest,
+  KeyRequest,
+  KeyStatus,
+  KeyUsage,
+  Limiter,
+} from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
 import { readBlockMs, refuseList, validateId } from "../policy/request.ts";
 import type { Eventual } from "../ports/eventual.ts";
@@ -13,11 +20,18 @@ import { createParts, isTried, type PartList } from "./parts.ts";
 import { readingAll } from "./read-all.ts";
 import type { Resolved } from "./resolve.ts";
 
+/** A hidden option of `peek`, by which pay-later.ts gets the context of a limiter. */
+export interface PeekHint extends CallOptions {
+  /** Runs in the place of the peek. */
+  readonly run?: (context: CallContext, request: CheckRequest) => Promise<KeyStatus>;
+}
+
 export function createKeyCalls(
   context: CallContext,
 ): Pick<Limiter, "peek" | "usage" | "refund" | "reset" | "block"> {
   return {
-    peek: (request, options) => abortable(options?.signal, () => peek(context, request)),
+    peek: (request, options?: PeekHint) =>
+      abortable(options?.signal, () => (options?.run ?? peek)(context, request)),
     usage: readingAll(context.scheduler, (request) => {
       const list = listOfOne(context, request, true);
       return () => usageOfKey(list);

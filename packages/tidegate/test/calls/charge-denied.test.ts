@@ -39,7 +39,7 @@ test("a candidate is charged even if another policy of the list denies", async (
   assert.deepEqual([remaining, candidate?.remaining], [9, 3]);
 });
 
-test("an override and own limits apply, and a shadow policy takes nothing beyond its limit", async () => {
+test("an override and own limits apply, and a shadow policy admits", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);
   const own = await charge(5, { limits: upTo(3) });

@@ -12,9 +12,14 @@ import { serve } from "../serve/serve.ts";
 import { openRatelimit } from "./ratelimit-door.ts";
 import { type RatelimitOptions, translateVariables } from "./variables.ts";
 
-export function ratelimit(given: { readonly config?: string }, context: Context): Promise<number> {
+export function ratelimit(
+  given: { readonly config?: string; readonly ignored: readonly string[] },
+  context: Context,
+): Promise<number> {
   const { settings, options, problems, warnings } = translateVariables(context.environment);
   if (problems.length > 0) throw new CommandError(problems.join("\n"));
+  if (given.ignored.length > 0)
+    warnings.push("the arguments are ignored; to name a file of Tidegate, set TIDEGATE_CONFIG");
   return serve(given, context, { translated: settings, warnings, doors: doorsOf(options) });
 }
 

@@ -38,16 +38,18 @@ export class RuleMetrics {
   count({ request, domain, questions }: AnsweredRequest, hasFailed: boolean): void {
     for (const [index, question] of questions.entries()) {
       if (question === undefined || question.kind === "refund") continue;
-      const { entries, cost: hits = 0 } = request.descriptors[index]!;
+      const { entries } = request.descriptors[index]!;
       const rules: DescriptorRule[] = [];
-      const { policy, limits } = question.request;
-      if (policy !== domain.overridePolicy && !limits) findRule(domain.tree, entries, rules);
+      if (!question.request.limits) findRule(domain.tree, entries, rules);
       const series = this.#find(request.domain, entries, rules);
       const { decision, isDenied, alternative } = question;
+      const isOver = isDenied || decision?.shadow || alternative === "exhausted";
+      // Otherwise the denials of a budget, which have a cost of 0, would not show.
+      const hits = question.hits || (isOver ? 1 : 0);
       series.total_hits += hits;
       if (hasFailed) continue;
       if (decision?.shadow) series.shadow_mode += hits;
-      if (isDenied || decision?.shadow || alternative === "exhausted") series.over_limit += hits;
+      if (isOver) series.over_limit += hits;
       else {
         series.within_limit += hits;
         const { limit = 0, remaining = 0 } = decision ?? {};

@@ -1,7 +1,7 @@
 // The variables of envoyproxy/ratelimit, and the setting of each. docs/coming-from/envoy-ratelimit.md lists them.
 
 import { posix } from "node:path";
-import { show } from "tidegate/validation";
+import { MAX_DEADLINE_MS, show } from "tidegate/validation";
 import { merge } from "../../base/merge.ts";
 import type { Environment } from "../../config/environment.ts";
 
@@ -22,7 +22,7 @@ interface Row {
   /** A path in tidegate.yaml, or below "own" in RatelimitOptions. */
   readonly to?: string;
   /** Converts the value. If it throws, the service does not start. */
-  readonly as?: (text: string, read: Read) => unknown;
+  readonly as?: (text: string, read: Read, warn: (message: string) => void) => unknown;
   /** The row applies only if this is true. */
   readonly if?: (read: Read) => boolean;
   readonly default?: string;
@@ -81,6 +81,19 @@ function redisUrl(text: string, read: Read): string {
     .flatMap(([key, value]) => (value ? `${key}=${encodeURIComponent(value)}` : []))
     .join("&");
   return `${scheme}+sentinel://${login}${sentinels.join(",")}/${master}${query && `?${query}`}`;
+}
+
+const GO_UNITS_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const GO_DURATION = /(\d+\.?\d*|\.\d+)([nuµm]?s|m|h)/g;
+
+/** Reads a duration of Go, such as "1m0.5s", and rounds it up. */
+function millisecondsOf(text: string): number {
+  if (text !== "0" && text.replace(GO_DURATION, "") !== "")
+    fail(`must be a duration such as 200ms, got ${show(text)}`);
+  let ms = 0;
+  for (const [, count, unit] of text.matchAll(GO_DURATION))
+    ms += Number(count) * GO_UNITS_MS[unit as keyof typeof GO_UNITS_MS];
+  return Math.ceil(ms);
 }
 
 function listenAddress(text: string) {
@@ -168,7 +181,16 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   REDIS_TLS_CLIENT_KEY: { to: "redis.tls.key", if: redisTls },
   ...ifOn("REDIS_TLS_SKIP_HOSTNAME_VERIFICATION", "set TIDEGATE_REDIS_TLS_NAME to its name"),
   ...ifOn("REDIS_PERSECOND", "all limits are counted in the Redis of REDIS_URL"),
-  REDIS_TIMEOUT: { remedy: "a check waits 50 ms, or envoy.fileDefaults.deadline" },
+  REDIS_TIMEOUT: {
+    to: "envoy.fileDefaults.deadline",
+    as(text, _, warn) {
+      // In Go, 0 is no timeout.
+      const ms = millisecondsOf(text) || Number.POSITIVE_INFINITY;
+      if (ms > MAX_DEADLINE_MS)
+        warn(`is too long: a check waits ${MAX_DEADLINE_MS} ms for Redis at most`);
+      return `${Math.min(ms, MAX_DEADLINE_MS)}ms`;
+    },
+  },
   CACHE_KEY_PREFIX: { to: "redis.prefix" },
   REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: { to: "own.health.needsRedis", as: flag },
   HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: { to: "own.health.needsLimits", as: flag },
@@ -206,13 +228,15 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
 export function translateVariables(environment: Environment) {
   const read: Read = (name) => environment[name] || undefined;
   const [problems, warnings]: [string[], string[]] = [[], []];
-  let tree: unknown = { host: "::" };
+  // Envoy calls each pod directly, and Envoy Gateway gives the pod no preStop hook.
+  let tree: unknown = { host: "::", drain: { delay: "5s" } };
   for (const [name, row] of Object.entries(VARIABLES)) {
     const text = read(name) ?? row.default;
     if (text === undefined || row.if?.(read) === false) continue;
-    if (row.remedy) warnings.push(`${name} is not supported: ${row.remedy}`);
+    const warn = (message: string) => void warnings.push(`${name} ${message}`);
+    if (row.remedy) warn(`is not supported: ${row.remedy}`);
     try {
-      const value = row.as ? row.as(text, read) : text;
+      const value = row.as ? row.as(text, read, warn) : text;
       const branch = row.to?.split(".").reduceRight((inner, key) => ({ [key]: inner }), value);
       tree = merge(branch, tree);
     } catch (error) {

@@ -1,32 +1,38 @@
-// Asks the limiter about the descriptors of one request: first the refunds, then the peeks, then all checks as one.
+// Asks the limiter about the descriptors of one call: first the refunds, then the peeks and charges, then all checks as
+// one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
+import { chargeAfterwards, lookAsCheck } from "tidegate/internal/pay-later";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
 /** One descriptor that has a policy, and later its answer. */
 export interface DescriptorCall {
-  readonly kind: "check" | "peek" | "refund";
+  /**
+   * A "charge" is taken even if it is denied. Envoy may report a cost after the response, and that call looks like any
+   * other. If it took nothing, the last units of a limit would never be used up.
+   */
+  readonly kind: "check" | "peek" | "charge" | "refund";
   request: CheckRequest & { readonly policy: string };
-  /** The hits of the request's cost. */
+  /** The cost that Envoy has sent. */
   readonly hits: number;
   /** Undefined after a failed refund, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
-  /** Set if Envoy has sent a limit of 0. */
-  readonly hasNoUnits?: true;
+  /** Set if Envoy has sent a limit of 0. It replaces the answer of the limiter, which has no such limit. */
+  readonly noUnits?: Decision;
   /** Set if its rule is an `alternative`; "exhausted" if it would be denied, and another alternative would not. */
   alternative: "open" | "exhausted" | undefined;
 }
 
 export interface AskOptions {
   readonly limiter: Limiter;
-  /**
-   * Whether costs above 1 are charged even if the request is denied. Envoy may report a cost after the response, and
-   * that call looks like any other. If it took nothing, the last units of a limit would never be used up.
-   */
-  readonly chargeDenied: boolean;
   /** Receives the error of a refund. The other questions are still decided. */
   readonly refundFailed: (error: unknown) => void;
+  /**
+   * Receives the answered questions that the limiter has not reported to its telemetry.
+   * @param checks the others.
+   */
+  readonly report: (questions: DescriptorCall[], checks: readonly DescriptorCall[]) => void;
 }
 
 /**
@@ -38,41 +44,46 @@ export function askLimiter(
   options: AskOptions,
 ): NowOrLater<void> {
   // Nearly every request has only plain checks. The steps and their promises would make it a fifth slower.
-  for (const { kind, alternative, hits } of questions)
-    if (kind !== "check" || alternative || (options.chargeDenied && hits > 1))
-      return askInSteps(questions, options);
+  for (const { kind, alternative, noUnits } of questions)
+    if (kind !== "check" || alternative || noUnits) return askInSteps(questions, options);
   return check(options.limiter, questions);
 }
 
 async function askInSteps(
-  questions: readonly DescriptorCall[],
-  { limiter, chargeDenied, refundFailed }: AskOptions,
+  all: readonly DescriptorCall[],
+  { limiter, refundFailed, report }: AskOptions,
 ): Promise<void> {
-  const askEach = (
-    some: readonly DescriptorCall[],
-    ask: (request: CheckRequest) => Promise<Decision>,
-  ) => Promise.all(some.map(async (question) => answer(question, await ask(question.request))));
-  const ofKind = (kind: DescriptorCall["kind"]) =>
-    questions.filter((one) => one.kind === kind && !one.isDenied);
-  const alternatives = questions.filter(
-    ({ kind, alternative }) => alternative && kind !== "refund",
-  );
+  const askEach = (some: readonly DescriptorCall[], ask: Ask) =>
+    Promise.all(some.map(async (one) => answer(one, await ask(limiter, one))));
+  const refunds = all.filter(({ kind }) => kind === "refund");
+  if (refunds.length > 0) await askEach(refunds, refund).catch(refundFailed);
+  const questions = all.filter(({ kind }) => kind !== "refund");
+  const alternatives = questions.filter(({ alternative }) => alternative);
   if (alternatives.length > 1) await findExhausted(limiter, alternatives);
-  const isOpen = ({ alternative }: DescriptorCall) => alternative !== "exhausted";
-  const isCharged = ({ hits }: DescriptorCall) => chargeDenied && hits > 1;
-  const refunds = ofKind("refund");
-  if (refunds.length > 0) await askEach(refunds, limiter.refund).catch(refundFailed);
-  const peeks = ofKind("peek").filter(isOpen);
-  if (peeks.length > 0) await askEach(peeks, limiter.peek);
-  // These are charged whatever the others answer, so each is a step of its own.
-  const charged = ofKind("check").filter(isCharged);
-  if (charged.length > 0) await askEach(charged, (one) => limiter.check(one, { chargeDenied }));
-  const checks = ofKind("check").filter((one) => isOpen(one) && !isCharged(one));
-  if (checks.length === 0) return;
-  if (charged.some(({ isDenied }) => isDenied)) return void (await askEach(checks, limiter.peek));
-  if (questions.some(({ isDenied }) => isDenied)) return;
-  return check(limiter, checks);
+  const open = questions.filter((one) => one.kind === "charge" || one.alternative !== "exhausted");
+  const isCheck = ({ kind, noUnits }: DescriptorCall) => kind === "check" && !noUnits;
+  await askEach(
+    open.filter((one) => !isCheck(one)),
+    lookOrCharge,
+  );
+  let checks = open.filter(isCheck);
+  if (questions.some(({ isDenied }) => isDenied)) {
+    // They take nothing, but one of them may have a longer wait.
+    await askEach(checks, look);
+    checks = [];
+  } else if (checks.length > 0) await check(limiter, checks);
+  report(
+    open.filter((one) => !checks.includes(one)),
+    checks,
+  );
 }
+
+type Ask = (limiter: Limiter, question: DescriptorCall) => NowOrLater<Decision>;
+
+const refund: Ask = (limiter, { request }) => limiter.refund(request);
+const look: Ask = (limiter, { request, noUnits }) => noUnits ?? lookAsCheck(limiter, request);
+const lookOrCharge: Ask = (limiter, one) =>
+  one.kind === "charge" ? chargeAfterwards(limiter, one.request) : look(limiter, one);
 
 function check(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
@@ -89,7 +100,7 @@ async function findExhausted(
   limiter: Limiter,
   alternatives: readonly DescriptorCall[],
 ): Promise<void> {
-  const decisions = await Promise.all(alternatives.map(({ request }) => limiter.peek(request)));
+  const decisions = await Promise.all(alternatives.map((one) => look(limiter, one)));
   if (!decisions.some(({ allowed }) => allowed)) return;
   for (const [index, question] of alternatives.entries()) {
     if (decisions[index]!.allowed) continue;
@@ -99,7 +110,9 @@ async function findExhausted(
 }
 
 function answer(question: DescriptorCall, decision: Decision): void {
-  question.decision = decision;
+  question.decision = question.noUnits ?? decision;
   question.isDenied =
-    !decision.allowed && question.kind !== "refund" && question.alternative !== "exhausted";
+    !question.decision.allowed &&
+    question.kind !== "refund" &&
+    question.alternative !== "exhausted";
 }

@@ -17,18 +17,25 @@ import { isTokenBucket } from "./quota/quota-rules.ts";
 import type { ImportedLimits } from "./ratelimit/ratelimit-import.ts";
 import { checkXds } from "./xds-settings.ts";
 
+const OVERRIDE_SETTINGS = ["overridePolicy", "shadowOverridePolicy"] as const;
+
+/** Returns the policies that count the limits that Envoy sends. */
+export function overridePoliciesOf(domain: Domain): string[] {
+  return OVERRIDE_SETTINGS.flatMap((setting) => domain[setting] ?? []);
+}
+
 /** A setting of a domain that names a policy. */
 export interface PolicyUse extends ProxyUse {
-  readonly setting: "policy" | "overridePolicy" | "replaces";
+  readonly setting: "policy" | (typeof OVERRIDE_SETTINGS)[number] | "replaces";
   readonly policy: string;
 }
 
 /** Returns all settings of a domain that name a policy. */
 export function policyUsesOf(name: string, domain: Domain): PolicyUse[] {
   const path = ["envoy", "domains", name];
-  const policy = domain.overridePolicy;
-  const own: PolicyUse[] =
-    policy === undefined ? [] : [{ path, setting: "overridePolicy", policy }];
+  const own = OVERRIDE_SETTINGS.flatMap((setting): PolicyUse[] =>
+    domain[setting] === undefined ? [] : [{ path, setting, policy: domain[setting] }],
+  );
   return [...own, ...usesOfRules(domain.descriptors, path)];
 }
 
@@ -64,7 +71,7 @@ export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, l
 /** Reports the imported limits that a policy of the file replaces by others. */
 function* findHiddenLimits({ policies }: LimiterSettings, imported: ImportedLimits) {
   // These have only a placeholder for a limit.
-  const unused = Array.from(imported.domains.values(), ({ overridePolicy }) => overridePolicy);
+  const unused = [...imported.domains.values()].flatMap(overridePoliciesOf);
   for (const [name, { limits }] of imported.policies) {
     if (!Object.hasOwn(policies, name) || unused.includes(name)) continue;
     if (isDeepStrictEqual(policies[name]!.limits, limits)) continue;
@@ -83,7 +90,7 @@ export function withImported(
     .map(([name, options]) => [name, { ...envoy.fileDefaults, ...options }]);
   // Gossip cannot count the limits that Envoy sends. If it sends one, the rules decide, with a warning.
   const usable = Array.from(imported.domains, ([name, domain]) => {
-    const { overridePolicy, shareCounts, ...rules } = domain;
+    const { overridePolicy, shadowOverridePolicy, shareCounts, ...rules } = domain;
     return [
       name,
       (policies[overridePolicy!]?.coordination ?? coordination) === "gossip" ? rules : domain,
@@ -105,8 +112,9 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     loading.report("envoy.fileDefaults", { wrong: "needs envoy.files or envoy.xds", atKey: true });
   if (xds !== undefined) checkXds(xds, loading);
   for (const [name, domain] of Object.entries(domains)) {
-    if (domain.shareCounts && domain.overridePolicy === undefined)
-      loading.report(["envoy", "domains", name, "shareCounts"], { wrong: "needs overridePolicy" });
+    for (const setting of ["shareCounts", "shadowOverridePolicy"] as const)
+      if (domain[setting] && domain.overridePolicy === undefined)
+        loading.report(["envoy", "domains", name, setting], { wrong: "needs overridePolicy" });
     const uses = policyUsesOf(name, domain);
     for (const { path, setting, policy } of uses)
       requirePolicy(settings, [...path, setting], policy, loading);

@@ -5,7 +5,13 @@ import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Door } from "../door.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { proxyProblems } from "../proxy-policy.ts";
-import { checkEnvoy, completeEnvoy, type PolicyUse, policyUsesOf } from "./check-envoy.ts";
+import {
+  checkEnvoy,
+  completeEnvoy,
+  overridePoliciesOf,
+  type PolicyUse,
+  policyUsesOf,
+} from "./check-envoy.ts";
 import { type DescriptorRule, type EnvoySection, envoySchema } from "./envoy-settings.ts";
 import { findQuotaWarnings, sayQuotas } from "./quota/quota-rules.ts";
 import { XdsLimits } from "./xds/xds-limits.ts";
@@ -28,8 +34,7 @@ export const envoyDoor: Door<typeof envoySchema> = {
   keyForms({ envoy }) {
     const domains = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {
       const forms = formsOfRules(`the Envoy domain ${name}`, domain.descriptors, []);
-      const policy = domain.overridePolicy;
-      return policy === undefined ? forms : [...forms, formOfOverrides(name, policy)];
+      return [...forms, ...overridePoliciesOf(domain).map((one) => formOfOverrides(name, one))];
     });
     const quotas = (envoy?.quotas ?? []).map(({ policy, key }, index): KeyForm => {
       if (key !== undefined) return { policy, description: "", fits: () => true };
@@ -46,10 +51,13 @@ export const envoyDoor: Door<typeof envoySchema> = {
     const services = [rateLimits, quotas];
     context.grpcServices.push(...services);
     let xds: XdsLimits | undefined;
+    rateLimits.lacksLimits = () => xds?.isWaiting ?? envoy.xds !== undefined;
+    // A new node would otherwise get calls before its limits, in each rolling update.
+    const tried = envoy.xds ? context.node.readiness.hold() : () => undefined;
     return {
       start(amend) {
         const keepsExtras = rateLimits.extension !== undefined;
-        xds = new XdsLimits({ ...context, keepsExtras }, amend);
+        xds = new XdsLimits({ ...context, keepsExtras, tried }, amend);
         xds.follow(envoy.xds);
       },
       reload(settings) {

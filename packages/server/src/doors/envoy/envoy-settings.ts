@@ -94,6 +94,10 @@ const domain = section(
       description:
         "counts the descriptors that carry their own limit. Without it, the rules decide them",
     }),
+    shadowOverridePolicy: optional(policyReference, {
+      description:
+        "replaces `overridePolicy` if the policy of the descriptor's rule is in shadow mode",
+    }),
     shareCounts: optional(looseFlag, {
       description:
         "`true`: such a descriptor uses the count of its rule, if that is a fixed window of the same length",
@@ -102,7 +106,7 @@ const domain = section(
       description: "`false`: responses have neither `RateLimit` nor `RateLimit-Policy`",
     }),
     chargeDenied: optional(looseFlag, {
-      description: "`true`: a denied request still takes its costs above 1, in full",
+      description: "`true`: a denied request still takes each cost that Envoy names, in full",
     }),
   },
   DOMAIN,

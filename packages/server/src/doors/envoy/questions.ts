@@ -1,11 +1,11 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
 import type { Limit, Limiter } from "tidegate";
-import { messageOf, requestError } from "tidegate/validation";
-import { enforcesOwnLimit } from "../own-limits.ts";
+import { countedKey, createBlocked, messageOf, requestError } from "tidegate/validation";
+import { usesOwnLimit } from "../own-limits.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { keyOf } from "./descriptor-key.ts";
-import type { DescriptorRule, Domain } from "./envoy-settings.ts";
+import type { Domain } from "./envoy-settings.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type RuleTree } from "./rule-tree.ts";
 import { UNITS, windowOf } from "./units.ts";
@@ -30,10 +30,11 @@ export function questionsOf(
   let replaced: string[] | undefined;
   let overrides: DescriptorCall[] | undefined;
   const questions = request.descriptors.map((descriptor) => {
+    const kind = kindOf(descriptor, request, domain);
     descriptor.cost ??= request.cost;
     try {
       if (descriptor.limit !== undefined) {
-        const question = overrideOf(descriptor, domain, limiter);
+        const question = overrideOf(descriptor, kind, domain, limiter);
         overrides ??= [];
         overrides.push(question);
         return question;
@@ -43,13 +44,13 @@ export function questionsOf(
     }
     const found = findRule(domain.tree, descriptor.entries);
     if (found === undefined) return void misses.noRule();
-    const { policy, replaces, alternative } = found.rule;
+    const { policy, plan, unit, replaces, alternative } = found.rule;
     if (replaces !== undefined) {
       replaced ??= [];
       replaced.push(...replaces);
     }
     if (policy === undefined) return undefined;
-    const question = questionOf(descriptor, policy, found.key, found.rule);
+    const question = questionOf(descriptor, kind, { policy, key: found.key, plan, unit });
     if (alternative === true) question.alternative = "open";
     return question;
   });
@@ -76,67 +77,91 @@ function unitsOf([window]: readonly Limit[]): number {
   return (window as Extract<Limit, { limit: number }>).limit;
 }
 
-function questionOf(
+type QuestionKind = DescriptorCall["kind"];
+
+/** Envoy names each cost that it reports after a response. Only the default cost of 1 is surely that of a request. */
+function kindOf(
   { cost, isRefund }: Descriptor,
-  policy: string,
-  key: string,
-  { plan, unit }: Pick<DescriptorRule, "plan" | "unit"> = {},
+  request: RateLimitRequest,
+  { chargeDenied }: Domain,
+): QuestionKind {
+  if (isRefund) return "refund";
+  if (cost === 0) return "peek";
+  return chargeDenied && (cost !== undefined || request.cost > 1) ? "charge" : "check";
+}
+
+/** The count that a descriptor uses. */
+interface DescriptorCount {
+  readonly policy: string;
+  readonly key: string;
+  readonly plan?: string | undefined;
+  readonly unit?: string | undefined;
+}
+
+function questionOf(
+  descriptor: Descriptor,
+  kind: QuestionKind,
+  { policy, key, plan, unit }: DescriptorCount,
 ): DescriptorCall {
-  const kind = isRefund ? "refund" : cost === 0 ? "peek" : "check";
+  const hits = descriptor.cost!;
   // A peek asks whether a unit is left.
-  const hits = kind === "peek" ? 1 : cost!;
-  const request = { policy, key, cost: unit === undefined ? hits : { [unit]: hits }, plan };
+  const units = kind === "peek" ? 1 : hits;
+  const request = { policy, key, cost: unit === undefined ? units : { [unit]: units }, plan };
   return { kind, request, hits, decision: undefined, isDenied: false, alternative: undefined };
 }
 
-/** Returns the count of the descriptor's rule, if that is one enforced fixed window of this length. */
-function countOfRule(
+/**
+ * Returns the count for a limit that Envoy sends. With `shareCounts`, that is the count of the descriptor's rule, if it
+ * is one fixed window of this length. It is in shadow mode if the rule is.
+ */
+function countOfOverride(
   { entries }: Descriptor,
-  tree: RuleTree,
-  windowMs: number,
+  { window, windowMs }: { window: string; windowMs: number },
+  { overridePolicy, shadowOverridePolicy, shareCounts, tree }: IndexedDomain,
   limiter: Limiter,
-): { policy: string; key: string; name?: string } | undefined {
-  const found = findRule(tree, entries);
+): DescriptorCount & { name?: string } {
+  const found = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
   const { policy, plan, unit } = found?.rule ?? {};
-  if (policy === undefined || (plan ?? unit) !== undefined) return undefined;
   // A rule with a limit of 0 blocks "*". So it has no limit here, and does not deny the limits that Envoy sends.
-  const { shadow, limits } = limiter.describe(policy, "*");
+  const { shadow, limits = [] } = policy === undefined ? {} : limiter.describe(policy, "*");
   const [limit, second] = limits;
-  if (shadow || second || limit?.algorithm !== "fixed-window") return undefined;
-  return limit.windowMs === windowMs ? { policy, key: found!.key, name: limit.name } : undefined;
+  const isSame = limit?.algorithm === "fixed-window" && limit.windowMs === windowMs && !second;
+  if (shareCounts && isSame && (plan ?? unit) === undefined)
+    return { policy: policy!, key: found!.key, name: limit.name };
+  return {
+    policy: (shadow && shadowOverridePolicy) || overridePolicy!,
+    // With the window, so that equal entries can have one limit per second and another per day.
+    key: keyOf([...entries.flatMap(({ key, value }) => [key, value]), window]),
+  };
 }
 
 /** @throws TidegateError if the domain or its policy accepts no overrides, or if the limit is invalid. */
 function overrideOf(
   descriptor: Descriptor,
-  { overridePolicy, shareCounts, tree }: IndexedDomain,
+  kind: QuestionKind,
+  domain: IndexedDomain,
   limiter: Limiter,
 ): DescriptorCall {
   const { requests, unit: code, multiplier } = descriptor.limit!;
   const unit = UNITS.find((one) => one.code === code);
-  if (overridePolicy === undefined)
+  if (domain.overridePolicy === undefined)
     throw requestError(
       "overridePolicy",
       "set in the domain, to a policy without gossip",
-      overridePolicy,
+      undefined,
     );
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", code);
   const window = windowOf(unit, multiplier);
   const windowMs = 1_000 * unit.seconds * multiplier;
-  const { policy, key, name } = (shareCounts &&
-    countOfRule(descriptor, tree, windowMs, limiter)) || {
-    policy: overridePolicy,
-    // With the window, so that equal entries can have one limit per second and another per day.
-    key: keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]),
-  };
-  const question = questionOf(descriptor, policy, key);
+  const { name, ...count } = countOfOverride(descriptor, { window, windowMs }, domain, limiter);
+  const question = questionOf(descriptor, kind, count);
   const limits: Limit[] = [
     { algorithm: "fixed-window", limit: requests || 1, window, ...(name && { name }) },
   ];
   const request = { ...question.request, limits };
-  const isEnforced = enforcesOwnLimit(limiter, request);
-  // The limiter has no limit of 0. A peek that is already denied never reaches it.
-  if (requests === 0 && isEnforced && !descriptor.isRefund)
-    return { ...question, kind: "peek", isDenied: true, hasNoUnits: true };
-  return { ...question, request };
+  if (!usesOwnLimit(limiter, request) || requests > 0) return { ...question, request };
+  const { shadow } = limiter.describe(count.policy);
+  const never = Number.POSITIVE_INFINITY;
+  const noUnits = createBlocked(count.policy, countedKey(count.key), never, never, shadow);
+  return { ...question, request, noUnits };
 }

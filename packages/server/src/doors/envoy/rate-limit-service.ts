@@ -1,5 +1,6 @@
 // envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
-// token or right gets one; any fault that Envoy's client could cause is answered with a denial.
+// token or right gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
+// answered with a denial.
 
 import { MAX_LIST_REQUESTS, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
@@ -12,11 +13,12 @@ import { STATUS } from "../../net/http2/status.ts";
 import { by } from "../../telemetry/exposition.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
 import type { DoorContext, GrpcService } from "../door.ts";
-import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
+import { type AskOptions, askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
+import { RequestReports } from "./request-reports.ts";
 import { createRuleTree } from "./rule-tree.ts";
 import { type DescriptorStatus, writeResponse } from "./write-response.ts";
 
@@ -24,6 +26,8 @@ const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
 const METHOD = "ShouldRateLimit";
 const ADMITTED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
+/** Created once, because a stack trace takes longer than a decision. */
+const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived by xDS yet.");
 
 /** A request with a question for each descriptor that has a limit. */
 export interface AnsweredRequest {
@@ -35,12 +39,15 @@ export interface AnsweredRequest {
 export class RateLimitService implements GrpcService {
   /** Receives each message of a known domain. Its result may change the response, or throw a ProblemError. */
   extension?: (message: Buffer) => (response: Buffer, answered: AnsweredRequest) => Buffer;
+  /** Whether a control plane has yet to send its first limits. */
+  lacksLimits = () => false;
   readonly name = SERVICE;
   readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
   readonly methods: GrpcService["methods"];
   #domains: ReadonlyMap<string, IndexedDomain>;
   readonly #context: DoorContext;
   readonly #misses: ReturnType<typeof createMisses>;
+  readonly #askOptions: AskOptions;
   readonly #observe: (durationMs: number) => void;
 
   constructor(context: DoorContext, envoy: EnvoySection) {
@@ -49,6 +56,8 @@ export class RateLimitService implements GrpcService {
     this.#domains = indexDomains(envoy);
     this.#context = context;
     this.#misses = createMisses(context);
+    const { report } = new RequestReports(context.node.telemetry);
+    this.#askOptions = { limiter: context.limiter, refundFailed: this.#refundFailed, report };
     this.#observe = context.metrics.timer("grpc", METHOD);
   }
 
@@ -95,6 +104,7 @@ export class RateLimitService implements GrpcService {
     const request = readRequest(message);
     const domain = this.#domains.get(request.domain);
     if (domain === undefined) {
+      if (this.lacksLimits()) throw NO_LIMITS;
       this.#misses.unknownDomain(`envoy.domains and envoy.files lack ${show(request.domain)}`);
       return writeResponse(
         request.descriptors.map(() => ADMITTED),
@@ -114,9 +124,7 @@ export class RateLimitService implements GrpcService {
     };
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-    const chargeDenied = domain.chargeDenied === true;
-    const answered = askLimiter(asked, { limiter, chargeDenied, refundFailed: this.#refundFailed });
-    return andThen(answered, () => {
+    return andThen(askLimiter(asked, this.#askOptions), () => {
       endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
       return write();
     });
@@ -128,7 +136,8 @@ export class RateLimitService implements GrpcService {
    */
   #mayAsk(caller: Caller, { kind, request }: DescriptorCall): boolean {
     try {
-      this.#context.access.require(caller, CALLS[kind].right, request.policy);
+      const { right } = CALLS[kind === "charge" ? "check" : kind];
+      this.#context.access.require(caller, right, request.policy);
       return true;
     } catch (error) {
       if (kind !== "refund") throw error;
@@ -142,14 +151,15 @@ export class RateLimitService implements GrpcService {
   readonly #statusOf = (question: DescriptorCall | undefined): DescriptorStatus => {
     if (question === undefined) return ADMITTED;
     const { limiter, node } = this.#context;
-    const { isDenied, decision, request, hasNoUnits = false } = question;
+    const { isDenied, decision, request, noUnits } = question;
     // A reload may have removed the policy during the call.
     if (decision === undefined || !node.control.policies.byName.has(request.policy))
-      return { isDenied, hasNoUnits };
+      return { isDenied };
+    const description = describeDecision(limiter, decision, request);
     return {
       isDenied,
       decision,
-      description: describeDecision(limiter, decision, request),
+      description: noUnits ? { ...description, limits: [] } : description,
     };
   };
 }

@@ -17,8 +17,6 @@ export interface DescriptorStatus {
   /** Both are set if the limiter has decided the descriptor. */
   readonly decision?: Decision;
   readonly description?: PolicyDescription;
-  /** Whether Envoy has sent a limit of 0 for the descriptor. It then has no decision. */
-  readonly hasNoUnits?: boolean;
 }
 
 type Decided = Required<DescriptorStatus>;
@@ -26,15 +24,12 @@ type Decided = Required<DescriptorStatus>;
 const OK = 1;
 const OVER_LIMIT = 2;
 const DAY_SECONDS = 86_400;
-const NO_RETRY: RateLimitHeaders = { "X-Should-Retry": "false" };
 
 /** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. The advice to retry does not depend on it. */
 export function writeResponse(statuses: readonly DescriptorStatus[], hasHeaders: boolean): Buffer {
   const isDenied = statuses.some((status) => status.isDenied);
   const bound = isDenied || hasHeaders ? strictest(statuses, isDenied) : undefined;
-  const decided = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
-  const isHopeless = isDenied && statuses.some((status) => status.isDenied && status.hasNoUnits);
-  const headers = isHopeless ? NO_RETRY : decided;
+  const headers = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
   return writer.encode(() => {
     writer.int64(1, isDenied ? OVER_LIMIT : OK);
     for (const status of statuses) writer.nested(2, () => writeStatus(status));
@@ -58,12 +53,12 @@ function strictest(statuses: readonly DescriptorStatus[], isDenied: boolean): De
   return bound;
 }
 
-function isStricter(a: Decision, b: Decision): boolean {
+export function isStricter(a: Decision, b: Decision): boolean {
   const longerMs = (a.retryAfterMs ?? Number.MAX_VALUE) - (b.retryAfterMs ?? Number.MAX_VALUE);
   return longerMs === 0 ? a.remaining < b.remaining : longerMs > 0;
 }
 
-function writeStatus({ isDenied, decision, description, hasNoUnits }: DescriptorStatus): void {
+function writeStatus({ isDenied, decision, description }: DescriptorStatus): void {
   writer.int64(1, isDenied ? OVER_LIMIT : OK);
   const limit = description?.limits.find(({ name }) => name === decision?.limitName);
   let resetMs: number | undefined;
@@ -77,7 +72,7 @@ function writeStatus({ isDenied, decision, description, hasNoUnits }: Descriptor
     resetMs = decision.resetAfterMs;
   }
   // Envoy's own headers turn the reset of a denial into a wait, and a missing one into a second.
-  if (isDenied && (hasNoUnits || decision?.retryAfterMs === null)) resetMs = MAX_WAIT_MS;
+  if (isDenied && decision?.retryAfterMs === null) resetMs = MAX_WAIT_MS;
   // Envoy would round a fraction down.
   if (resetMs !== undefined) writer.wrappedInt64(4, Math.ceil(resetMs / 1_000));
 }

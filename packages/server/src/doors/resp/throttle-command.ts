@@ -4,7 +4,7 @@ import type { Decision, Limit } from "tidegate";
 import { MAX_UNITS, messageOf, validateLimit } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
-import { enforcesOwnLimit } from "../own-limits.ts";
+import { usesOwnLimit } from "../own-limits.ts";
 import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
@@ -41,7 +41,7 @@ export function createThrottleCommand(
       last = { capacity, count, seconds, limits: bucketOf(capacity || 1, count, seconds) };
     const request = { policy, key, cost, limits: last.limits };
     // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
-    if (capacity === 0 && enforcesOwnLimit(limiter, request))
+    if (capacity === 0 && usesOwnLimit(limiter, request) && !limiter.describe(policy).shadow)
       return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
     const decision = call === CALLS.check && CHECK_NOW.run(limiter, request, caller);

@@ -267,6 +267,18 @@ export class ServiceTelemetry implements Telemetry {
     trafficOf(this.#find(policy)).allow(key, hashOf(key), cost);
   }
 
+  /**
+   * Adds a decision that is not counted as a request of its own.
+   * @param isAdmitted whether it belongs to an admitted request, which counts under another policy.
+   */
+  alsoUsed(decision: Decision, units: number, isAdmitted: boolean): void {
+    const { policy, key } = decision;
+    if (isAdmitted && decision.shadow) this.#shadowed(decision);
+    const spent = isCounted(decision) ? units : 0;
+    if (isAdmitted || spent > 0)
+      trafficOf(this.#find(policy)).allow(key, hashOf(key), spent, isAdmitted ? 1 : 0);
+  }
+
   quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
     const policy = this.#find(name);
     policy.requests += allowed + denied;

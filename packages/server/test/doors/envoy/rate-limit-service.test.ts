@@ -70,11 +70,11 @@ test("a cost of 0 is denied if nothing is left, until a refund", async (context)
   const { ask } = await serve(context);
   assert.equal(await ask(costing("user=ann", 0), "team=a"), "OK 3, OK 9");
   await ask(costing("user=ann", 3));
-  assert.equal(await ask(costing("user=ann", 0), "team=a"), "OVER_LIMIT 0, OK");
+  assert.equal(await ask(costing("user=ann", 0), "team=a"), "OVER_LIMIT 0, OK 9");
   assert.equal(await ask(costing("user=ann", 0), "team=a", refund("user=ann")), "OK 1, OK 8, OK 1");
 });
 
-test("chargeDenied takes the costs above 1 of a denied request", async (context) => {
+test("chargeDenied takes the named costs of a denied request", async (context) => {
   const { ask } = await serve(context, "      chargeDenied: true");
   assert.equal(
     await ask(costing("user=ann", 4), costing("team=a", 4), "team=b"),
@@ -117,7 +117,7 @@ test("an override keeps its count if its number changes, and has one for each wi
   assert.equal(await ask(override(5), override(7, 99), "user=ann"), "OK 4, OK 6, OK 2");
   assert.equal(await ask(override(50)), "OK 48");
   assert.equal(await ask(override(2)), "OVER_LIMIT 0");
-  assert.equal(await ask(override(0), "user=ann"), "OVER_LIMIT, OK");
+  assert.equal(await ask(override(0), "user=ann"), "OVER_LIMIT 0, OK 2");
   assert.equal(await ask(override(50, 1_000)), "OK 1", "the rule decides an invalid override");
 });
 

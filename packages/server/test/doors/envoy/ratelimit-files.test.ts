@@ -82,7 +82,7 @@ test("a limit that Envoy sends shares the count and the blocks of a rule with it
     [["team=a", sent("team=b", 9)], /^OK 1, OK 8$/],
     [[sent("team=a", 9)], /^OK 7$/],
     [[sent("guest=a", 5)], /^OK 4$/],
-    [[sent("trial=a", 0)], /^OVER_LIMIT/],
+    [[sent("trial=a", 0)], /^OK 0$/],
   ] as const)
     assert.match(await ask(...descriptors), expected, JSON.stringify(descriptors));
 });

@@ -27,6 +27,7 @@ const { root } = protobuf.parse(`syntax = "proto3";
     bool detailed = 6; }
   message Limit { uint32 unit = 1; uint32 requests = 2; bool unlimited = 3; }`);
 const YEAR = 6;
+const NO_LIMITS = { code: 14, details: "No limits have arrived by xDS yet." };
 
 const rule = (key: string, requests: number, more = {}) => ({
   key,
@@ -101,13 +102,14 @@ async function start(context: TestContext, settings: object = {}, envoy: object 
   return { ...started, server, timers, configure, ask, admin, warnings };
 }
 
-test("the service is ready without a first answer, and reports a silent server", async (context) => {
+test("a silent server is reported, and the service is then ready, but its calls fail", async (context) => {
   const { service, server, timers, ask, warnings, log } = await start(context);
   assert.deepEqual(server.requests, [{ node: { text: "gateway" }, type: TYPE }]);
   assert.equal(server.streams[0]!.headers["x-tenant"], "shop");
-  assert.equal(await service.ready(), true);
-  assert.equal(await ask("user=ann"), "no limit");
+  assert.equal(await service.ready(), false);
   timers.advance(5_000);
+  assert.equal(await service.ready(), true);
+  await assert.rejects(ask("user=ann"), NO_LIMITS);
   assert.match(warnings().join(), /^No limit of xDS is enforced: .* for the node id "gateway"/);
   await server.exchange("1", edge(rule("user", 5)));
   assert.match(JSON.stringify(log.lines), /the problem has ended/);
@@ -131,6 +133,19 @@ test("each response replaces all limits, counts stay, and an empty list means no
   assert.equal(await ask("user=ann"), "no limit");
   await server.exchange("4", edge(rule("user", 5)));
   assert.equal(await ask("user=ann"), "OK 1");
+});
+
+test("the first limits make the service ready, and the same limits are not imported again", async (context) => {
+  const { server, service, ask, log, warnings } = await start(context);
+  const other = { type: TYPE, value: { domain: "other", rules: [rule("", 1)] } };
+  const imports = () => log.lines.filter(({ message }) => message === "received limits by xDS");
+  await server.exchange("1", edge(rule("user", 5)), other);
+  assert.equal(await service.ready(), true);
+  const { version, error } = await server.exchange("2", other, edge(rule("user", 5)));
+  assert.deepEqual([version, error, imports().length, warnings().length], ["2", undefined, 1, 1]);
+  assert.doesNotMatch(JSON.stringify(log.lines), /the problem has ended/);
+  await server.exchange("3", other, edge(rule("user", 6)));
+  assert.equal(await ask("user=ann"), "OK 5");
 });
 
 test("a rule that cannot be used is reported, and the others apply", async (context) => {
@@ -291,7 +306,7 @@ test("old limits do not return when the file names a server again", async (conte
   const { server, service, configure, ask } = await start(context, { policies: { own: OWN } });
   await server.exchange("1", edge(rule("user", 5)));
   for (const xds of [undefined, {}]) await service.reload({ configuration: await configure(xds) });
-  assert.equal(await ask("user=ann"), "no limit");
+  await assert.rejects(ask("user=ann"), NO_LIMITS);
 });
 
 test("a policy of the file that Envoy cannot enforce is reported", async (context) => {

@@ -133,20 +133,21 @@ export class MemoryCommands {
       if (isNew || this.#takes % SWEEP_EVERY === 0)
         this.#space.sweep(parts[index]!.policy, now, isNew);
     }
-    return command.chargeDenied && !allowed ? this.#chargeAll(command, now) : outcome;
+    if (!command.chargeDenied) return outcome;
+    // In an admitted take, only a part in shadow mode can have a wait.
+    for (const [index, part] of parts.entries())
+      if (part.cost > 0 && (!allowed || answers[index]!.wait > 0))
+        this.keys.charge(part, part.cost, now, true);
+    if (allowed) return outcome;
+    const after = parts.map((part, index) => {
+      const answer = this.keys.look(part, part.cost, now);
+      return { ...answer, wait: answer.wait || (command.deniedUs?.[index] ?? 0) };
+    });
+    return outcomeOf(parts, after, now, "local");
   }
 
   findRecord(first: Part, id: string, now: number): Recorded | undefined {
     return this.records.find(nameOfRecord(first, id), now);
-  }
-
-  #chargeAll({ parts, deniedUs }: TakeCommand, now: number): Outcome {
-    for (const part of parts) if (part.cost > 0) this.keys.charge(part, part.cost, now, true);
-    const answers = parts.map((part, index) => {
-      const answer = this.keys.look(part, part.cost, now);
-      return { ...answer, wait: answer.wait || (deniedUs?.[index] ?? 0) };
-    });
-    return outcomeOf(parts, answers, now, "local");
   }
 
   #give({ part, takenAt, receipt, record }: GiveCommand, now: number): Outcome {

@@ -39,6 +39,7 @@ interface Draft {
   readonly seen: Set<string>;
   /** Policies by the `name` of their limits. Until all files are read, `replaces` of a rule has such names. */
   readonly named: Map<string, string[]>;
+  hasShadow?: true;
 }
 
 export class RatelimitImport {
@@ -110,11 +111,17 @@ export class RatelimitImport {
 
   finish(skipped: readonly string[] = []): ImportedLimits {
     const domains = new Map<string, Domain>();
-    for (const [name, { rules, named }] of this.#drafts) {
+    for (const [name, { rules, named, hasShadow }] of this.#drafts) {
       // Each override brings its own limit, so this one decides no request of Envoy.
       const limits = [fixedWindow({ limit: 1, window: "1s" })];
       domains.set(name, {
         overridePolicy: this.#addPolicy(`${name}-overrides`, { limits }),
+        ...(hasShadow && {
+          shadowOverridePolicy: this.#addPolicy(`${name}-shadow-overrides`, {
+            limits,
+            shadow: true,
+          }),
+        }),
         shareCounts: true,
         headers: false,
         chargeDenied: true,
@@ -142,7 +149,7 @@ export class RatelimitImport {
   }
 
   /** @param text the domain, and the keys and values of the rules down to this one. */
-  #convertLimit(rule: RatelimitRule, text: string, { named }: Draft): Omit<DescriptorRule, "key"> {
+  #convertLimit(rule: RatelimitRule, text: string, draft: Draft): Omit<DescriptorRule, "key"> {
     if (rule.rate_limit === undefined) return {};
     const { unit, requests_per_unit: limit, unit_multiplier: times, name } = rule.rate_limit;
     const replaces = rule.rate_limit.replaces.map((other) => other.name);
@@ -154,7 +161,8 @@ export class RatelimitImport {
       // A limit cannot be 0.
       ...(limit === 0 && { overrides: [{ key: "*", blocked: true }] }),
     });
-    if (name !== "") named.set(name, [...(named.get(name) ?? []), policy]);
+    if (rule.shadow_mode) draft.hasShadow = true;
+    if (name !== "") draft.named.set(name, [...(draft.named.get(name) ?? []), policy]);
     return { policy, replaces, ...(rule.quota_mode && { alternative: true }) };
   }
 

@@ -1,6 +1,7 @@
 // Follows the limits of a control plane, by the state-of-the-world variant of xDS. Each response replaces all limits.
 // They stay while there is no stream.
 
+import { hash } from "node:crypto";
 import { addAbortListener } from "node:events";
 import { messageOf, show } from "tidegate/validation";
 import { inSlices, within } from "../../../base/timers.ts";
@@ -24,6 +25,8 @@ export interface XdsContext extends Pick<DoorContext, "logger" | "node" | "timer
   readonly keepsExtras: boolean;
   /** They may be from another server. */
   hasLimits(): boolean;
+  /** Called when limits have arrived, or a failure is reported. */
+  tried(): void;
 }
 
 /** Puts limits in force, and returns warnings about them. It rejects if they change nothing. */
@@ -38,6 +41,8 @@ export class XdsClient {
   #warnings: readonly string[] = [];
   /** The number of accepted responses. */
   #accepted = 0;
+  /** Of the limits in force, see digestOf(). */
+  #digest: string | undefined;
 
   constructor(context: XdsContext, xds: XdsSettings, apply: ApplyLimits, signal: AbortSignal) {
     this.#context = context;
@@ -95,14 +100,21 @@ export class XdsClient {
     else this.#report(`${url} has sent no limits for the node id ${show(nodeId)}: ${causes}`);
   }
 
+  /** Envoy Gateway sends all limits again whenever the endpoints of any backend change. */
   async #accept(response: DiscoveryResponse): Promise<void> {
+    const digest = digestOf(response);
+    if (digest !== this.#digest) await this.#import(response);
+    this.#digest = digest;
+    this.#accepted += 1;
+    this.#report();
+  }
+
+  async #import(response: DiscoveryResponse): Promise<void> {
     const { keepsExtras, timers } = this.#context;
     const limits = await inSlices(importResources(response, keepsExtras), timers);
     const warnings = [...limits.warnings, ...(await this.#apply(limits))];
     const more = warnings.splice(MAX_WARNINGS).length;
     this.#warnings = more > 0 ? [...warnings, `${more} more rules have problems`] : warnings;
-    this.#accepted += 1;
-    this.#report();
     const sizes = { domains: limits.domains.size, policies: limits.policies.size };
     this.#context.logger.info({ version: response.version, ...sizes }, "received limits by xDS");
   }
@@ -115,6 +127,7 @@ export class XdsClient {
       : "No limit of xDS is enforced";
     const problems = failure ? [`${effect}: ${failure}`, ...this.#warnings] : this.#warnings;
     this.#context.node.control.problems.set("xds", problems);
+    this.#context.tried();
   }
 
   async #wait(ms: number): Promise<void> {
@@ -123,4 +136,12 @@ export class XdsClient {
     await within(ms, this.#context.timers, promise);
     listener[Symbol.dispose]();
   }
+}
+
+/** Sorted, because go-control-plane sends the resources in any order. */
+function digestOf({ resources }: DiscoveryResponse): string {
+  const digests = resources.map(
+    ({ type, value }) => `${type} ${hash("sha256", Buffer.from(value))}`,
+  );
+  return hash("sha256", digests.sort().join());
 }

@@ -26,6 +26,11 @@ export class XdsLimits {
     this.#amend = amend;
   }
 
+  /** Whether there is a control plane, and it has not sent limits yet. */
+  get isWaiting(): boolean {
+    return this.#xds !== undefined && !this.#hasLimits;
+  }
+
   /** After a change of the settings, the last limits stay until the new server answers. */
   async follow(xds: XdsSettings | undefined): Promise<void> {
     if (isDeepStrictEqual(xds, this.#xds)) return;
@@ -33,6 +38,7 @@ export class XdsLimits {
     [this.#xds, this.#following] = [xds, new AbortController()];
     this.#context.node.control.problems.set("xds", []);
     this.#hasLimits &&= xds !== undefined;
+    if (xds === undefined) this.#context.tried();
     // Otherwise the old limits would return with the section.
     if (xds === undefined) return this.#amend(() => ({}));
     const signal = AbortSignal.any([this.#following.signal, this.#stopped.signal]);

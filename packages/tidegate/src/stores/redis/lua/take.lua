@@ -67,7 +67,7 @@ local function peekAll(first, last, waiter)
 end
 
 -- Takes the costs of all parts, or none. The arguments from `number` to `hash` are those of its record. Without a
--- record, returns the longest wait.
+-- record, returns the results of peekAll().
 local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter)
   if number and values[number] and repeatAnswer(number, first, last, permit, asked, hash) then return end
   permit = permit ~= '' and permit
@@ -98,7 +98,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     if number then parts = partText(state.key, state.policy.rules, cost, from) end
     if texts then texts[count] = parts end
   end
-  if not number then return longest end
+  if not number then return longest, delays end
   if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), denialUs) end
   writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, texts and table.concat(texts) or parts)
 end
@@ -125,15 +125,18 @@ local function takeShare(i)
   if values[position] ~= value then write(KEYS[position], values[position], s[10] > now and s[10] or now, before) end
 end
 
--- Like take(). If that denies, drops its answer, and charges the costs as a debt.
+-- Like take(). If that denies, drops its answer, and charges the costs as a debt. In an admitted take, only a part
+-- in shadow mode can have a wait.
 local function takeOrCharge(first, last)
   local start = filled
-  if take(first, last) == 0 then return end
+  local longest, delays = take(first, last)
+  for i = first, delays and last or 0, 3 do
+    local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+    if isLeft and list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1], true) end
+  end
+  if longest == 0 then return end
   for n = start + 1, filled do reply[n] = nil end
   filled = start
-  for i = first, last, 3 do
-    if list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1], true) end
-  end
   answerStanding(0, first, last, true)
 end
 

@@ -1,0 +1,167 @@
+// Budgets of tokens with the two calls that Envoy Gateway configures. Tidegate and envoyproxy/ratelimit each stand
+// behind a real Envoy, and get the same variables, limits and requests. The results are the table of the page.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { type TestContext, test } from "node:test";
+import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
+import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { inTurn } from "../../support/side-by-side.ts";
+import { read } from "../../tidy/repository-files.ts";
+import {
+  actionsOf,
+  FROM_METADATA,
+  resourcesOf,
+  startGateway,
+  startXdsServer,
+  variablesOf,
+} from "./gateway-parts.ts";
+
+/** A budget has a request cost of 0, and takes the response's header x-tokens. Each rule counts its own header. */
+const budget = (key: string, cost: object = { format: "%RESP(x-tokens)%" }) => {
+  const rule = { actions: actionsOf(key, key), limit: FROM_METADATA };
+  return [
+    { ...rule, hits_addend: { number: 0 } },
+    { ...rule, hits_addend: cost, apply_on_stream_done: true },
+  ];
+};
+const RATE_LIMITS = [
+  ...["tenant", "trial", "brief"].flatMap((key) => budget(key)),
+  ...budget("answers", { number: 1 }),
+  ...["calls", "daily"].map((key) => ({ actions: actionsOf(key, key) })),
+];
+const limitOf = (requestsPerUnit: number, unit = "YEAR") => ({
+  rateLimit: { unit, requestsPerUnit },
+});
+const limitsOf = (callsUnit?: string) =>
+  resourcesOf([
+    { key: "tenant", ...limitOf(1_000) },
+    { key: "trial", ...limitOf(1_000), shadowMode: true },
+    { key: "brief", ...limitOf(1_000, "MINUTE") },
+    { key: "daily", ...limitOf(1, "DAY") },
+    { key: "answers", ...limitOf(10) },
+    { key: "calls", ...limitOf(1, callsUnit) },
+  ]);
+
+type Headers = Record<string, string | number>;
+type Send = (headers: Headers, tokens?: number) => Promise<Response>;
+
+/** Returns a function that sends a request, and resolves when its charge is answered too. */
+async function senderOf(t: TestContext, grpcPort: number): Promise<Send> {
+  const { url, adminUrl } = await startGateway(t, grpcPort, RATE_LIMITS);
+  const active = `${adminUrl}/stats?filter=(downstream|tidegate.upstream)_rq_(pending_)?active`;
+  return async (headers, tokens) => {
+    const query = tokens === undefined ? "" : `?x-tokens=${tokens}`;
+    const response = await fetch(url + query, { headers: headers as Record<string, string> });
+    await response.text();
+    await eventually(async () =>
+      assert.doesNotMatch(await (await fetch(active)).text(), /^(?!http.admin).*: [1-9]/m),
+    );
+    return response;
+  };
+}
+
+async function startBoth(t: TestContext) {
+  const [redis, xdsPort] = [await startRedis(), await freePort()];
+  t.after(() => redis.stop());
+  const xds = await startXdsServer(t, xdsPort);
+  const variables = variablesOf(xdsPort, redis.port);
+  const [PORT, GRPC_PORT, DEBUG_PORT] = await inTurn([1, 2, 3], async () => `${await freePort()}`);
+  const env = { ...variables, PATH: process.env.PATH, PORT, GRPC_PORT, DEBUG_PORT };
+  const original = spawn("service_cmd", ["--an-argument"], { env, stdio: "ignore" });
+  t.after(() => original.kill("SIGKILL"));
+  const own = await startRatelimit(t, "", variables, ["/bin/ratelimit", "--an-argument"]);
+  await eventually(() => fetch(`http://127.0.0.1:${PORT}/healthcheck`));
+  const ports = [Number(GRPC_PORT), own.addresses.grpc.port];
+  const senders = await inTurn(ports, (port) => senderOf(t, port));
+  /** Resolves when both services have the limit of `calls` with this window. */
+  async function setLimits(unit: string, seconds: number) {
+    await xds.send(limitsOf(unit));
+    for (const send of senders) {
+      await eventually(async () => {
+        const { headers } = await send({ calls: "probe" });
+        assert.match(`${headers.get("x-ratelimit-limit")}`, new RegExp(`w=${seconds}`));
+      });
+    }
+  }
+  return { senders, own, setLimits };
+}
+
+const statuses = async (send: Send, headers: Headers, ...answers: (number | undefined)[]) =>
+  (await inTurn(answers, async (tokens) => (await send(headers, tokens)).status)).join(" ");
+const left = async (send: Send, headers: Headers) =>
+  `${(await send(headers)).headers.get("x-ratelimit-remaining")} left`;
+const YEAR = 31_536_000;
+/** Windows count from 1970. */
+function endOf(unit: "day" | "year", seconds: string | null): string {
+  const beyond = (Date.now() / 1_000 + Number(seconds) + 30) % (unit === "day" ? 86_400 : YEAR);
+  return beyond < 60 ? `the end of the ${unit}` : `${seconds} s`;
+}
+
+/** By the first column of the page's table. */
+const CASES: Record<string, (send: Send) => Promise<string>> = {
+  "150 spent under a limit of 100 from metadata, which then goes": async (send) => {
+    const before = await statuses(send, { tenant: "a", "x-limit": 100 }, 150, 1);
+    return `${before}, ${await left(send, { tenant: "a" })}`;
+  },
+  "5,000 spent, then a limit of 6,000 from metadata": async (send) => {
+    await send({ tenant: "b" }, 5_000);
+    return left(send, { tenant: "b", "x-limit": 6_000 });
+  },
+  "a fixed charge of 1 beside a charge that does not fit": async (send) => {
+    await send({ tenant: "c", answers: "c" }, 5_000);
+    return left(send, { answers: "c" });
+  },
+  "two fixed charges of 1 under a limit of 0 from metadata": async (send) => {
+    const before = await statuses(send, { answers: "d", "x-limit": 0 }, undefined, undefined);
+    return `${before}, ${await left(send, { answers: "d" })}`;
+  },
+  "`Retry-After` if a budget per minute and a daily limit are used up": async (send) => {
+    await send({ brief: "e", daily: "e" }, 2_000);
+    return endOf("day", (await send({ brief: "e", daily: "e" })).headers.get("retry-after"));
+  },
+  "`x-ratelimit-reset` of an unused budget": async (send) =>
+    endOf("year", (await send({ tenant: "f" })).headers.get("x-ratelimit-reset")),
+  "shadow mode, with answers of 600": async (send) =>
+    `${await statuses(send, { trial: "g" }, 600, 600, 600)}, ${await left(send, { trial: "g" })}`,
+  "shadow mode, with a limit of 100 from metadata": (send) =>
+    statuses(send, { trial: "h", "x-limit": 100 }, 600, 600),
+  "answers of 500": (send) => statuses(send, { tenant: "i" }, 500, 500, 500, 500),
+};
+
+test("budgets, beside envoyproxy/ratelimit", async (t) => {
+  const { senders, own, setLimits } = await startBoth(t);
+  const page = read("docs/envoy-gateway.md").split("\n");
+  const compare = (name: string, run: (send: Send) => Promise<string>) =>
+    t.test(name, async () => {
+      const row = `| ${[name, ...(await inTurn(senders, run))].join(" | ")} |`;
+      assert.equal(
+        row,
+        page.find((line) => line.startsWith(`| ${name} |`)),
+      );
+    });
+  await compare("no limits yet, with `failClosed`", (send) => statuses(send, { tenant: "z" }, 1));
+  await setLimits("YEAR", YEAR);
+  for (const [name, run] of Object.entries(CASES)) await compare(name, run);
+
+  await t.test("the metrics count each request once, and each denial", async () => {
+    const totals = async () => {
+      const series = readSeries(await (await fetch(`${own.url("admin")}/metrics`)).text());
+      return ["true", "false"].map((allowed) =>
+        [...series]
+          .filter(([name]) => name.match(`^rate_limiter_request_total.*allowed="${allowed}"`))
+          .reduce((sum, [, value]) => sum + value, 0),
+      );
+    };
+    const before = await totals();
+    await statuses(senders[1]!, { tenant: "j" }, ...Array(52).fill(600));
+    assert.deepEqual(await totals(), [before[0]! + 2, before[1]! + 50]);
+  });
+
+  for (const send of senders) await send({ calls: "k" });
+  await setLimits("MONTH", 2_592_000);
+  await compare("a used limit gets another unit", (send) => statuses(send, { calls: "k" }, 1));
+});

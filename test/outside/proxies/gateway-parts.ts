@@ -1,0 +1,129 @@
+// The parts that Envoy Gateway puts around a rate limit service: an xDS server of go-control-plane, the variables of
+// the container, and a real Envoy. Both connections have TLS.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
+import type { TestContext } from "node:test";
+import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
+import { startEnvoy, typed } from "./envoy-process.ts";
+
+export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>
+  resolve(`test/fixtures/tls/nodes/${name}.pem`),
+) as [string, string, string];
+
+export const DOMAIN = "default/eg/http";
+export const ROUTE = "httproute/default/shop/rule/0/match/0/*";
+
+export async function startXdsServer(context: TestContext, port: number) {
+  const program = join(writeFiles(context, {}), "xds-server");
+  execFileSync("go", ["build", "-o", program], { cwd: "test/outside/proxies/xds-server" });
+  const args = [`127.0.0.1:${port}`, "envoy-ratelimit", ca, cert, key];
+  const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
+  context.after(() => child.kill("SIGKILL"));
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const next = async () => (await lines.next()).value ?? "the server has ended";
+  assert.equal(await next(), "listening");
+  return {
+    next,
+    /** Resolves to the answer of the first client. */
+    send(snapshot: object[] | null) {
+      child.stdin.write(`${JSON.stringify(snapshot)}\n`);
+      return next();
+    },
+    stop: () => child.kill("SIGKILL") && once(child, "exit"),
+  };
+}
+
+/** The variables of the container that Envoy Gateway v1.10 creates, but for addresses and paths. */
+export const variablesOf = (xdsPort: number, redisPort: number) => ({
+  RUNTIME_IGNOREDOTFILES: "true",
+  RUNTIME_WATCH_ROOT: "false",
+  LOG_LEVEL: "info",
+  USE_STATSD: "false",
+  CONFIG_TYPE: "GRPC_XDS_SOTW",
+  CONFIG_GRPC_XDS_SERVER_URL: `127.0.0.1:${xdsPort}`,
+  CONFIG_GRPC_XDS_NODE_ID: "envoy-ratelimit",
+  GRPC_SERVER_USE_TLS: "true",
+  GRPC_SERVER_TLS_CERT: cert,
+  GRPC_SERVER_TLS_KEY: key,
+  GRPC_SERVER_TLS_CA_CERT: ca,
+  CONFIG_GRPC_XDS_SERVER_USE_TLS: "true",
+  CONFIG_GRPC_XDS_CLIENT_TLS_CERT: cert,
+  CONFIG_GRPC_XDS_CLIENT_TLS_KEY: key,
+  CONFIG_GRPC_XDS_SERVER_TLS_CACERT: ca,
+  FORCE_START_WITHOUT_INITIAL_CONFIG: "true",
+  REDIS_SOCKET_TYPE: "tcp",
+  REDIS_URL: `127.0.0.1:${redisPort}`,
+  PROMETHEUS_MAPPER_YAML: "/etc/statsd-exporter/conf.yaml",
+});
+
+/** Returns the resources of xDS with these rules for the route. */
+export function resourcesOf(rules: object[]) {
+  const descriptors = [{ key: ROUTE, value: ROUTE, descriptors: rules }];
+  return [{ name: DOMAIN, domain: DOMAIN, descriptors }];
+}
+
+/** Returns the actions of a rule that counts each value of a header. */
+export const actionsOf = (key: string, header: string) => [
+  { generic_key: { descriptor_key: ROUTE, descriptor_value: ROUTE } },
+  { request_headers: { descriptor_key: key, header_name: header } },
+];
+
+/** Copies the header x-limit to the metadata, as an authentication would. */
+const SET_LIMIT = `function envoy_on_request(handle)
+  local limit = tonumber(handle:headers():get("x-limit") or "")
+  if limit then
+    handle:streamInfo():dynamicMetadata():set("plan", "limit", { requests_per_unit = limit, unit = "YEAR" })
+  end
+end`;
+
+export const FROM_METADATA = {
+  dynamic_metadata: { metadata_key: { key: "plan", path: [{ key: "limit" }] } },
+};
+
+/** Starts an Envoy that answers 500 after an error of the service, as with `failClosed`. */
+export async function startGateway(context: TestContext, grpcPort: number, rateLimits: object[]) {
+  const name = "envoy.filters.http.ratelimit";
+  const filter = {
+    ...typed("filters.http.ratelimit.v3.RateLimit"),
+    domain: DOMAIN,
+    timeout: "60s",
+    failure_mode_deny: true,
+    enable_x_ratelimit_headers: "DRAFT_VERSION_03",
+    enable_retry_after_header: true,
+    rate_limit_service: { grpc_service: { envoy_grpc: { cluster_name: "tidegate" } } },
+  };
+  const lua = {
+    ...typed("filters.http.lua.v3.Lua"),
+    default_source_code: { inline_string: SET_LIMIT },
+  };
+  const tls = {
+    ...typed("transport_sockets.tls.v3.UpstreamTlsContext"),
+    common_tls_context: {
+      tls_certificates: [{ certificate_chain: { filename: cert }, private_key: { filename: key } }],
+      validation_context: { trusted_ca: { filename: ca } },
+      alpn_protocols: ["h2"],
+    },
+  };
+  const own = { ...typed("filters.http.ratelimit.v3.RateLimitPerRoute"), rate_limits: rateLimits };
+  const envoy = await startEnvoy({
+    grpcPorts: [grpcPort],
+    cluster: { transport_socket: { name: "envoy.transport_sockets.tls", typed_config: tls } },
+    filters: [
+      { name: "lua", typed_config: lua },
+      { name, typed_config: filter },
+    ],
+    routes: [
+      {
+        match: { prefix: "/" },
+        route: { cluster: "app" },
+        typed_per_filter_config: { [name]: own },
+      },
+    ],
+  });
+  context.after(envoy.stop);
+  return envoy;
+}
