@@ -40,7 +40,7 @@ export async function install(programs: string[], libraries: string[]): Promise<
   );
 }
 
-/** Starts a server. Returns a function that sends it a request from an address. */
+/** Starts a server. Returns a function that sends it a request from an address, and has its `url`. */
 export async function serve(t: TestContext, program: string, args: (port: number) => string[]) {
   const port = await freePort();
   const child = spawn(program, args(port), {
@@ -49,10 +49,11 @@ export async function serve(t: TestContext, program: string, args: (port: number
     stdio: ["ignore", "ignore", "inherit"],
   });
   t.after(() => child.kill("SIGKILL"));
+  const url = `http://127.0.0.1:${port}`;
   const get = (path: string, address: string) =>
-    fetch(`http://127.0.0.1:${port}${path}`, { headers: { "cf-connecting-ip": address } });
+    fetch(url + path, { headers: { "cf-connecting-ip": address } });
   await eventually(() => get("/source", "192.0.2.0"));
-  return get;
+  return Object.assign(get, { url });
 }
 
 /** Bundles a Worker and serves it. Its bindings are the variables of Upstash in `env`. */

@@ -1,0 +1,124 @@
+// Promise 12: with limits that are never reached, everything but our headers is as without the middleware.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import type { TestContext } from "node:test";
+import { chromium } from "playwright-core";
+import { eventually } from "../../support/eventually.ts";
+import { FEATURES, type FeatureName, ORIGIN, type Seen, send } from "./features.ts";
+import type { Upstream } from "./upstream.ts";
+
+const PERMITS = 3;
+/** For a feature that hangs. */
+const TIMEOUT_MS = Number(process.env.TIDEGATE_TEST_TIMEOUT_MS ?? 30_000);
+
+/** For a service; javascript/limiters.mjs has the same. Only `permits` is ever reached. */
+export const POLICIES = `
+policies:
+  rate: { limits: [{ algorithm: token-bucket, capacity: 100000, refill: 1000/s }] }
+  queue: { limits: [{ algorithm: leaky-bucket, rate: 100/s, queue: 1000 }] }
+  permits: { limits: [{ algorithm: concurrency, limit: ${PERMITS}, ttl: 1h }] }
+`;
+
+export interface Host {
+  readonly upstream: Upstream;
+  /** The address of the application without a middleware. */
+  readonly plain: string;
+  /** The features that the host itself lacks. */
+  readonly lacks?: readonly FeatureName[];
+}
+
+/** The application with a middleware. */
+export interface Limited {
+  readonly url: string;
+  /** Whether it has the policy `permits`. */
+  readonly holdsPermits: boolean;
+  /** The features whose responses lack our headers, because they do not pass the middleware. */
+  readonly notLimited?: readonly FeatureName[];
+  /** Headers that may differ, by feature. Give the reason beside each. */
+  readonly mayDiffer?: Partial<Record<FeatureName, readonly string[]>>;
+}
+
+const OURS = /^(?:x-)?ratelimit/;
+
+/** Sends each feature's request to both applications. With permits, none may stay held after it. */
+export async function compare(t: TestContext, host: Host, limited: Limited): Promise<void> {
+  const { upstream, plain, lacks = [] } = host;
+  for (const [name, feature] of Object.entries(FEATURES) as [FeatureName, typeof FEATURES.HEAD][])
+    if (!lacks.includes(name))
+      await t.test(name, { timeout: TIMEOUT_MS }, async () => {
+        const [expected, seen] = [
+          await feature.run(plain, upstream),
+          await feature.run(limited.url, upstream),
+        ];
+        assert.ok(
+          [feature.status].flat().includes(expected.status),
+          `${expected.status} ${expected.body}`,
+        );
+        const ignored = ["date", ...(limited.mayDiffer?.[name] ?? [])];
+        const rest = (one: Seen) => ({
+          ...one,
+          headers: one.headers.filter(
+            (line) => !OURS.test(line) && !ignored.includes(line.split(":")[0]!),
+          ),
+        });
+        assert.deepEqual(rest(seen), rest(expected));
+        const hasOurs = seen.headers.some((line) => OURS.test(line));
+        assert.equal(
+          hasOurs,
+          !limited.notLimited?.includes(name),
+          "whether the response has our headers",
+        );
+        if (limited.holdsPermits) await assertNothingHeld(limited.url);
+      });
+  if (limited.holdsPermits) await t.test("at the limit", () => reachLimit(limited.url, upstream));
+}
+
+/** The request itself holds one permit. */
+function assertNothingHeld(url: string): Promise<void> {
+  const free = new RegExp(`^ratelimit: "permits";r=${PERMITS - 1}\\b`, "m");
+  return eventually(
+    async () => assert.match((await send(`${url}/plain`)).headers.join("\n"), free),
+    TIMEOUT_MS / 2,
+  );
+}
+
+/** Streams take all permits. A page of another origin reads the denial, and the permits come back. */
+async function reachLimit(url: string, upstream: Upstream): Promise<void> {
+  const ids = Array.from({ length: PERMITS }, () => randomUUID());
+  const streams: Promise<Seen>[] = [];
+  for (const id of ids) {
+    // The permit of the request before may still be on its way back.
+    const begin = () =>
+      new Promise<number | undefined>((resolve) => {
+        streams.push(
+          send(`${url}/stream/${id}`, { onChunk: ({ statusCode }) => resolve(statusCode) }),
+        );
+      });
+    await eventually(async () => assert.equal(await begin(), 200), TIMEOUT_MS);
+  }
+  try {
+    assert.deepEqual(await readInBrowser(`${url}/echo`), [429, 429, true]);
+  } finally {
+    ids.forEach(upstream.open);
+  }
+  await Promise.all(streams);
+  await assertNothingHeld(url);
+}
+
+/** Sends a request with a preflight. Returns its status, that in its body, and whether `Retry-After` is readable. */
+async function readInBrowser(url: string): Promise<unknown> {
+  const executablePath = String(execFileSync("sh", ["-c", "command -v chromium"])).trim();
+  const browser = await chromium.launch({ executablePath });
+  try {
+    const page = await browser.newPage();
+    await page.goto(`${ORIGIN}:${new URL(url).port}/plain`);
+    return await page.evaluate(`(async () => {
+      const response = await fetch("${url}", { method: "POST", headers: { "content-type": "application/json" }, body: "{}" });
+      return [response.status, (await response.json()).status, response.headers.has("retry-after")];
+    })()`);
+  } finally {
+    await browser.close();
+  }
+}
