@@ -22,12 +22,23 @@ policies:
   load:
     limits: [{ name: load, algorithm: adaptive, target: 1m }]
   user: *two
+  month:
+    thresholds: { month: [80%] }
+    limits: [{ name: month, algorithm: calendar-window, limit: 10, per: month, keepPrevious: true }]
+    plans:
+      pro: [{ name: month, algorithm: calendar-window, limit: 100, per: month, keepPrevious: true }]
+  brief:
+    limits: [{ name: running, algorithm: concurrency, limit: 1, ttl: 3s }]
+  paced:
+    limits: [{ name: paced, algorithm: token-bucket, capacity: 1, refill: 2/s }]
+  queue:
+    limits: [{ name: queue, algorithm: leaky-bucket, rate: 1/h, queue: 1 }]
   many:
     limits: [{ name: daily, algorithm: token-bucket, capacity: 1000, refill: 1/d }]
 
 # By token.
 callers:
-  all-rights: [check, hold, choose]
+  all-rights: [check, hold, choose, reset, block]
   only-checks: [check]
 
 cases:
@@ -55,6 +66,133 @@ cases:
     - { check: { policy: jobs }, expect: { allowed: true } }
     - { reserve: { policy: api, cost: 3 }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: false } }
+
+  a list is decided as one:
+    - open: {}
+    - { check: { requests: [{ policy: many }, { policy: api, cost: 2 }] }, expect: { allowed: true, remaining: 0 } }
+    - check: { requests: [{ policy: many }, { policy: api }] }
+      expect: { allowed: false, policy: /\.api$/, parts.1.allowed: false }
+    - { peek: { policy: many }, expect: { limits.0.remaining: 999 } }
+    - reserve: { requests: [{ policy: tokens, cost: { tokens: 80 } }, { policy: prompts, cost: { tokens: 80 } }] }
+      expect: { allowed: true }
+    - { settle: { used: [{ tokens: 30 }, null] }, expect: { settled: true, pending: false } }
+    - { usage: { requests: [{ policy: tokens }, { policy: prompts }] }, expect: { 0.limits.1.used: 30, 1.limits.0.used: 80 } }
+    - { check: { requests: [] }, expect: { error: /requests/ } }
+    - { check: { requests: [{ policy: api }, { policy: api, key: "" }] }, expect: { error: /key/ } }
+
+  a request brings its own limits:
+    - open: {}
+    - check: { policy: api, cost: 6, limits: &own [{ name: own, algorithm: token-bucket, capacity: 7, refill: 1/d }] }
+      expect: { allowed: true, limitName: own, remaining: 1 }
+    - { usage: { policy: api, limits: *own }, expect: { limits.0.used: 6 } }
+    - { check: { policy: api, limits: [{ algorithm: misspelt }] }, expect: { error: /misspelt/ } }
+
+  usage and peek change nothing, and a decision names the thresholds that it has crossed:
+    - open: {}
+    - { check: { policy: month, cost: 7 }, expect: { crossed.0: null } }
+    - { check: { policy: month }, expect: { crossed.0.limitName: month, crossed.0.used: 8, crossed.0.limit: 10 } }
+    - { peek: { policy: month, cost: 2 }, times: 2, expect: { allowed: true, limits.0.remaining: 2 } }
+    - { peek: { policy: month, cost: 3 }, expect: { allowed: false } }
+    - { reserve: { policy: month, plan: pro, cost: 5 }, expect: { allowed: true } }
+    - usage: { policy: month }
+      expect:
+        plan: pro
+        blocked: false
+        limits.0.name: month
+        limits.0.limit: 100
+        limits.0.used: 8
+        limits.0.held: 5
+        limits.0.remaining: 87
+        limits.0.previous: 0
+        limits.0.periodEnd: /-01T00:00:00/
+    - { settle: { used: 72 }, expect: { settled: true, crossed.0.used: 80 } }
+
+  refund, block and reset change a key:
+    - open: {}
+    - { check: { policy: api, cost: 2 }, expect: { remaining: 0 } }
+    - { refund: { policy: api }, expect: { remaining: 1 } }
+    - { block: { policy: api, durationMs: 3600000 }, expect: {} }
+    - { check: { policy: api }, expect: { allowed: false, limitName: blocked, retryAfterMs: '/^3[56]\d{5}$/' } }
+    - { usage: { policy: api }, expect: { blocked: true } }
+    - { reset: { policy: api }, expect: {} }
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
+    - { reserve: { policy: jobs }, expect: { allowed: true } }
+    - { extend: {}, expect: { extended: true } }
+    - { reset: { policy: jobs }, expect: {} }
+    - { extend: {}, expect: { extended: false } }
+    - { settle: {}, expect: { settled: false, pending: false } }
+
+  jobs wait for their turn, in the order of their arrival:
+    - open: { url: [counted] }
+    - { schedule: { job: first, policy: jobs }, expect: {} }
+    - { job: { job: first }, eventually: true, expect: { allowed: true } }
+    - { schedule: { job: second, policy: jobs }, expect: {} }
+    - sent: { method: reserve }
+      eventually: true
+      expect: { waiter.id: /./, waiter.waitedMs: '/^[1-9]/', waiter.deniedMs: '/^\d/', waiter.keepMs.0: '/^[1-9]/' }
+    - { schedule: { job: third, policy: jobs }, expect: {} }
+    - { schedule: { job: impatient, policy: jobs, maxWaitMs: 100 }, expect: {} }
+    - { job: { job: impatient }, eventually: true, expect: { allowed: false } }
+    - finish: { job: first }
+    - { job: { job: second }, eventually: true, expect: { allowed: true } }
+    - { job: { job: third }, expect: { allowed: null } }
+    - finish: { job: second }
+    - { job: { job: third }, eventually: true, expect: { allowed: true } }
+    - finish: { job: third }
+    - { check: { policy: jobs }, eventually: true, expect: { allowed: true } }
+
+  a job waits for a rate, but is denied at once if its wait is too long:
+    - open: {}
+    - { check: { policy: paced }, expect: { allowed: true } }
+    - schedule: { job: paced, requests: [{ policy: paced }, { policy: api, cost: 2 }] }
+    - { job: { job: paced }, eventually: true, expect: { allowed: true } }
+    - finish: { job: paced }
+    - { usage: { policy: api }, eventually: true, expect: { limits.0.used: 2 } }
+    - schedule: { job: late, policy: api, maxWaitMs: 600000 }
+    - { job: { job: late }, eventually: true, expect: { allowed: false } }
+    - schedule: { job: large, policy: api, cost: 3 }
+    - { job: { job: large }, eventually: true, expect: { allowed: false } }
+    - { check: { policy: queue }, expect: { allowed: true } }
+    - schedule: { job: queued, policy: queue, maxWaitMs: 600000 }
+    - { job: { job: queued }, eventually: true, expect: { allowed: false } }
+    # It has taken no place in the queue.
+    - { check: { policy: queue }, expect: { allowed: true } }
+
+  a job and a response keep their permits beyond the ttl:
+    - open: { url: [counted] }
+    - serve: { policy: brief }
+    - { get: { path: /hold }, expect: { status: 200 } }
+    - schedule: { job: long, policy: brief }
+    - { sent: { method: extend, atLeast: 8 }, eventually: true }
+    - { get: {}, expect: { status: 429 } }
+    - { check: { policy: brief }, expect: { allowed: false } }
+    - release: {}
+    - finish: { job: long }
+    - { get: {}, eventually: true, expect: { status: 200 } }
+    - { check: { policy: brief }, eventually: true, expect: { allowed: true } }
+
+  a settlement is sent again until the service answers:
+    - open: { url: [counted] }
+    - { reserve: { policy: tokens, cost: { tokens: 80 } }, expect: { allowed: true } }
+    - service: cut
+    - { settle: { used: { tokens: 30 } }, expect: { settled: false, pending: true } }
+    - service: mend
+    - { usage: { policy: tokens }, eventually: true, expect: { limits.1.used: 30, limits.1.held: 0 } }
+
+  during an outage, a list is still decided as one, and no usage is invented:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { requests: [{ policy: shared }, { policy: closed }] }, expect: { allowed: false, source: fail-closed } }
+    - { check: { requests: [{ policy: shared, cost: 2 }, { policy: api }] }, expect: { allowed: true } }
+    - { check: { requests: [{ policy: shared, key: other }, { policy: shared }] }, expect: { allowed: false } }
+    - { peek: { policy: shared, key: other, cost: 2 }, times: 2, expect: { allowed: true, source: fallback } }
+    - { check: { policy: api, cost: 6, limits: *own }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: closed, cost: 6, limits: *own }, expect: { allowed: false, retryAfterMs: 1000 } }
+    - { usage: { policy: api }, expect: { error: /unavailable/ } }
+    - { refund: { policy: api }, expect: { error: /unavailable/ } }
+    - { reset: { policy: api }, expect: { error: /unavailable/ } }
+    - { block: { policy: api, durationMs: 1000 }, expect: { error: /unavailable/ } }
 
   a mistake is an error, and no outage:
     - open: { token: only-checks }
@@ -244,9 +382,22 @@ cases:
     - serve: { policy: load, inner: user }
     - { check: { policy: user, key: 127.0.0.1 }, expect: { remaining: 1 } }
     - { get: {}, expect: { status: 200 } }
-    - { settlement: {}, eventually: true, expect: { outcome: success } }
+    - { sent: { method: settle }, eventually: true, expect: { outcome: success } }
     - { get: {}, expect: { status: 429 } }
-    - { settlement: {}, eventually: true, expect: { outcome: other } }
+    - { sent: { method: settle }, eventually: true, expect: { outcome: other } }
+
+  status 529 is overload:
+    - open: { url: [counted] }
+    - serve: { policy: load }
+    - { get: { path: /busy }, expect: { status: 529 } }
+    - { sent: { method: settle }, eventually: true, expect: { outcome: overload } }
+
+  a middleware gives a caller with an unknown plan the policy's own limits:
+    - open: {}
+    - serve: { policy: month, plan: misspelt }
+    - { get: {}, times: 2, expect: { status: 200, ratelimit-policy: /q=10;/ } }
+    - serve: { policy: month, plan: pro }
+    - { get: {}, expect: { status: 200, ratelimit-policy: /q=100;/ } }
 
   a middleware with a misspelt policy admits nobody:
     - open: {}

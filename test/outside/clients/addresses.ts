@@ -42,6 +42,8 @@ export async function startAddresses(settings: { policies: object; access: objec
     kill: () => service.stop(),
     start: async () => (service = await restartTidegate(yaml, service.httpPort)),
     disconnect: () => (proxy.isConnected = false),
+    cut: () => (proxy.isCut = true),
+    mend: () => (proxy.isCut = false),
   };
   return {
     urls,
@@ -75,14 +77,15 @@ async function startSecure(policies: object) {
 }
 
 function createObstacles(service: string) {
-  /** The state of the address `counted`. */
-  const proxy = { isConnected: true, bodies: [] as string[] };
+  /** The state of the address `counted`. Without `isConnected`, it loses the answers; with `isCut`, the calls. */
+  const proxy = { isConnected: true, isCut: false, bodies: [] as string[] };
   const forward =
     (isLossy: boolean): RequestListener =>
     async (request, response) => {
       try {
         const body = await text(request);
         proxy.bodies.push(body);
+        if (proxy.isCut) return void response.destroy();
         const { authorization = "" } = request.headers;
         const headers = { authorization, "content-type": "application/json" };
         const answer = await fetch(service + request.url, { method: "POST", headers, body });

@@ -15,6 +15,7 @@ import { createClient, localFallback } from "tidegate-client";
 let client: Limiter;
 let reservation: Reservation;
 let held: ServerResponse;
+const jobs = new Map<string, { result: object; finish(): void }>();
 let warnings = 0;
 process.on("warning", (warning) => {
   if (Object(warning).code === "TIDEGATE_STORE_UNAVAILABLE") warnings += 1;
@@ -39,22 +40,45 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     client = createClient({ ...options, deadline: deadlineMs, fetch, localFallback });
   },
   ping: () => client.ping(),
-  check: ({ id, ...request }) => client.check(request, { id }),
+  check: ({ id, ...request }) => client.check(request.requests ?? request, { id }),
+  peek: (request) => client.peek(request),
+  usage: (request) => client.usage(request.requests ?? request),
+  refund: (request) => client.refund(request),
+  reset: (request) => client.reset(request),
+  block: ({ durationMs, ...request }) => client.block(request, durationMs),
   async reserve({ ttlMs, ...request }) {
-    reservation = await client.reserve(request, { ttl: ttlMs });
+    reservation = await client.reserve(request.requests ?? request, { ttl: ttlMs });
     return reservation;
   },
-  settle: ({ used }) => client.settle(reservation, used),
+  settle: ({ used }) =>
+    client.settle(reservation, Array.isArray(used) ? used.map((one) => one ?? undefined) : used),
+  extend: async () => ({ extended: await client.extend(reservation) }),
+  async schedule({ job, maxWaitMs, ...request }) {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const own = { result: {}, finish: resolve };
+    jobs.set(job, own);
+    const work = (turn: Reservation) => {
+      own.result = turn;
+      return promise;
+    };
+    client.schedule(request.requests ?? request, work, { maxWait: maxWaitMs }).then(
+      (decision) => (own.result = decision),
+      (error) => (own.result = { error: error.message }),
+    );
+  },
+  job: async ({ job }) => jobs.get(job)!.result,
+  finish: async ({ job }) => jobs.get(job)!.finish(),
   async burst({ count, ...request }) {
     const all = await Promise.all(Array.from({ length: count }, () => client.check(request)));
     return { admitted: all.filter(({ allowed }) => allowed).length };
   },
   warnings: async () => ({ count: warnings }),
-  async serve({ trustProxy = 0, inner, ...options }) {
+  async serve({ trustProxy = 0, inner, plan, ...options }) {
     const app = express().set("env", "test").set("trust proxy", trustProxy);
-    app.use(rateLimit({ limiter: client, ...options }));
+    app.use(rateLimit({ limiter: client, plan: plan && (() => plan), ...options }));
     if (inner) app.use(rateLimit({ limiter: client, policy: inner }));
     app.get("/", (req, res) => void res.send(req.rateLimit?.key));
+    app.get("/busy", (_req, res) => void res.sendStatus(529));
     app.get("/fail", () => Promise.reject(new Error("failed")));
     app.get("/hold", (_req, res) => {
       held = res;

@@ -230,7 +230,7 @@ export const settleRequest = resource(
     used: v.optional(used),
     outcome: optionalOf(
       v.picklist(OUTCOMES, '"success", "overload" or "other"'),
-      "For adaptive limits. overload: a timeout, 429, 503 or 504. other: another error, or the caller left. " +
+      "For adaptive limits. overload: a timeout, 429, 503, 504 or 529. other: another error, or the caller left. " +
         "Default: success, or other if used is 0",
     ),
     latencyMs: optionalOf(

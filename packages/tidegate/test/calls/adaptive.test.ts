@@ -240,11 +240,12 @@ test("schedule reports the outcome of an error or a response", async () => {
   assert.equal(await limitAfter(() => Promise.reject(new Error("no such user"))), 8);
 });
 
-test("only timeouts, 429, 503, 504 and their gRPC twins are overload", () => {
+test("only timeouts, 429, 503, 504, 529 and their gRPC twins are overload", () => {
   class APIConnectionTimeoutError extends Error {}
   const overload = [
     { status: 429 },
     { statusCode: 503 },
+    { status: 529 },
     { response: { status: 504 } },
     { code: 14, details: "" },
     new TypeError("fetch failed", { cause: { code: "UND_ERR_HEADERS_TIMEOUT" } }),

@@ -14,7 +14,7 @@ export interface AdaptiveLimit extends LimitBase {
 }
 
 /**
- * How work ended. "success": its latency moves the limit up or down. "overload": a timeout, 429, 503 or 504, which
+ * How work ended. "success": its latency moves the limit up or down. "overload": a timeout, 429, 503, 504 or 529, which
  * lowers the limit. "other": an unrelated error, or the caller left; it lowers the limit only if it was slow.
  */
 export type WorkOutcome = "success" | "overload" | "other";

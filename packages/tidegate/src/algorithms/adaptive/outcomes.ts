@@ -5,11 +5,11 @@ import type { WorkOutcome } from "./arithmetic.ts";
 /** All values of `outcome`. */
 export const OUTCOMES: readonly WorkOutcome[] = ["success", "overload", "other"];
 
-const HTTP_OVERLOAD: readonly unknown[] = [429, 503, 504];
+const HTTP_OVERLOAD: readonly unknown[] = [429, 503, 504, 529];
 /** DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
 const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
 
-/** Returns the outcome of an HTTP status: "overload" for 429, 503 and 504, "other" for other errors. */
+/** Returns the outcome of an HTTP status: "overload" for 429, 503, 504 and 529, "other" for other errors. */
 export function outcomeOfStatus(status: number): WorkOutcome {
   if (HTTP_OVERLOAD.includes(status)) return "overload";
   return status < 400 ? "success" : "other";

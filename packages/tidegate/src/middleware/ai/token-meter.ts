@@ -107,8 +107,7 @@ export class TokenMeter {
   /** For adaptive limits. The length of a stream is no sign of load, so its latency is that of its first text. */
   outcome(isComplete: boolean, failure: Failure | undefined): SettleOptions {
     const latencyMs = this.#firstTextMs;
-    if (failure?.statusCode === 529 || this.#error?.type === "overloaded_error")
-      return { outcome: "overload", latencyMs };
+    if (this.#error?.type === "overloaded_error") return { outcome: "overload", latencyMs };
     const isSuccess = (this.#isFinal || isComplete) && !this.#error;
     return { outcome: isSuccess ? "success" : outcomeOfError(failure), latencyMs };
   }
