@@ -4,12 +4,17 @@ import asyncio
 import inspect
 import json
 import logging
+import math
+import re
 import socket
 import ssl
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack
+from dataclasses import is_dataclass
+from datetime import datetime
+from functools import partial
 from typing import Annotated
 
 import fastapi
@@ -27,10 +32,16 @@ async def result_of(value):
     return await value if inspect.isawaitable(value) else value
 
 
-def describe(decision):
-    wait = decision.retry_after
-    fields = {name: getattr(decision, name) for name in ("allowed", "source", "limit", "remaining")}
-    return fields | {"limitName": decision.limit_name, "retryAfterMs": None if wait is None else round(wait * 1000)}
+def describe(value):
+    """Returns a result with the names of the service."""
+    if isinstance(value, list):
+        return [describe(one) for one in value]
+    if not is_dataclass(value):
+        return value.isoformat() if isinstance(value, datetime) else value
+    own = {name: one for name, one in vars(value).items() if name != "_held"}
+    fields = {re.sub("_(.)", lambda match: match[1].upper(), name): describe(one) for name, one in own.items()}
+    wait = own.get("retry_after")
+    return fields | {"retryAfterMs": None if wait is None else round(wait * 1000)}
 
 
 class Driver(logging.Handler):
@@ -40,7 +51,7 @@ class Driver(logging.Handler):
     def __init__(self):
         super().__init__(logging.WARNING)
         self.blocks = AsyncExitStack()
-        self.released = threading.Event()
+        self.jobs = {}
 
     def emit(self, record):
         self.count += 1
@@ -62,19 +73,50 @@ class Driver(logging.Handler):
             expected_clients=expectedClients,
         )
 
-    async def do_ping(self):
-        await result_of(self.client.ping())
+    async def call(self, method, *given, requests=None, **request):
+        given = given if requests is None else [requests]
+        return describe(await result_of(getattr(self.client, method)(*given, **request)))
 
-    async def do_check(self, **request):
-        return describe(await result_of(self.client.check(**request)))
+    async def do_usage(self, **request):
+        return await self.call("usage_all" if "requests" in request else "usage", **request)
 
-    async def do_reserve(self, ttlMs=None, **request):
+    async def do_block(self, durationMs, **request):
+        await self.call("block", seconds=durationMs / 1000, **request)
+
+    async def do_reserve(self, ttlMs=None, requests=None, policy=None, **request):
         enter = self.blocks.enter_context if KIND == "wsgi" else self.blocks.enter_async_context
-        self.reservation = await result_of(enter(self.client.reserve(**request, ttl=ttlMs and ttlMs / 1000)))
+        block = self.client.reserve(requests or policy, **request, ttl=ttlMs and ttlMs / 1000)
+        self.reservation = await result_of(enter(block))
         return describe(self.reservation)
 
     async def do_settle(self, used=None):
-        return {"settled": await result_of(self.client.settle(self.reservation, used))}
+        return await self.call("settle", self.reservation, used)
+
+    async def do_extend(self):
+        return {"extended": await self.call("extend", self.reservation)}
+
+    async def do_schedule(self, job, maxWaitMs=math.inf, requests=None, policy=None, **request):
+        block = self.client.schedule(requests or policy, **request, max_wait=maxWaitMs / 1000)
+        own = self.jobs[job] = {"finished": threading.Event() if KIND == "wsgi" else asyncio.Event()}
+
+        def work():
+            with block as own["turn"]:
+                own["finished"].wait()
+
+        async def async_work():
+            async with block as own["turn"]:
+                await own["finished"].wait()
+
+        if KIND == "wsgi":
+            threading.Thread(target=work, daemon=True).start()
+        else:
+            own["task"] = asyncio.create_task(async_work())
+
+    async def do_job(self, job):
+        return describe(self.jobs[job].get("turn"))
+
+    async def do_finish(self, job):
+        self.jobs[job]["finished"].set()
 
     async def do_burst(self, count, **request):
         if KIND == "wsgi":
@@ -90,9 +132,10 @@ class Driver(logging.Handler):
     async def do_release(self):
         self.released.set()
 
-    async def do_serve(self, trustProxy=0, ipv6Prefix=64, inner=None, **options):
+    async def do_serve(self, trustProxy=0, ipv6Prefix=64, inner=None, plan=None, **options):
+        self.released = threading.Event()
         self.inner = [{"policy": inner}] if inner else []
-        options |= {"trust_proxy": trustProxy, "ipv6_prefix": ipv6Prefix}
+        options |= {"trust_proxy": trustProxy, "ipv6_prefix": ipv6Prefix, "plan": lambda _: plan}
         listener = socket.create_server(("127.0.0.1", 0))
         serve = self.serve_flask if KIND == "wsgi" else self.serve_fastapi
         threading.Thread(target=serve, args=(listener, options), daemon=True).start()
@@ -109,6 +152,7 @@ class Driver(logging.Handler):
             app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **one)
         app.add_url_rule("/", "key", lambda: flask.request.environ["tidegate.rate_limit"].key)
         app.add_url_rule("/fail", "fail", lambda: 1 / 0)
+        app.add_url_rule("/busy", "busy", lambda: ("Busy", 529))
         app.add_url_rule("/hold", "hold", self.hold)
         waitress.serve(app, sockets=[listener], clear_untrusted_proxy_headers=False, _quiet=True)
 
@@ -126,6 +170,10 @@ class Driver(logging.Handler):
         def key(decision: Annotated[Decision, limit]):
             return decision.key
 
+        @app.get("/busy")
+        def busy():
+            raise fastapi.HTTPException(529, "Busy")
+
         app.get("/fail")(lambda: 1 / 0)
         app.get("/hold")(lambda: StreamingResponse(self.hold()))
         uvicorn.Server(uvicorn.Config(app, proxy_headers=False, log_level="critical")).run([listener])
@@ -134,10 +182,11 @@ class Driver(logging.Handler):
 async def main():
     driver = Driver()
     logging.getLogger("tidegate_client").addHandler(driver)
-    for line in sys.stdin:
+    while line := await asyncio.to_thread(sys.stdin.readline):
         fields = json.loads(line)
         try:
-            result = await getattr(driver, f"do_{fields.pop('do')}")(**fields)
+            step = fields.pop("do")
+            result = await getattr(driver, f"do_{step}", partial(driver.call, step))(**fields)
         except TidegateError as error:
             result = {"error": str(error)}
         print(json.dumps(result or {}), flush=True)

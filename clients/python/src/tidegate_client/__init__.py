@@ -1,6 +1,7 @@
-"""Calls a Tidegate service. The modules asgi, wsgi and fastapi limit the requests of an application."""
+"""Calls a Tidegate service. The modules asgi, wsgi, fastapi and django limit the requests of an application."""
 
-from ._client import AsyncClient, Client
-from ._decision import Cost, Decision, TidegateError, UnavailableError
+from ._async_client import AsyncClient
+from ._client import Client
+from ._decision import CheckRequest, Cost, Crossing, Decision, LimitStatus, LimitUsage, Settlement, TidegateError, UnavailableError, Usage
 
-__all__ = ["AsyncClient", "Client", "Cost", "Decision", "TidegateError", "UnavailableError"]
+__all__ = ["AsyncClient", "CheckRequest", "Client", "Cost", "Crossing", "Decision", "LimitStatus", "LimitUsage", "Settlement", "TidegateError", "UnavailableError", "Usage"]

@@ -1,32 +1,46 @@
-"""The synchronous and the asynchronous client."""
+"""The synchronous client. It has no event loop."""
 
-import asyncio
 import atexit
+import math
 import os
 import re
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from ssl import SSLContext
-from typing import get_args
+from typing import Unpack, get_args
 
 from ._decision import (
-    Cost,
-    Decision,
-    Json,
-    OnFailure,
-    Outcome,
-    TidegateError,
-    UnavailableError,
-    read_decision,
-    validate_cost,
-    validate_key,
+    MAX_LIST, CheckRequest, Choice, Cost, Decision, Fields, Json, OnFailure, Outcome, Settlement, TidegateError, UnavailableError, Usage,
+    body_of, present, read_decision, read_usage, requests_in, validate_cost,
 )
 from ._fallback import Fallback
-from ._loop import submit
-from ._remote import OverloadError, Remote
+from ._keeper import Keeper
+from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
+from ._turns import Lines, Steps, too_late
+
+Requests = str | Sequence[CheckRequest]
+"""The name of a policy, or a list of requests that is decided as one."""
+
+HTTP_OVERLOAD = 429, 503, 504, 529
+UNUSED = {"used": 0, "outcome": "other"}
 
 
-class BaseClient:
+class Process:
+    """The state of a client in one process. A child must not use the connections and locks of its parent."""
+
+    def __init__(self, remote: Remote, fallback: Fallback) -> None:
+        self.remote, self.fallback, self.lines = remote, fallback, Lines()
+        self.keeper = Keeper(remote, self.lines.wake)
+        # For tasks. They start threads only when used. Settlements have their own, so that no flood delays them.
+        self.callers, self.settlers = (ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(2))
+
+
+class Client:
+    """Calls a Tidegate service, from any thread. During an outage, the policy's `onStoreFailure` decides."""
+
     def __init__(
         self,
         url: str | Sequence[str],
@@ -49,62 +63,152 @@ class BaseClient:
             raise ValueError(f"on_service_failure must be one of {get_args(OnFailure)}, got {on_service_failure!r}")
         if expected_clients < 1:
             raise ValueError(f"expected_clients must be at least 1, got {expected_clients!r}")
-        self._remote = Remote(urls, token, ssl, deadline)
-        self._fallback = Fallback(on_service_failure, expected_clients)
+        self._create = lambda: Process(Remote(urls, token, ssl, deadline), Fallback(on_service_failure, expected_clients))
+        self._processes: dict[int, Process] = {}
         atexit.register(self.close)
 
-    def close(self) -> None:
-        """Closes the connections. The end of the process does that too."""
-        atexit.unregister(self.close)
-        if os.getpid() in self._remote.pools:
-            submit(self._remote.close()).result()
+    def check(self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
+        """Takes the cost if the request is admitted. A repetition with the same id is charged once."""
+        return self._decide("check", body_of(policy, key, fields) | present(id=id))
 
-    async def _decide(self, method: str, fields: Json, ttl: float | None = None) -> Decision:
-        validate_key(fields["key"])
-        validate_cost("cost", fields["cost"])
-        request = present(**fields, ttl=None if ttl is None else f"{round(ttl * 1000)}ms")
+    def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
+        """Returns the decision of a check, and takes nothing."""
+        return self._decide("peek", body_of(policy, key, fields))
+
+    def reserve(
+        self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
+    ) -> AbstractContextManager[Decision]:
+        """Takes an estimate and permits, if it is admitted, and keeps them while the block runs. Its end settles."""
+        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+        return self._holding(lambda: self._decide("reserve", body))
+
+    def schedule(
+        self, policy: Requests, key: str | None = None, *, max_wait: float = math.inf, ttl: float | None = None, **fields: Unpack[Fields]
+    ) -> AbstractContextManager[Decision]:
+        """Like reserve(), but waits for a turn. It is denied if no wait of up to `max_wait` helps."""
+        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+
+        def wait() -> Decision:
+            woken = threading.Event()
+            with closing(self._find_turn(body, max_wait, woken.set)) as steps:
+                while not isinstance(step := advance(steps), Decision):
+                    woken.wait(step)
+                    woken.clear()
+            return step
+
+        return self._holding(wait)
+
+    def settle(
+        self,
+        reservation: Decision,
+        used: Cost | list[Cost | None] | None = None,
+        *,
+        outcome: Outcome | None = None,
+        latency: float | None = None,
+    ) -> Settlement:
+        """Replaces the estimate by `used`, and releases the permits. For a list, `used` may have one cost for each.
+
+        `outcome` and `latency` are for an adaptive limit. The default latency is the time since the reservation.
+        """
+        for cost in used if isinstance(used, list) else [used]:
+            validate_cost("used", cost or 0)
         try:
-            return read_decision(*await self._remote.call(method, request))
-        except UnavailableError as error:
-            return self._fallback.decide(self._remote.catalog, method, request, isinstance(error, OverloadError))
-
-    async def _settle(
-        self, reservation: Decision, used: Cost | None, outcome: Outcome | None, latency: float | None = None
-    ) -> bool:
-        validate_cost("used", used or 0)
-        if not reservation._held:
-            return False
-        held = reservation._held.pop()
+            held = reservation._held.pop()
+        except IndexError:
+            return Settlement(settled=False)
         if callable(held):
             held(used)
-            return True
-        body = present(**held[1], used=used, outcome=outcome, latencyMs=latency and latency * 1000)
+            return Settlement(settled=True)
         try:
-            _, answer = await self._remote.call("settle", body, held[0])
-        except UnavailableError:
-            return False
+            return self._own.keeper.settle(held, present(used=used, outcome=outcome, latencyMs=latency and latency * 1000))
         except TidegateError:
             # The end of the with block can still release the permits.
             reservation._held.append(held)
             raise
-        return bool(answer["result"]["settled"])
 
+    def extend(self, reservation: Decision) -> bool:
+        """Restarts the ttl, which the client also does by itself. False if the reservation is not held any more."""
+        return any(callable(held) or self._own.keeper.extend(held) for held in reservation._held)
 
-class Client(BaseClient):
-    """Calls a Tidegate service, from any thread. During an outage, the policy's `onStoreFailure` decides."""
+    def usage(self, policy: str, key: str, **choice: Unpack[Choice]) -> Usage:
+        """Returns the true counts of a key, or raises UnavailableError, like the four calls below."""
+        return read_usage(self._own.remote.call("usage", body_of(policy, key, choice))[1]["result"])
 
-    def check(
-        self, policy: str, key: str, *, cost: Cost = 1, plan: str | None = None, id: str | None = None
-    ) -> Decision:
-        """Takes the cost if the request is admitted. A repetition with the same id is charged once."""
-        return submit(self._decide("check", dict(policy=policy, key=key, cost=cost, plan=plan, id=id))).result()
+    def usage_all(self, requests: Sequence[CheckRequest]) -> list[Usage]:
+        """Returns the usage of any number of keys."""
+        bodies = [body_of(requests[at : at + MAX_LIST], None, {}) for at in range(0, len(requests), MAX_LIST)]
+        return [read_usage(one) for body in bodies for one in self._own.remote.call("usage", body)[1]["result"]]
+
+    def refund(self, policy: str, key: str, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
+        """Returns the units that were taken last."""
+        return read_decision(self._own.remote.call("refund", body_of(policy, key, fields) | present(id=id))[1])
+
+    def reset(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
+        """Clears the counts of a key, releases its permits and ends its block."""
+        self._own.remote.call("reset", body_of(policy, key, choice))
+
+    def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
+        """Denies a key on all nodes. `seconds` may be the text of a Retry-After."""
+        self._own.remote.call("block", body_of(policy, key, choice) | {"duration": duration(seconds)})
+
+    def ping(self) -> None:
+        """Raises TidegateError unless an address answers."""
+        self._own.remote.send([])
+
+    def close(self) -> None:
+        """Sends pending settlements a last time, and closes the connections. The end of the process does that too."""
+        atexit.unregister(self.close)
+        if own := self._processes.get(os.getpid()):
+            own.keeper.close()
+            own.remote.close()
+
+    @property
+    def _own(self) -> Process:
+        """Created at the first call, so after a fork and after gevent's patches."""
+        if (pid := os.getpid()) not in self._processes:
+            created = self._create()
+            created.remote.catalog = next((one.remote.catalog for one in reversed(self._processes.copy().values())), None)
+            self._processes.setdefault(pid, created)
+        return self._processes[pid]
+
+    def _decide(self, method: str, body: Json) -> Decision:
+        own = self._own
+        try:
+            url, answer = own.remote.call(method, body)
+        except UnavailableError as error:
+            return own.fallback.decide(own.remote.catalog, method, body, isinstance(error, OverloadError))
+        decision = read_decision(answer)
+        if answer["result"].get("ttlMs"):
+            decision._held.append(own.keeper.keep(url, answer["result"]))
+        return decision
+
+    def _admit(self, body: Json) -> Decision:
+        """The call of a middleware. A caller whose plan does not exist is neither locked out nor unlimited."""
+        if not self._lacks_plan(body):
+            try:
+                return self._decide("admit", body)
+            except TidegateError:
+                # The answer may have brought the catalog.
+                if not self._lacks_plan(body):
+                    raise
+        self._own.keeper.warn(f"The limits of policy {body['policy']} apply in place of an unknown plan.")
+        return self._decide("admit", present(**body | {"plan": None}))
+
+    def _lacks_plan(self, body: Json) -> bool:
+        if "plan" not in body or not (catalog := self._own.remote.catalog):
+            return False
+        policy = catalog["policies"].get(body["policy"]) or catalog["policies"].get(catalog.get("defaultPolicy"))
+        return policy is not None and body["plan"] not in policy.get("plans", {})
+
+    def _settle_later(self, decision: Decision, fields: Json) -> None:
+        """Makes no call, and waits for nothing."""
+        with suppress(IndexError):
+            held = decision._held.pop()
+            held(fields.get("used")) if callable(held) else self._own.keeper.hand_over(held, fields)
 
     @contextmanager
-    def reserve(
-        self, policy: str, key: str, *, cost: Cost = 1, plan: str | None = None, ttl: float | None = None
-    ) -> Iterator[Decision]:
-        """Takes an estimate and permits, if it is admitted. The end of the block settles it, unless you have."""
-        reservation = submit(self._decide("reserve", dict(policy=policy, key=key, cost=cost, plan=plan), ttl)).result()
+    def _holding(self, take: Callable[[], Decision]) -> Iterator[Decision]:
+        reservation = take()
         try:
             yield reservation
         except BaseException as error:
@@ -112,79 +216,62 @@ class Client(BaseClient):
             raise
         self.settle(reservation)
 
-    def settle(
-        self,
-        reservation: Decision,
-        used: Cost | None = None,
-        *,
-        outcome: Outcome | None = None,
-        latency: float | None = None,
-    ) -> bool:
-        """Replaces the estimate by `used`, and releases the permits. False if nothing was held, or in an outage.
+    def _find_turn(self, body: Json, max_wait: float, wake: Callable[[], object]) -> Steps:
+        end = time.monotonic() + max_wait
 
-        `outcome` and `latency` are for an adaptive limit. The default latency is the time since the reservation.
-        """
-        return submit(self._settle(reservation, used, outcome, latency)).result()
+        def ask(hint: Json) -> Decision:
+            # A place in a queue cannot be returned, so look first.
+            for request in requests_in(body) if end < math.inf else ():
+                if self._may_queue(request):
+                    look = self._decide("peek", present(**request | {"ttl": None}))
+                    if look.delay > max(end - time.monotonic(), 0):
+                        return too_late(look)
+            return self._decide("reserve", body | hint)
 
-    def ping(self) -> None:
-        """Raises TidegateError unless an address answers."""
-        submit(self._remote.send([])).result()
-
-
-class AsyncClient(BaseClient):
-    """Like Client, for asyncio."""
-
-    async def check(
-        self, policy: str, key: str, *, cost: Cost = 1, plan: str | None = None, id: str | None = None
-    ) -> Decision:
-        """See Client.check()."""
-        fields = dict(policy=policy, key=key, cost=cost, plan=plan, id=id)
-        return await asyncio.wrap_future(submit(self._decide("check", fields)))
-
-    @asynccontextmanager
-    async def reserve(
-        self, policy: str, key: str, *, cost: Cost = 1, plan: str | None = None, ttl: float | None = None
-    ) -> AsyncIterator[Decision]:
-        """See Client.reserve()."""
-        reservation = await self._hold("reserve", dict(policy=policy, key=key, cost=cost, plan=plan), ttl)
+        turn = yield from self._own.lines.wait(body, ask, end, wake)
+        if not turn.allowed or not turn.delay:
+            return turn
+        decision = too_late(turn)
         try:
-            yield reservation
-        except BaseException as error:
-            await self.settle(reservation, outcome=outcome_of(error))
-            raise
-        await self.settle(reservation)
+            if (start := time.monotonic() + turn.delay) <= end:
+                while (left := start - time.monotonic()) > 0:
+                    yield left
+                # Only a key that was blocked meanwhile is denied a cost of 0.
+                looks = (self._decide("peek", present(**one | {"ttl": None, "cost": 0})) for one in requests_in(body))
+                decision = next((look for look in looks if not look.allowed), turn)
+            return decision
+        finally:
+            if decision is not turn:
+                self._settle_later(turn, UNUSED)
 
-    async def settle(
-        self,
-        reservation: Decision,
-        used: Cost | None = None,
-        *,
-        outcome: Outcome | None = None,
-        latency: float | None = None,
-    ) -> bool:
-        """See Client.settle(). It goes on if the task is cancelled."""
-        return await asyncio.shield(asyncio.wrap_future(submit(self._settle(reservation, used, outcome, latency))))
-
-    async def ping(self) -> None:
-        """See Client.ping()."""
-        await asyncio.wrap_future(submit(self._remote.send([])))
-
-    async def _hold(self, method: str, fields: Json, ttl: float | None = None) -> Decision:
-        future = submit(self._decide(method, fields, ttl))
-        try:
-            return await asyncio.shield(asyncio.wrap_future(future))
-        except asyncio.CancelledError:
-            # The caller never receives this reservation, so it cannot settle it.
-            future.add_done_callback(lambda done: done.exception() or submit(self._settle(done.result(), 0, "other")))
-            raise
+    def _may_queue(self, request: Json) -> bool:
+        plans = (self._own.remote.catalog or {}).get("limits", {}).get(request["policy"])
+        limits = request.get("limits") or [limit for plan in (plans or {}).values() for limit in plan]
+        return not limits or any(limit.get("algorithm") == "leaky-bucket" for limit in limits)
 
 
-def present(**fields: object) -> Json:
-    return {name: value for name, value in fields.items() if value is not None}
+def advance(steps: Steps) -> float | Decision:
+    try:
+        return next(steps)
+    except StopIteration as end:
+        decision: Decision = end.value
+        return decision
+
+
+def duration(seconds: float | str | None) -> str | None:
+    return seconds if seconds is None or isinstance(seconds, str) else f"{round(seconds * 1000)}ms"
 
 
 def outcome_of(end: BaseException | int) -> Outcome:
-    """Tells an adaptive limit how work has ended: by an error, or by an HTTP status."""
-    if isinstance(end, TimeoutError) or getattr(end, "status_code", end) in (429, 503, 504):
-        return "overload"
-    return "success" if isinstance(end, int) and end < 400 else "other"
+    """Tells an adaptive limit how work has ended: by an HTTP status, or by an error or one of its causes."""
+    if isinstance(end, int):
+        return "overload" if end in HTTP_OVERLOAD else "success" if end < 400 else "other"
+    error: BaseException | None = end
+    for _ in range(4):
+        # The timeouts of OpenAI's client, httpx and requests are no TimeoutError.
+        is_timeout = any("Timeout" in kind.__name__ for kind in type(error).__mro__)
+        sources = error, getattr(error, "response", None)
+        if is_timeout or any(getattr(one, name, 0) in HTTP_OVERLOAD for one in sources for name in ("status_code", "status")):
+            return "overload"
+        error = getattr(error, "__cause__", None)
+    return "other"

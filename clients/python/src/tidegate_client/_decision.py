@@ -1,8 +1,9 @@
-"""The results and errors of calls."""
+"""The requests, results and errors of calls."""
 
-from collections.abc import Callable
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from datetime import datetime
+from typing import Any, Literal, Required, TypedDict
 
 Cost = int | dict[str, int]
 """Units for every limit, or an amount for each unit, such as {"tokens": 1200}."""
@@ -10,7 +11,29 @@ Outcome = Literal["success", "overload", "other"]
 OnFailure = Literal["allow", "deny", "local"]
 Json = dict[str, Any]
 
+Limits = Sequence[Mapping[str, Any]]
+"""Limits as in the service's file, such as [{"algorithm": "token-bucket", "capacity": 100, "refill": "10/s"}]."""
+
 MAX_UNITS = 999_999_999_999_999
+MAX_LIST = 256
+
+
+class Choice(TypedDict, total=False):
+    """Replaces the policy's own limits. It needs the right `choose`."""
+
+    plan: str | None
+    limits: Limits | None
+
+
+class Fields(Choice, total=False):
+    cost: Cost
+
+
+class CheckRequest(Fields):
+    """A request in a list."""
+
+    policy: Required[str]
+    key: Required[str]
 
 
 class TidegateError(Exception):
@@ -18,7 +41,60 @@ class TidegateError(Exception):
 
 
 class UnavailableError(TidegateError):
-    """No address has answered a ping."""
+    """The service has not answered a call that no policy can answer, such as `usage` or `ping`."""
+
+
+@dataclass(frozen=True)
+class Crossing:
+    """A threshold that a call has reached; 0.8 is 80 %."""
+
+    policy: str
+    key: str
+    limit_name: str
+    threshold: float
+    limit: int
+    used: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class LimitStatus:
+    name: str
+    unit: str | None
+    limit: int
+    remaining: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class LimitUsage(LimitStatus):
+    used: int
+    held: int
+    """Units of open reservations, and permits. They may come back."""
+    period_start: datetime | None
+    period_end: datetime | None
+    previous: int | None
+    """The total of the period before, if the window has `keepPrevious`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Usage:
+    policy: str
+    key: str
+    plan: str | None
+    blocked: bool
+    source: str
+    limits: list[LimitUsage]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settlement:
+    settled: bool
+    """False if nothing was held any more, or if it is pending."""
+    pending: bool = False
+    """Whether it is sent again in the background."""
+    crossed: list[Crossing] = field(default_factory=list)
+
+    def __bool__(self) -> bool:
+        return self.settled
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -26,6 +102,7 @@ class Decision:
     """Whether a request may proceed. Its numbers belong to the most restrictive limit; times are in seconds."""
 
     allowed: bool
+    policy: str
     key: str
     source: str
     """Who answered. "fail-open", "fail-closed" and "fallback" are the answers of a policy during an outage."""
@@ -39,17 +116,25 @@ class Decision:
     headers: dict[str, str] = field(default_factory=dict)
     problem: Json | None = None
     """The body of a denial, with its HTTP status."""
-    _held: list[tuple[str, Json] | Callable[[Cost | None], None]] = field(default_factory=list, repr=False)
-    """Until it is settled: the address and the body of a reservation, or the function that settles it in memory."""
+    only_held: bool = False
+    """Whether a denied request lacks only permits or reserved units. `retry_after` is then a hint."""
+    crossed: list[Crossing] = field(default_factory=list)
+    parts: list["Decision | None"] = field(default_factory=list)
+    """For a list: the decision of each request. After a denial, the others may be None."""
+    limits: list[LimitStatus] = field(default_factory=list)
+    """For a peek: every limit."""
+    _held: list[Any] = field(default_factory=list, repr=False)
+    """Until it is settled: the Held of the service, or the function that settles it in memory."""
 
     def __bool__(self) -> bool:
         return self.allowed
 
 
-def read_decision(url: str, answer: Json) -> Decision:
+def read_decision(answer: Json) -> Decision:
     result = answer["result"]
     return Decision(
         allowed=result["allowed"],
+        policy=result["policy"],
         key=result["key"],
         source=result["source"],
         limit_name=result["limitName"],
@@ -57,10 +142,56 @@ def read_decision(url: str, answer: Json) -> Decision:
         remaining=result["remaining"],
         retry_after=None if result["retryAfterMs"] is None else result["retryAfterMs"] / 1000,
         delay=result["delayMs"] / 1000,
-        headers=answer["headers"],
+        headers=answer.get("headers", {}),
         problem=answer.get("denial"),
-        _held=[(url, {name: result[name] for name in ("id", "requests", "ttlMs")})] if result.get("ttlMs") else [],
+        only_held=result.get("onlyHeld", False),
+        crossed=read_crossed(result),
+        parts=[part and read_decision({"result": part}) for part in result.get("parts", ())],
+        limits=[LimitStatus(**pick(one, "name", "unit", "limit", "remaining")) for one in result.get("limits", ())],
     )
+
+
+def read_crossed(result: Json) -> list[Crossing]:
+    names = "policy", "key", "threshold", "limit", "used"
+    return [Crossing(**pick(one, *names), limit_name=one["limitName"]) for one in result.get("crossed", ())]
+
+
+def read_usage(result: Json) -> Usage:
+    limits = [
+        LimitUsage(
+            **pick(one, "name", "unit", "limit", "remaining", "used", "held", "previous"),
+            period_start=one.get("periodStart") and datetime.fromisoformat(one["periodStart"]),
+            period_end=one.get("periodEnd") and datetime.fromisoformat(one["periodEnd"]),
+        )
+        for one in result["limits"]
+    ]
+    return Usage(**pick(result, "policy", "key", "plan", "blocked", "source"), limits=limits)
+
+
+def pick(source: Json, *names: str) -> Json:
+    return {name: source.get(name) for name in names}
+
+
+def present(**fields: object) -> Json:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def body_of(policy: str | Sequence[CheckRequest], key: str | None, fields: Mapping[str, Any]) -> Json:
+    """Returns the body of a request or a list. The client tests it itself, so that an outage hides no mistake."""
+    if not isinstance(policy, str):
+        if not 0 < len(policy) <= MAX_LIST or key is not None or fields:
+            raise TidegateError(f"requests must be 1 to {MAX_LIST}, each with its own key and fields")
+        rests = [{name: value for name, value in one.items() if name not in ("policy", "key")} for one in policy]
+        return {"requests": [body_of(one["policy"], one["key"], rests[at]) for at, one in enumerate(policy)]}
+    if unknown := fields.keys() - Fields.__optional_keys__:
+        raise TidegateError(f"a request may have cost, plan and limits, got {sorted(unknown)}")
+    validate_key(key)
+    validate_cost("cost", fields.get("cost", 1))
+    return present(policy=policy, key=key, **fields)
+
+
+def requests_in(body: Json) -> list[Json]:
+    return list(body.get("requests", [body]))
 
 
 def validate_cost(name: str, cost: Cost) -> None:

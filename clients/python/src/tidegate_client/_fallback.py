@@ -1,10 +1,11 @@
 """Decides without the service, by the `onStoreFailure` of each policy."""
 
 import math
+import threading
 import time
 from dataclasses import dataclass, replace
 
-from ._decision import MAX_UNITS, Cost, Decision, Json, OnFailure, TidegateError
+from ._decision import MAX_UNITS, Cost, Decision, Json, OnFailure, TidegateError, requests_in
 
 SLOTS = 65_536
 RETRY_SECONDS = 1.0
@@ -28,13 +29,39 @@ class Fallback:
         self._mode = mode
         self._clients = clients
         self._buckets: dict[tuple[str, str, int], Bucket] = {}
+        self._lock = threading.RLock()
 
-    def decide(self, catalog: Json | None, method: str, request: Json, is_overload: bool) -> Decision:
+    def decide(self, catalog: Json | None, method: str, body: Json, is_overload: bool) -> Decision:
+        """Decides a request or a list, all or nothing."""
+        parts: list[Decision] = []
+
+        def settle(used: Cost | list[Cost | None] | None) -> None:
+            with self._lock:
+                for part, own in zip(parts, used if isinstance(used, list) else [used] * len(parts), strict=False):
+                    while part._held:
+                        part._held.pop()(own)
+
+        with self._lock:
+            try:
+                parts.extend(self._decide(catalog, method, one, is_overload) for one in requests_in(body))
+            except TidegateError:
+                settle(0)
+                raise
+            decision = min(parts, key=strictness)
+            if method == "peek" or not decision.allowed:
+                settle(0)
+        held = [settle] if any(part._held for part in parts) else []
+        return replace(decision, parts=list(parts) if "requests" in body else [], _held=held)
+
+    def _decide(self, catalog: Json | None, method: str, request: Json, is_overload: bool) -> Decision:
         name, policy, limits = find_policy(catalog, request) if catalog else ("", {}, [])
         mode = "deny" if is_overload else self._mode or policy.get("onStoreFailure", "allow")
-        cost = request["cost"]
+        cost = request.get("cost", 1)
+        # Only the service can read the limits of a request.
+        known = [] if "limits" in request else limits
         admitted = Decision(
             allowed=True,
+            policy=name or request["policy"],
             key=request["key"],
             source="fail-open",
             limit_name="unlimited",
@@ -42,9 +69,9 @@ class Fallback:
             remaining=MAX_UNITS,
             retry_after=0,
         )
-        if policy.get("shadow") or cost == 0 or (limits and not any(amount_of(cost, limit) for limit in limits)):
+        if policy.get("shadow") or cost == 0 or (known and not any(amount_of(cost, limit) for limit in known)):
             return admitted
-        for limit in limits:
+        for limit in known:
             if amount_of(cost, limit) > limit["limit"]:
                 whole = replace(admitted, limit_name=limit["name"], limit=limit["limit"], remaining=limit["limit"])
                 return deny(whole, None)
@@ -66,6 +93,7 @@ class Fallback:
             left = max(0, math.floor(size - bucket.used))
             own = replace(base, limit_name=limit["name"], limit=size, remaining=left)
             if amount > left:
+                own = replace(own, only_held=has_permits(limit) and amount <= size)
                 decisions.append(deny(own, RETRY_SECONDS if amount > size else (bucket.used + amount - size) / rate))
             elif method == "check" and has_permits(limit):
                 decisions.append(own)
@@ -79,12 +107,16 @@ class Fallback:
                 true = 0 if has_permits(limit) else amount if true is None else true
                 bucket.used = min(max(0, bucket.used + true - amount), 2 * size)
 
-        decision = min(decisions, key=lambda one: (-(one.retry_after or 0), one.remaining))
+        decision = min(decisions, key=strictness)
         if not decision.allowed:
             return decision
         for _, bucket, amount, _ in charges:
             bucket.used += amount
         return replace(decision, _held=[settle])
+
+
+def strictness(decision: Decision) -> tuple[float, int]:
+    return -(math.inf if decision.retry_after is None else decision.retry_after), decision.remaining
 
 
 def find_policy(catalog: Json, request: Json) -> tuple[str, Json, list[Json]]:
@@ -97,7 +129,7 @@ def find_policy(catalog: Json, request: Json) -> tuple[str, Json, list[Json]]:
         raise TidegateError(f"plan must be a plan of policy {name}, got {request['plan']!r}")
     # A misspelt unit would count nothing. An unknown unit alone is no mistake: its limit may have been removed.
     units = {limit["unit"] for limit in limits if "unit" in limit}
-    if isinstance(cost := request["cost"], dict) and units - cost.keys():
+    if isinstance(cost := request.get("cost"), dict) and "limits" not in request and units - cost.keys():
         known = {limit.get("unit") for plan in catalog["limits"][name].values() for limit in plan}
         if unknown := cost.keys() - known:
             raise TidegateError(f"cost must be given in {sorted(units)}, got {sorted(unknown)}")
@@ -129,7 +161,7 @@ def deny(decision: Decision, wait: float | None) -> Decision:
     seconds = max(1, math.ceil(wait))
     again = f"try again in {seconds} second{'' if seconds == 1 else 's'}."
     problem["detail"] = f"The {limit} has {decision.remaining} left, which is less than the request costs; {again}"
-    if decision.source != "fallback":
+    if decision.source in ("fail-closed", "overload"):
         problem = {
             "type": PROBLEM_TYPES + "temporary-reduced-capacity",
             "title": "Request cannot be satisfied due to temporary server capacity constraints",

@@ -1,26 +1,37 @@
 """The part of a middleware that is the same for each framework."""
 
 import json
-from collections.abc import Callable
-from dataclasses import dataclass
-from inspect import iscoroutinefunction
-from typing import Generic, Required, TypedDict, TypeVar
+import time
+import weakref
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from inspect import isawaitable, iscoroutinefunction
+from typing import Any, Generic, Required, TypedDict, TypeVar
 
 from ._address import address_key
-from ._decision import Cost, Decision, Json
+from ._client import Client, outcome_of
+from ._decision import Cost, Decision, Json, Limits, Outcome, body_of, present
 
+T = TypeVar("T")
 R = TypeVar("R")
+Of = Callable[[R], T | Awaitable[T]]
+
+FUNCTIONS = "key", "cost", "plan", "limits"
 
 
 class Options(TypedDict, Generic[R], total=False):
-    """Functions receive the request: an ASGI scope, a WSGI environ, or FastAPI's Request."""
+    """Functions receive the request: an ASGI scope, a WSGI environ, or the framework's request.
+
+    They may be async, except under WSGI.
+    """
 
     policy: Required[str]
-    key: Callable[[R], str | None]
+    key: Of[R, str | None]
     """Default, also for None: the client's address."""
-    cost: Cost | Callable[[R], Cost]
-    plan: Callable[[R], str | None]
-    skip: Callable[[R], bool]
+    cost: Cost | Of[R, Cost]
+    plan: Of[R, str | None]
+    limits: Of[R, Limits | None]
+    skip: Of[R, bool]
     trust_proxy: int
     """Number of proxies that append to X-Forwarded-For. Set it only if clients cannot reach the server directly."""
     ipv6_prefix: int
@@ -29,10 +40,11 @@ class Options(TypedDict, Generic[R], total=False):
 @dataclass(kw_only=True)
 class Guard(Generic[R]):
     policy: str
-    key: Callable[[R], str | None] = lambda _: None
-    cost: Cost | Callable[[R], Cost] = 1
-    plan: Callable[[R], str | None] = lambda _: None
-    skip: Callable[[R], bool] = lambda _: False
+    key: Of[R, str | None] = lambda _: None
+    cost: Cost | Of[R, Cost] = 1
+    plan: Of[R, str | None] = lambda _: None
+    limits: Of[R, Limits | None] = lambda _: None
+    skip: Of[R, bool] = lambda _: False
     trust_proxy: int = 0
     ipv6_prefix: int = 64
 
@@ -40,18 +52,70 @@ class Guard(Generic[R]):
         for name, least, most in ("trust_proxy", 0, 16), ("ipv6_prefix", 32, 128):
             if type(value := getattr(self, name)) is not int or not least <= value <= most:
                 raise ValueError(f"{name} must be a whole number from {least} to {most}, got {value!r}")
-        for name in "key", "cost", "plan", "skip":
-            # A coroutine is true, so an async `skip` would skip every request.
-            if iscoroutinefunction(value := getattr(self, name)) or not (callable(value) or name == "cost"):
-                raise TypeError(f"{name} must be a function of the request that is not async, got {value!r}")
+        for name in *FUNCTIONS, "skip":
+            if not (callable(value := getattr(self, name)) or name == "cost"):
+                raise TypeError(f"{name} must be a function of the request, got {value!r}")
 
-    def fields(self, request: R, peer: str, forwarded_for: str) -> Json:
-        if (key := self.key(request)) is None:
+    def async_names(self) -> list[str]:
+        return [name for name in (*FUNCTIONS, "skip") if iscoroutinefunction(getattr(self, name))]
+
+    def body(self, request: R, peer: str, forwarded_for: str) -> Json | None:
+        """Returns the body of the call, or None if the request is skipped."""
+
+        def value_of(name: str) -> Any:
+            # A coroutine is true, so it would skip every request.
+            if isawaitable(value := self._call(name, request)):
+                raise TypeError(f"{name} must not return an awaitable here")
+            return value
+
+        return None if value_of("skip") else self._body({name: value_of(name) for name in FUNCTIONS}, peer, forwarded_for)
+
+    async def async_body(self, request: R, peer: str, forwarded_for: str) -> Json | None:
+        async def value_of(name: str) -> Any:
+            return await value if isawaitable(value := self._call(name, request)) else value
+
+        if await value_of("skip"):
+            return None
+        return self._body({name: await value_of(name) for name in FUNCTIONS}, peer, forwarded_for)
+
+    def _call(self, name: str, request: R) -> Any:
+        return option(request) if callable(option := getattr(self, name)) else option
+
+    def _body(self, values: Json, peer: str, forwarded_for: str) -> Json:
+        if (key := values.pop("key")) is None:
             # Each proxy appends its peer. The client may have written the entries before these.
             trusted = forwarded_for.split(",")[-self.trust_proxy :]
+            # Starlette's TestClient has this name in place of an address.
+            peer = "127.0.0.1" if peer == "testclient" else peer
             key = address_key(trusted[0] if self.trust_proxy and forwarded_for else peer, self.ipv6_prefix)
-        cost = self.cost(request) if callable(self.cost) else self.cost
-        return {"policy": self.policy, "key": key, "cost": cost, "plan": self.plan(request)}
+        return body_of(self.policy, key, values)
+
+
+@dataclass
+class Visit:
+    """A request that was admitted, until its response has ended."""
+
+    client: Client
+    decision: Decision
+    outcome: Outcome = "other"
+    latency: float | None = None
+    since: float = field(default_factory=lambda: time.monotonic())
+
+    def respond(self, status: int, last: Decision | None) -> None:
+        """Call it when the response begins. The denial of an inner limit, `last`, is no sign of overload."""
+        self.outcome = outcome_of(status) if last else "other"
+        self.latency = max(0, time.monotonic() - (self.since + self.decision.delay))
+
+    def end(self) -> None:
+        self.client.settle(self.decision, outcome=self.outcome, latency=self.latency)
+
+    def end_later(self) -> None:
+        fields = present(outcome=self.outcome, latencyMs=self.latency and self.latency * 1000)
+        self.client._settle_later(self.decision, fields)
+
+    def end_with(self, response: object) -> None:
+        """A response that nobody closes, as in a test, must not keep its permit for ever."""
+        weakref.finalize(response, self.end_later)
 
 
 def validate_client(client: object, kind: type) -> None:

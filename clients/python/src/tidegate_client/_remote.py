@@ -1,22 +1,21 @@
-"""Sends a call to the first address that is available. All of it runs on one event loop, so it needs no locks."""
+"""Sends a call to the first address that is available."""
 
-import asyncio
 import json
 import logging
-import os
+import threading
 from contextlib import nullcontext
 from dataclasses import dataclass
+from http.client import HTTPException
 from ssl import SSLContext
 from time import monotonic
 
-import aiohttp
-
+from ._connections import Connections, NotSentError
 from ._decision import Json, TidegateError, UnavailableError
-from ._loop import Selector
 
 MAX_IN_FLIGHT = 64
 MAX_BYTES = 500_000
 MAX_FAILURES = 5
+OVERLOADED = "the client has more calls than it can make in time"
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another address answers, limits are not enforced as "
     "configured. Check that the service runs, and the url, token and deadline of the client."
@@ -28,13 +27,16 @@ REJECTED = (
 
 log = logging.getLogger("tidegate_client")
 
+queued = threading.local()
+"""`since` is set if the next call of this thread has already waited for the thread."""
+
 
 class OverloadError(UnavailableError):
     """The call has found no turn in time. It is denied, so that no flood switches a limit off."""
 
 
-class RefusedError(Exception):
-    """The address has rejected the credentials, so it has not carried out the call."""
+class RefusedError(NotSentError):
+    """The address has rejected the credentials."""
 
 
 @dataclass
@@ -42,6 +44,7 @@ class Address:
     """One address behind its circuit breaker."""
 
     url: str
+    connections: Connections
     is_new: bool = True
     failures: int = 0
     probe_at: float = 0
@@ -56,80 +59,67 @@ class Address:
         return True
 
     def succeeded(self) -> None:
-        if self.failures >= MAX_FAILURES:
+        failures, self.failures, self.is_new = self.failures, 0, False
+        if failures >= MAX_FAILURES:
             log.info("The Tidegate service at %s answers again.", self.url)
-        self.is_new, self.failures = False, 0
 
-    def failed(self, reason: str, is_mistake: bool) -> None:
+    def failed(self, reason: str) -> bool:
+        """Returns whether this opens the circuit."""
         self.failures += MAX_FAILURES if self.is_new else 1
         self.is_new, self.reason = False, reason
         if self.failures == MAX_FAILURES:
             self.probe_at = monotonic() + 1
-            log.warning(REJECTED if is_mistake else UNAVAILABLE, self.url, reason)
+        return self.failures == MAX_FAILURES
 
 
 class Remote:
     def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, deadline: float) -> None:
         self.catalog: Json | None = None
-        # By process id: a child must not use the connections of its parent.
-        self.pools: dict[int, tuple[aiohttp.ClientSession, asyncio.Semaphore]] = {}
-        self._addresses = [Address(url.rstrip("/")) for url in urls]
-        self._headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._ssl = ssl
+        headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        self._addresses = [Address(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
+        self._turns = threading.Semaphore(MAX_IN_FLIGHT)
+        self._lock = threading.Lock()
         self._deadline = deadline
         self._answered_at = self._failed_at = 0.0
         self._rejection = ""
 
-    async def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
+    def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
         """Returns the address that answered, and its answer."""
-        url, (answer,) = await self.send([{"method": method, "body": body}], first)
+        url, (answer,) = self.send([{"method": method, "body": body}], first)
         if problem := answer.get("problem"):
             raise (UnavailableError if problem["status"] >= 500 else TidegateError)(problem["detail"])
         return url, answer
 
-    async def send(self, calls: list[Json], first: str = "") -> tuple[str, list[Json]]:
-        """`first` is for a settlement: the address that granted the reservation."""
-        started, idle = monotonic(), Selector.idle
+    def send(self, calls: list[Json], first: str = "") -> tuple[str, list[Json]]:
+        """`first` is for a settlement or an extension: the address that granted the reservation."""
+        started = vars(queued).pop("since", None) or monotonic()
         version = self.catalog["version"] if self.catalog else ""
         data = json.dumps(
             {"ready": True, "deadlineMs": round(self._deadline * 1000), "catalogVersion": version, "calls": calls}
         )
         if len(data) > MAX_BYTES:
             raise TidegateError(f"a call must have at most {MAX_BYTES} bytes in JSON, got {len(data)}")
-        if os.getpid() not in self.pools:
-            self.pools[os.getpid()] = aiohttp.ClientSession(headers=self._headers), asyncio.Semaphore(MAX_IN_FLIGHT)
-        session, turns = self.pools[os.getpid()]
-        has_waited = turns.locked()
-
-        def shed_if_overloaded(has_failed: bool) -> None:
-            """A late call shows no outage if others were answered while it waited, or if this process was too busy."""
-            is_busy = Selector.idle - idle < (monotonic() - started) / 4
-            if is_busy or (has_waited and self._answered_at > started) or not has_failed:
-                raise OverloadError("the client has more calls than it can make in time")
-
         # The wait needs no timeout: the calls ahead end by their own deadlines. A settlement does not wait, because a
         # flood would then keep permits from returning.
-        async with nullcontext() if first else turns:
+        with nullcontext() if first else self._turns:
+            waited = 0 if first else monotonic() - started
             for address in sorted(self._addresses, key=lambda one: one.url != first):
-                if not address.admit():
-                    continue
+                with self._lock:
+                    if not address.admit():
+                        continue
                 deadline = max(self._deadline, 1 if address.is_new else 0)
-                if (left := started + deadline - monotonic()) < deadline / 2:
-                    # The call has lost its time in this process, unless a call has failed meanwhile.
-                    shed_if_overloaded(has_failed=self._failed_at > started)
-                if left <= 0:
+                # A late call shows no outage if others were answered while it waited, or if none has failed.
+                if waited > deadline / 2 and (self._answered_at > started or self._failed_at <= started):
+                    raise OverloadError(OVERLOADED)
+                if (end := started + deadline) <= monotonic() and self._failed_at > started:
                     break
                 try:
-                    async with asyncio.timeout(left):
-                        answers = await self._post(session, address.url, data, len(calls))
-                except (RefusedError, aiohttp.ClientError, OSError, ValueError) as error:
-                    if isinstance(error, TimeoutError):
-                        shed_if_overloaded(has_failed=True)
-                    self._failed_at = monotonic()
-                    if is_mistake := isinstance(error, RefusedError) and self.catalog is None:
-                        self._rejection = REJECTED % (address.url, error)
-                    address.failed(str(error) or "no answer within the deadline", is_mistake)
-                    if calls and not isinstance(error, RefusedError | aiohttp.ClientConnectorError):
+                    answers = self._post(address, data, len(calls), end)
+                except (NotSentError, HTTPException, OSError, ValueError) as error:
+                    if isinstance(error, TimeoutError) and waited > deadline / 10 and self._answered_at > started:
+                        raise OverloadError(OVERLOADED) from None
+                    self._fail(address, error)
+                    if calls and not isinstance(error, NotSentError):
                         break
                 else:
                     address.succeeded()
@@ -141,16 +131,24 @@ class Remote:
         reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._addresses if one.failures)
         raise UnavailableError(f"the service is unavailable ({reasons})")
 
-    async def close(self) -> None:
-        if pool := self.pools.pop(os.getpid(), None):
-            await pool[0].close()
+    def close(self) -> None:
+        for address in self._addresses:
+            address.connections.close()
 
-    async def _post(self, session: aiohttp.ClientSession, url: str, data: str, count: int) -> list[Json]:
-        async with session.post(f"{url}/v1/batch", data=data, ssl=self._ssl or True, allow_redirects=False) as response:
-            text = await response.read()
+    def _fail(self, address: Address, error: Exception) -> None:
+        self._failed_at = monotonic()
+        if is_mistake := isinstance(error, RefusedError) and self.catalog is None:
+            self._rejection = REJECTED % (address.url, error)
+        with self._lock:
+            has_opened = address.failed(str(error))
+        if has_opened:
+            log.warning(REJECTED if is_mistake else UNAVAILABLE, address.url, error)
+
+    def _post(self, address: Address, data: str, count: int, end: float) -> list[Json]:
+        status, text = address.connections.post("/v1/batch", data.encode(), end, self._deadline / 2)
         reply = json.loads(text) if text.startswith(b"{") else {}
-        if response.status == 200 and isinstance(answers := reply.get("answers"), list) and len(answers) == count:
+        if status == 200 and isinstance(answers := reply.get("answers"), list) and len(answers) == count:
             self.catalog = reply.get("catalog", self.catalog)
             return answers
-        message = f"HTTP {response.status}: {reply.get('detail', 'the response is not from Tidegate')}"
-        raise (RefusedError if response.status == 401 else ValueError)(message)
+        message = f"HTTP {status}: {reply.get('detail', 'the response is not from Tidegate')}"
+        raise (RefusedError if status == 401 else ValueError)(message)

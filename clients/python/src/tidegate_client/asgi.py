@@ -2,11 +2,10 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
-from time import monotonic
 from typing import Any, Unpack
 
-from ._client import AsyncClient, outcome_of
-from ._guard import Guard, Options, denial_of, validate_client
+from ._async_client import AsyncClient, hold
+from ._guard import Guard, Options, Visit, denial_of, validate_client
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -25,21 +24,21 @@ class RateLimitMiddleware:
         self._app, self._client, self._guard = app, client, Guard(**options)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or self._guard.skip(scope):
+        if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
             return await self._app(scope, receive, send)
-        decision = await self._client._hold("admit", self._guard.fields(scope, *addresses_of(scope)))
+        client = self._client._sync
+        decision = await hold(client, lambda: client._admit(call))
         state = scope.setdefault("state", {})
         state["rate_limit"] = decision
         if not decision.allowed:
             status, headers, body = denial_of(decision)
             await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
             return await send({"type": "http.response.body", "body": body})
-        status, latency, started = 500, None, monotonic() + decision.delay
+        visit = Visit(client, decision)
 
         async def send_with_headers(message: Message) -> None:
-            nonlocal status, latency
             if message["type"] == "http.response.start":
-                status, latency = message["status"], max(0, monotonic() - started)
+                visit.respond(message["status"], state.get("rate_limit"))
                 message = {**message, "headers": [*message.get("headers", ()), *encoded(decision.headers)]}
             await send(message)
 
@@ -48,9 +47,7 @@ class RateLimitMiddleware:
             await self._app(scope, receive, send_with_headers)
         finally:
             if decision._held:
-                # The denial of an inner limit is no sign of overload.
-                outcome = outcome_of(status) if state.get("rate_limit") else "other"
-                await self._client.settle(decision, outcome=outcome, latency=latency)
+                await self._client.settle(decision, outcome=visit.outcome, latency=visit.latency)
 
 
 def addresses_of(scope: Scope) -> tuple[str, str]:

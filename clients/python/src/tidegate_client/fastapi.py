@@ -6,7 +6,8 @@ from typing import Unpack
 
 from fastapi import HTTPException, Request, Response
 
-from ._client import AsyncClient, outcome_of
+from ._async_client import AsyncClient, hold
+from ._client import outcome_of
 from ._decision import Decision
 from ._guard import Guard, Options, denial_of, validate_client
 from .asgi import addresses_of
@@ -37,10 +38,10 @@ def rate_limit(
     guard = Guard(**options)
 
     async def dependency(request: Request, response: Response) -> AsyncIterator[Decision | None]:
-        if guard.skip(request):
+        if not (call := await guard.async_body(request, *addresses_of(request.scope))):
             yield None
             return
-        decision = await client._hold("admit", guard.fields(request, *addresses_of(request.scope)))
+        decision = await hold(client._sync, lambda: client._sync._admit(call))
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)

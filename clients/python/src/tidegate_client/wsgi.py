@@ -1,16 +1,15 @@
 """Middleware for Flask and other WSGI applications."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator, Sized
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Unpack
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-from ._client import Client, outcome_of
-from ._guard import Guard, Options, denial_of, validate_client
-from ._loop import submit
+from ._client import Client
+from ._guard import Guard, Options, Visit, denial_of, validate_client
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -21,44 +20,59 @@ class RateLimitMiddleware:
     def __init__(self, app: WSGIApplication, *, client: Client, **options: Unpack[Options[WSGIEnvironment]]) -> None:
         validate_client(client, Client)
         self._app, self._client, self._guard = app, client, Guard(**options)
+        if names := self._guard.async_names():
+            raise TypeError(f"{names[0]} must be a function that is not async under WSGI")
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        if self._guard.skip(environ):
+        if not (call := self._guard.body(environ, *addresses_of(environ))):
             return self._app(environ, start_response)
-        fields = self._guard.fields(environ, environ.get("REMOTE_ADDR", ""), environ.get("HTTP_X_FORWARDED_FOR", ""))
-        decision = environ["tidegate.rate_limit"] = submit(self._client._decide("admit", fields)).result()
+        decision = environ["tidegate.rate_limit"] = self._client._admit(call)
         if not decision.allowed:
             status, headers, denial = denial_of(decision)
             start_response(f"{status} {HTTPStatus(status).phrase}", list(headers.items()))
             return [denial]
-        status, latency, started = 500, None, time.monotonic() + decision.delay
+        visit = Visit(self._client, decision)
 
         def start(line: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
-            nonlocal status, latency
-            status, latency = int(line[:3]), max(0, time.monotonic() - started)
+            visit.respond(int(line[:3]), environ.get("tidegate.rate_limit"))
             return start_response(line, [*headers, *decision.headers.items()], exc_info)
 
-        def settle() -> None:
-            # The denial of an inner limit is no sign of overload.
-            outcome = outcome_of(status) if environ.get("tidegate.rate_limit") else "other"
-            self._client.settle(decision, outcome=outcome, latency=latency)
-
-        time.sleep(decision.delay)
-        if not decision._held:
-            return self._app(environ, start)
         with ExitStack() as ending:
-            ending.callback(settle)
+            ending.callback(visit.end)
+            time.sleep(decision.delay)
             body = self._app(environ, start)
+            if not decision._held:
+                return body
             ending.callback(getattr(body, "close", lambda: None))
-            return Closing(body, ending.pop_all().close)
+            close = ending.pop_all().close
+        # The server sends a file faster if it finds its own wrapper.
+        if type(body) is environ.get("wsgi.file_wrapper"):
+            with suppress(AttributeError):
+                body.close = close  # type: ignore[attr-defined]
+                return body
+        closing = (SizedClosing if isinstance(body, Sized) else Closing)(body, close)
+        visit.end_with(closing)
+        return closing
+
+
+def addresses_of(environ: WSGIEnvironment) -> tuple[str, str]:
+    """Returns the peer, and X-Forwarded-For."""
+    return environ.get("REMOTE_ADDR", ""), environ.get("HTTP_X_FORWARDED_FOR", "")
 
 
 @dataclass
 class Closing:
     """A body that the server closes when the response has ended."""
 
-    body: Iterable[bytes]
+    body: Any
     close: Callable[[], None]
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(self.body)
+
+
+class SizedClosing(Closing):
+    """A server sets Content-Length for a body of one chunk."""
+
+    def __len__(self) -> int:
+        return len(self.body)

@@ -1,0 +1,131 @@
+"""The asynchronous client. Threads make its calls, so an application that blocks its event loop causes no timeouts."""
+
+import asyncio
+import math
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from concurrent.futures import Future
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
+
+from ._client import UNUSED, Client, Requests, advance, duration, outcome_of
+from ._decision import Decision, Fields, body_of, present
+from ._remote import queued
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def submit(client: Client, work: Callable[[], T], is_urgent: bool = False) -> Future[T]:
+    since = time.monotonic()
+
+    def run() -> T:
+        queued.since = since
+        return work()
+
+    return (client._own.settlers if is_urgent else client._own.callers).submit(run)
+
+
+async def hold(client: Client, take: Callable[[], T], cancelled: Callable[[], object] = lambda: None) -> T:
+    """Makes a call that may return a reservation. If the task is cancelled, it cannot settle that, so this does."""
+
+    def undo(done: Future[T]) -> None:
+        if not done.cancelled() and not done.exception() and isinstance(result := done.result(), Decision):
+            client._settle_later(result, UNUSED)
+        cancelled()
+
+    future = submit(client, take)
+    try:
+        return await asyncio.wrap_future(future)
+    except asyncio.CancelledError:
+        future.add_done_callback(undo)
+        raise
+
+
+def awaitable(
+    method: Callable[Concatenate[Client, P], T], is_urgent: bool = False
+) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
+    @wraps(method)
+    async def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        result = asyncio.wrap_future(submit(self._sync, lambda: method(self._sync, *args, **kwargs), is_urgent))
+        return await (asyncio.shield(result) if is_urgent else result)
+
+    return call
+
+
+def with_client(create: Callable[P, Client]) -> Callable[Concatenate["AsyncClient", P], None]:
+    def init(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> None:
+        self._sync = create(*args, **kwargs)
+
+    return init
+
+
+class AsyncClient:
+    """Like Client, for asyncio. Any event loop may use it. A settlement goes on if its task is cancelled."""
+
+    _sync: Client
+
+    __init__ = with_client(Client)
+    check = awaitable(Client.check)
+    peek = awaitable(Client.peek)
+    settle = awaitable(Client.settle, is_urgent=True)
+    extend = awaitable(Client.extend, is_urgent=True)
+    usage = awaitable(Client.usage)
+    usage_all = awaitable(Client.usage_all)
+    refund = awaitable(Client.refund)
+    reset = awaitable(Client.reset)
+    block = awaitable(Client.block)
+    ping = awaitable(Client.ping)
+
+    def close(self) -> None:
+        """See Client.close()."""
+        self._sync.close()
+
+    def reserve(
+        self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
+    ) -> AbstractAsyncContextManager[Decision]:
+        """See Client.reserve()."""
+        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+        return self._holding(lambda: hold(self._sync, lambda: self._sync._decide("reserve", body)))
+
+    def schedule(
+        self, policy: Requests, key: str | None = None, *, max_wait: float = math.inf, ttl: float | None = None, **fields: Unpack[Fields]
+    ) -> AbstractAsyncContextManager[Decision]:
+        """See Client.schedule()."""
+        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+
+        async def wait() -> Decision:
+            woken, loop = asyncio.Event(), asyncio.get_running_loop()
+
+            def wake() -> None:
+                # The loop may have ended.
+                with suppress(RuntimeError):
+                    loop.call_soon_threadsafe(woken.set)
+
+            steps = self._sync._find_turn(body, max_wait, wake)
+            # The first step joins the line. It runs here, because threads would change the order.
+            next(steps)
+            while not isinstance(step := await hold(self._sync, lambda: advance(steps), steps.close), Decision):
+                timer = loop.call_later(step, woken.set)
+                try:
+                    await woken.wait()
+                except BaseException:
+                    steps.close()
+                    raise
+                finally:
+                    timer.cancel()
+                woken.clear()
+            return step
+
+        return self._holding(wait)
+
+    @asynccontextmanager
+    async def _holding(self, take: Callable[[], Awaitable[Decision]]) -> AsyncIterator[Decision]:
+        reservation = await take()
+        try:
+            yield reservation
+        except BaseException as error:
+            await self.settle(reservation, outcome=outcome_of(error))
+            raise
+        await self.settle(reservation)

@@ -1,0 +1,96 @@
+"""A middleware and a decorator for Django. Their functions receive the request, with its `user`."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable
+from functools import wraps
+from typing import Any, TypeVar, Unpack, cast
+
+from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
+from django.http import HttpRequest, HttpResponse
+
+from ._async_client import hold
+from ._client import Client
+from ._decision import Decision, Json
+from ._guard import Guard, Options, Visit, denial_of, validate_client
+from .wsgi import addresses_of
+
+__all__ = ["rate_limit"]
+
+View = TypeVar("View", bound=Callable[..., Any])
+
+
+def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Callable[[View], View]:
+    """Returns a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`."""
+    validate_client(client, Client)
+    guard = Guard(**options)
+    for name in guard.async_names():
+        setattr(guard, name, async_to_sync(getattr(guard, name)))
+
+    def body_of(request: HttpRequest) -> Json | None:
+        return guard.body(request, *addresses_of(request.META))
+
+    def decorate(view: View) -> View:
+        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+            if not (call := body_of(request)):
+                return view(request, *args, **kwargs)
+            if not (decision := note(request, client._admit(call))):
+                return denial(decision)
+            visit = Visit(client, decision)
+            try:
+                time.sleep(decision.delay)
+                return finish(visit, request, view(request, *args, **kwargs))
+            except BaseException:
+                visit.end()
+                raise
+
+        async def async_limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+            # In a thread, `request.user` may ask the database.
+            if not (call := await sync_to_async(body_of)(request)):
+                return await view(request, *args, **kwargs)
+            if not (decision := note(request, await hold(client, lambda: client._admit(call)))):
+                return denial(decision)
+            visit = Visit(client, decision)
+            try:
+                await asyncio.sleep(decision.delay)
+                return finish(visit, request, await view(request, *args, **kwargs))
+            except BaseException:
+                visit.end_later()
+                raise
+
+        return cast(View, wraps(view)(async_limited if iscoroutinefunction(view) else limited))
+
+    vars(decorate).update(sync_capable=True, async_capable=True)
+    return decorate
+
+
+def note(request: HttpRequest, decision: Decision) -> Decision:
+    # Django REST framework wraps the request that a middleware has.
+    request.rate_limit = getattr(request, "_request", request).rate_limit = decision
+    return decision
+
+
+def denial(decision: Decision) -> HttpResponse:
+    status, headers, body = denial_of(decision)
+    return HttpResponse(body, status=status, headers=headers)
+
+
+def finish(visit: Visit, request: HttpRequest, response: HttpResponse) -> HttpResponse:
+    for name, value in visit.decision.headers.items():
+        response[name] = f"{response[name]}, {value}" if name in response else value
+    if visit.decision._held:
+        visit.respond(response.status_code, request.rate_limit)
+        response._resource_closers.append(visit.end)
+        visit.end_with(response)
+        if getattr(response, "is_async", False):
+            response.streaming_content = ending(response.streaming_content, visit)
+    return response
+
+
+async def ending(chunks: AsyncIterator[bytes], visit: Visit) -> AsyncIterator[bytes]:
+    """Under ASGI, Django does not close a response that fails, or whose caller has left."""
+    try:
+        async for chunk in chunks:
+            yield chunk
+    finally:
+        visit.end_later()
