@@ -60,7 +60,7 @@ for (const [name, steps] of Object.entries(table.cases)) {
     Object.assign(addresses.proxy, { isConnected: true, isCut: false, bodies: [] });
     const startedMs = performance.now();
     const runs = drivers
-      .filter((driver) => driver.name === "typescript" || !NOT_YET.test(name))
+      .filter((driver) => driver.name !== "go" || !NOT_YET.test(name))
       .map((driver): Run => ({ driver, key: name, startedMs }));
     for (const step of steps) {
       if (typeof step.service === "string") await addresses.actions[step.service]!();

@@ -3,6 +3,8 @@
 import asyncio
 import json
 import os
+import socket
+import threading
 import time
 import unittest
 from unittest import mock
@@ -10,8 +12,9 @@ from unittest import mock
 from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
-from tidegate_client._loop import Selector, submit
-from tidegate_client._remote import OverloadError
+from tidegate_client import _connections, _guard, _keeper
+from tidegate_client._client import outcome_of
+from tidegate_client._remote import OverloadError, queued
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 
 URL = os.environ["URL"]
@@ -54,39 +57,88 @@ class Calls(unittest.TestCase):
         self.assertTrue(self.client.check("jobs", "a"))
 
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
-        client = AsyncClient(URL, deadline=1)
-
-        async def check_while_busy():
-            task = asyncio.create_task(client._decide("check", {"policy": "api", "key": "busy", "cost": 1}))
-            await asyncio.sleep(0)
-            time.sleep(1.1)
-            return await task
-
+        queued.since = time.monotonic() - 1.1
         with self.assertNoLogs("tidegate_client"):
-            decision = submit(check_while_busy()).result()
+            decision = Client(URL, deadline=1).check("api", "busy")
         self.assertEqual((decision.allowed, decision.source, decision.problem["status"]), (False, "overload", 503))
+
+    def test_an_answer_that_has_arrived_is_read_after_the_deadline(self):
+        ours, theirs = socket.socketpair()
+        with ours, theirs, _connections.Reader(ours, end=0) as reader:
+            theirs.send(b"late")
+            self.assertEqual(reader.read(9), b"late")
+            self.assertRaises(TimeoutError, reader.read, 9)
 
     def test_a_late_call_is_a_denial_unless_a_call_ahead_has_failed(self):
         """In a flood, the calls ahead may all end as overload, without an answer or a failure."""
 
-        async def check_behind(ending):
-            client, request = AsyncClient(URL, deadline=1), {"policy": "api", "key": "late", "cost": 1}
-            now = [0]
+        def check_behind(ending):
+            client, since = Client(URL, deadline=1), time.monotonic() - 2
+            client._own.remote._addresses[0].is_new = False
+            with mock.patch.object(client._own.remote, "_post", side_effect=ending):
+                client.check("api", "ahead")
+                queued.since = since
+                return client.check("api", "late").source
 
-            async def post(*_):
-                await asyncio.sleep(0)
-                now[0] += 2
-                Selector.idle += 2
-                raise ending
+        self.assertEqual(check_behind(OverloadError("too busy")), "overload")
+        self.assertEqual(check_behind(TimeoutError()), "fail-open")
 
-            client._remote._addresses[0].is_new = False
-            with mock.patch.multiple("tidegate_client._remote", monotonic=lambda: now[0], MAX_IN_FLIGHT=1):
-                with mock.patch.object(client._remote, "_post", post):
-                    decisions = await asyncio.gather(*(client._decide("check", request) for _ in range(2)))
-            return decisions[1].source
+    def test_a_lookup_that_hangs_ends_with_the_deadline(self):
+        over = threading.Event()
+        with mock.patch("socket.getaddrinfo", lambda *_: over.wait() and []), self.assertLogs("tidegate_client"):
+            self.assertEqual(Client(URL).check("api", "lookup").source, "fail-open")
+        over.set()
 
-        self.assertEqual(submit(check_behind(OverloadError("too busy"))).result(), "overload")
-        self.assertEqual(submit(check_behind(TimeoutError())).result(), "fail-open")
+    def test_a_connection_that_was_closed_while_the_process_was_frozen_is_no_outage(self):
+        self.client.check("api", "frozen", cost=3)
+        for connection, _ in self.client._own.remote._addresses[0].connections._idle:
+            connection.sock.shutdown(socket.SHUT_WR)
+            connection.sock.settimeout(20)
+            self.assertEqual(connection.sock.recv(1), b"")
+        self.assertEqual({self.client.check("api", "frozen").source for _ in range(8)}, {"local"})
+
+    def test_a_settlement_may_come_after_the_ttl(self):
+        with mock.patch.object(self.client._own.keeper, "extend", wraps=self.client._own.keeper.extend) as extend:
+            with self.client.reserve("llm", "slow", cost={"tokens": 8}, ttl=3) as reservation:
+                while extend.call_count < 4:
+                    time.sleep(0.05)
+                self.assertTrue(self.client.settle(reservation, {"tokens": 300}))
+        self.assertEqual(self.client.usage("llm", "slow").limits[0].used, 300)
+
+    def test_a_late_or_lost_settlement_is_logged(self):
+        client = Client(URL, deadline=20)
+        with self.assertLogs("tidegate_client") as logs:
+            with client.reserve("jobs", "late"):
+                client.reset("jobs", "late")
+            with client.reserve("jobs", "lost"):
+                client._own.remote._post = mock.Mock(side_effect=OSError("cut"))
+            client.close()
+        self.assertEqual([one.message for one in logs.records], [_keeper.GONE, _keeper.GIVEN_UP])
+
+    def test_a_job_gets_its_turn_beside_the_backlog_of_another_client(self):
+        other, done = Client(URL, deadline=20), threading.Event()
+
+        def work():
+            while not done.is_set():
+                with other.schedule("jobs", "turns"):
+                    done.wait(0.1)
+
+        with other.reserve("jobs", "turns"):
+            threads = [threading.Thread(target=work) for _ in range(3)]
+            for thread in threads:
+                thread.start()
+        with self.client.schedule("jobs", "turns", max_wait=30) as turn:
+            done.set()
+        for thread in threads:
+            thread.join()
+        self.assertTrue(turn)
+
+    def test_the_timeouts_of_other_libraries_are_overload(self):
+        wrapped = RuntimeError()
+        wrapped.__cause__ = type("APITimeoutError", (Exception,), {})()
+        busy = type("OverloadedError", (Exception,), {"status_code": 529})()
+        errors = wrapped, wrapped.__cause__, busy, TimeoutError(), ValueError()
+        self.assertEqual([outcome_of(one) for one in errors], ["overload"] * 4 + ["other"])
 
     def test_wrong_options_are_rejected_at_once(self):
         wrong = {"url": "localhost:80", "token": "a\n", "deadline": 250, "on_service_failure": 1, "expected_clients": 0}
@@ -217,14 +269,23 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
             return []
 
         options = {"policy": "jobs", "key": lambda _: "slow reader"}
-        with mock.patch.object(self.client._remote, "call", wraps=self.client._remote.call) as call:
-            with mock.patch.object(asgi, "monotonic", lambda: now[0]):
+        with mock.patch.object(_guard, "time", monotonic=lambda: now[0]):
+            remote = self.client._sync._own.remote
+            with mock.patch.object(remote, "call", wraps=remote.call) as call:
                 await post(asgi.RateLimitMiddleware(asgi_app, client=self.client, **options), "/", None)
-            self.assertEqual(call.call_args.args[1]["latencyMs"], 2000)
-        with mock.patch.object(Calls.client._remote, "call", wraps=Calls.client._remote.call) as call:
-            with mock.patch.object(wsgi, "time", monotonic=lambda: now[0]):
-                wsgi.RateLimitMiddleware(wsgi_app, client=Calls.client, **options)({}, mock.Mock()).close()
-            self.assertEqual(call.call_args.args[1]["latencyMs"], 2000)
+                self.assertEqual(call.call_args.args[1]["latencyMs"], 2000)
+                wsgi.RateLimitMiddleware(wsgi_app, client=self.client._sync, **options)({}, mock.Mock()).close()
+                self.assertEqual((call.call_count, call.call_args.args[1]["latencyMs"]), (4, 2000))
+
+    async def test_functions_may_be_async(self):
+        def returning(value):
+            return lambda _: asyncio.sleep(0, value)
+
+        options = {"key": "async", "plan": "pro", "cost": 4, "skip": False}
+        limit = rate_limit(self.client, policy="api", **{name: returning(one) for name, one in options.items()})
+        app = FastAPI()
+        app.post("/")(lambda decision=Depends(limit): [decision.key, decision.remaining])
+        self.assertEqual(await post(app, "/", None), (200, ["async", 6]))
 
     async def test_a_blocked_event_loop_is_no_outage(self):
         client = AsyncClient(URL, deadline=2)

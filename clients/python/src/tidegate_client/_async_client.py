@@ -54,9 +54,10 @@ def awaitable(
     return call
 
 
-def with_client(create: Callable[P, Client]) -> Callable[Concatenate["AsyncClient", P], None]:
+def with_client(method: Callable[Concatenate[Client, P], None]) -> Callable[Concatenate["AsyncClient", P], None]:
+    @wraps(method)
     def init(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> None:
-        self._sync = create(*args, **kwargs)
+        self._sync = Client(*args, **kwargs)  # type: ignore[arg-type]
 
     return init
 
@@ -66,7 +67,7 @@ class AsyncClient:
 
     _sync: Client
 
-    __init__ = with_client(Client)
+    __init__ = with_client(Client.__init__)
     check = awaitable(Client.check)
     peek = awaitable(Client.peek)
     settle = awaitable(Client.settle, is_urgent=True)
@@ -90,7 +91,13 @@ class AsyncClient:
         return self._holding(lambda: hold(self._sync, lambda: self._sync._decide("reserve", body)))
 
     def schedule(
-        self, policy: Requests, key: str | None = None, *, max_wait: float = math.inf, ttl: float | None = None, **fields: Unpack[Fields]
+        self,
+        policy: Requests,
+        key: str | None = None,
+        *,
+        max_wait: float = math.inf,
+        ttl: float | None = None,
+        **fields: Unpack[Fields],
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.schedule()."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))

@@ -13,8 +13,25 @@ from ssl import SSLContext
 from typing import Unpack, get_args
 
 from ._decision import (
-    MAX_LIST, CheckRequest, Choice, Cost, Decision, Fields, Json, OnFailure, Outcome, Settlement, TidegateError, UnavailableError, Usage,
-    body_of, present, read_decision, read_usage, requests_in, validate_cost,
+    MAX_LIST,
+    CheckRequest,
+    Choice,
+    Cost,
+    Decision,
+    Fields,
+    Json,
+    OnFailure,
+    Outcome,
+    Settlement,
+    TidegateError,
+    UnavailableError,
+    Usage,
+    body_of,
+    present,
+    read_decision,
+    read_usage,
+    requests_in,
+    validate_cost,
 )
 from ._fallback import Fallback
 from ._keeper import Keeper
@@ -63,11 +80,15 @@ class Client:
             raise ValueError(f"on_service_failure must be one of {get_args(OnFailure)}, got {on_service_failure!r}")
         if expected_clients < 1:
             raise ValueError(f"expected_clients must be at least 1, got {expected_clients!r}")
-        self._create = lambda: Process(Remote(urls, token, ssl, deadline), Fallback(on_service_failure, expected_clients))
+        self._create: Callable[[], Process] = lambda: Process(
+            Remote(urls, token, ssl, deadline), Fallback(on_service_failure, expected_clients)
+        )
         self._processes: dict[int, Process] = {}
         atexit.register(self.close)
 
-    def check(self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
+    def check(
+        self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
+    ) -> Decision:
         """Takes the cost if the request is admitted. A repetition with the same id is charged once."""
         return self._decide("check", body_of(policy, key, fields) | present(id=id))
 
@@ -83,7 +104,13 @@ class Client:
         return self._holding(lambda: self._decide("reserve", body))
 
     def schedule(
-        self, policy: Requests, key: str | None = None, *, max_wait: float = math.inf, ttl: float | None = None, **fields: Unpack[Fields]
+        self,
+        policy: Requests,
+        key: str | None = None,
+        *,
+        max_wait: float = math.inf,
+        ttl: float | None = None,
+        **fields: Unpack[Fields],
     ) -> AbstractContextManager[Decision]:
         """Like reserve(), but waits for a turn. It is denied if no wait of up to `max_wait` helps."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))
@@ -120,7 +147,9 @@ class Client:
             held(used)
             return Settlement(settled=True)
         try:
-            return self._own.keeper.settle(held, present(used=used, outcome=outcome, latencyMs=latency and latency * 1000))
+            return self._own.keeper.settle(
+                held, present(used=used, outcome=outcome, latencyMs=latency and latency * 1000)
+            )
         except TidegateError:
             # The end of the with block can still release the permits.
             reservation._held.append(held)
@@ -167,7 +196,9 @@ class Client:
         """Created at the first call, so after a fork and after gevent's patches."""
         if (pid := os.getpid()) not in self._processes:
             created = self._create()
-            created.remote.catalog = next((one.remote.catalog for one in reversed(self._processes.copy().values())), None)
+            created.remote.catalog = next(
+                (one.remote.catalog for one in reversed(self._processes.copy().values())), None
+            )
             self._processes.setdefault(pid, created)
         return self._processes[pid]
 
@@ -271,7 +302,9 @@ def outcome_of(end: BaseException | int) -> Outcome:
         # The timeouts of OpenAI's client, httpx and requests are no TimeoutError.
         is_timeout = any("Timeout" in kind.__name__ for kind in type(error).__mro__)
         sources = error, getattr(error, "response", None)
-        if is_timeout or any(getattr(one, name, 0) in HTTP_OVERLOAD for one in sources for name in ("status_code", "status")):
+        if is_timeout or any(
+            getattr(one, name, 0) in HTTP_OVERLOAD for one in sources for name in ("status_code", "status")
+        ):
             return "overload"
         error = getattr(error, "__cause__", None)
     return "other"

@@ -31,7 +31,7 @@ class Connections:
         self._idle: deque[tuple[HTTPConnection, float]] = deque()
 
     def post(self, path: str, data: bytes, end: float, least: float) -> tuple[int, bytes]:
-        """Waits until `end`. Once it has a connection, the service has `least` seconds, however late this process is."""
+        """Waits until `end`. With a connection, the service has `least` seconds, however late this process is."""
         connection = self._find_idle() or self._open(end, least)
         sock, end = connection.sock, max(end, time.monotonic() + least)
         connection.response_class = lambda *_, **__: HTTPResponse(Reader(sock, end))  # type: ignore[assignment,arg-type]
@@ -101,7 +101,7 @@ class Connections:
             # If this process has woken late, the thread has had no time either.
             return opened.result(least if time.monotonic() > end + least / 2 else 0)
         except Exception as error:
-            opened.add_done_callback(lambda late: late.exception() or self._keep(late.result()))
+            opened.add_done_callback(lambda late: None if late.exception() else self._keep(late.result()))
             raise NotSentError(str(error) or "no connection within the deadline") from error
 
 

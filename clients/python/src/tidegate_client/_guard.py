@@ -68,7 +68,9 @@ class Guard(Generic[R]):
                 raise TypeError(f"{name} must not return an awaitable here")
             return value
 
-        return None if value_of("skip") else self._body({name: value_of(name) for name in FUNCTIONS}, peer, forwarded_for)
+        return (
+            None if value_of("skip") else self._body({name: value_of(name) for name in FUNCTIONS}, peer, forwarded_for)
+        )
 
     async def async_body(self, request: R, peer: str, forwarded_for: str) -> Json | None:
         async def value_of(name: str) -> Any:

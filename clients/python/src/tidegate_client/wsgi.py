@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sized
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any, Unpack
+from typing import Any, Unpack, cast
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from ._client import Client
@@ -64,7 +64,7 @@ def addresses_of(environ: WSGIEnvironment) -> tuple[str, str]:
 class Closing:
     """A body that the server closes when the response has ended."""
 
-    body: Any
+    body: Iterable[bytes]
     close: Callable[[], None]
 
     def __iter__(self) -> Iterator[bytes]:
@@ -75,4 +75,4 @@ class SizedClosing(Closing):
     """A server sets Content-Length for a body of one chunk."""
 
     def __len__(self) -> int:
-        return len(self.body)
+        return len(cast(Sized, self.body))

@@ -1,0 +1,47 @@
+"""Limits requests inside Flask. So functions see the session, and a denial gets the headers of Flask-CORS."""
+
+import time
+from typing import Unpack
+
+from flask import Blueprint, Flask, Request, Response, after_this_request, g, request
+
+from ._client import Client
+from ._guard import Guard, Options, Visit, denial_of, validate_client
+from .wsgi import addresses_of
+
+__all__ = ["limit_requests"]
+
+
+def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Options[Request]]) -> None:
+    """Limits the requests of an application or a blueprint. The decision is in `g.rate_limit`."""
+    validate_client(client, Client)
+    guard = Guard(**options)
+
+    @app.teardown_request
+    def end_without_response(_error: BaseException | None) -> None:
+        for visit in g.pop("tidegate_visits", ()):
+            visit.end_later()
+
+    @app.before_request
+    def limit() -> Response | None:
+        if not (call := guard.body(request, *addresses_of(request.environ))):
+            return None
+        decision = g.rate_limit = client._admit(call)
+        if not decision.allowed:
+            status, headers, body = denial_of(decision)
+            return Response(body, status, headers)
+        visit = Visit(client, decision)
+        g.setdefault("tidegate_visits", []).append(visit)
+
+        def finish(response: Response) -> Response:
+            g.tidegate_visits = [one for one in g.tidegate_visits if one is not visit]
+            response.headers.extend(decision.headers)
+            visit.respond(response.status_code, g.rate_limit)
+            response.call_on_close(visit.end)
+            # Flask does not close a response that sends a file.
+            visit.end_with(response)
+            return response
+
+        after_this_request(finish)
+        time.sleep(decision.delay)
+        return None

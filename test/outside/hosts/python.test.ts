@@ -1,0 +1,82 @@
+// FastAPI, Flask and Django with clients/python. `npm run test:release` adds kinds of limits, and versions of Python.
+
+import { execFile, spawn } from "node:child_process";
+import { join } from "node:path";
+import { after, type TestContext, test } from "node:test";
+import { promisify } from "node:util";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { compare, type Limited, POLICIES } from "./compare.ts";
+import { type FeatureName, send } from "./features.ts";
+import { startUpstream } from "./upstream.ts";
+
+const release = process.env.TIDEGATE_TEST_PYTHONS;
+const PYTHONS: { name: string; program: string; directory: string | undefined }[] = release
+  ? JSON.parse(release)
+  : [{ name: "python", program: "python3", directory: process.env.PYTHONPATH }];
+
+const GUNICORN = "gunicorn --no-control-socket --graceful-timeout=0 --preload";
+const SERVERS = {
+  uvicorn: (port: number) => `uvicorn --port=${port}`,
+  threads: (port: number) => `${GUNICORN} --threads=8 -b 127.0.0.1:${port}`,
+  gevent: (port: number) => `${GUNICORN} -k gevent -b 127.0.0.1:${port}`,
+};
+
+/** A dependency cannot add headers to a route's own `Response`, and runs after the body is parsed. */
+const DEPENDENCY: FeatureName[] = [
+  "wrong JSON", "stream", "broken stream", "compressed by the handler", "proxied", "proxied and compressed",
+  "proxied stream", "proxied after 100 Continue", "unknown route", "the caller leaves",
+];
+const FASTAPI: FeatureName[] = ["preflight", "error", "timeout", "WebSocket"];
+
+type Mount = Pick<Limited, "notLimited"> & { readonly isOutsideCors?: true };
+const OUTSIDE: Mount = { isOutsideCors: true };
+const DJANGO: Record<string, Mount> = {
+  middleware: { notLimited: ["preflight"] },
+  decorator: { notLimited: ["preflight", "error", "unknown route"] },
+};
+const FLASK = { wsgi: OUTSIDE, hook: { notLimited: ["preflight"] } } satisfies Record<string, Mount>;
+
+/** With the mounts that CI runs. */
+const HOSTS: [string, keyof typeof SERVERS, Record<string, Mount>, string[]][] = [
+  ["fastapi", "uvicorn", { asgi: { notLimited: FASTAPI }, dependency: { notLimited: [...FASTAPI, ...DEPENDENCY] } }, ["asgi", "dependency"]],
+  ["flask", "threads", FLASK, ["wsgi", "hook"]],
+  ["flask", "gevent", FLASK, []],
+  ["django", "threads", { ...DJANGO, wsgi: OUTSIDE }, []],
+  ["django", "gevent", { ...DJANGO, wsgi: OUTSIDE }, ["wsgi", "middleware"]],
+  ["django", "uvicorn", { ...DJANGO, asgi: OUTSIDE }, ["decorator"]],
+];
+
+const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
+after(() => Promise.all([upstream.stop(), service.stop()]));
+
+for (const { name, program, directory } of PYTHONS)
+  for (const [host, server, mounts, inCi] of HOSTS.filter((one) => release || one[3].length > 0)) {
+    const optionsOf = (own: object) => {
+      const settings = { upstream: upstream.url, service: `http://127.0.0.1:${service.httpPort}`, server, ...own };
+      const PYTHONPATH = `${join(ROOT, "clients/python/src")}:${directory}`;
+      return { cwd: join(import.meta.dirname, "python"), env: { ...process.env, PYTHONPATH, SETTINGS: JSON.stringify(settings) } };
+    };
+    const serve = async (t: TestContext, own: object) => {
+      const port = await freePort();
+      const command = `-m ${SERVERS[server](port)} ${host}_app:app`.split(" ");
+      const child = spawn(program, command, { ...optionsOf(own), stdio: "ignore", detached: true });
+      t.after(() => process.kill(-child.pid!, "SIGKILL"));
+      await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
+      return `http://127.0.0.1:${port}`;
+    };
+    test(`${name}, ${host}, ${server}`, async (t) => {
+      const lacks: FeatureName[] = host === "fastapi" ? [] : ["timeout", "WebSocket"];
+      const plain = await serve(t, {});
+      for (const mount of release ? Object.keys(mounts) : inCi)
+        for (const policy of release ? ["rate", "queue", "permits"] : ["permits"])
+          await t.test(`${mount}: ${policy}`, async (t) => {
+            const url = await serve(t, { mount, policy });
+            await compare(t, { upstream, plain, lacks }, { url, holdsPermits: policy === "permits", ...mounts[mount] });
+            if (policy === "permits")
+              await t.test("the test client", () => promisify(execFile)(program, [`${host}_app.py`], optionsOf({ mount, policy })).then());
+          });
+    });
+  }

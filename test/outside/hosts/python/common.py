@@ -1,0 +1,42 @@
+"""The settings and the helpers of the three applications."""
+
+import gzip
+import json
+import os
+import time
+from urllib.request import Request, urlopen
+
+SETTINGS = json.loads(os.environ["SETTINGS"])
+UP, MOUNT = SETTINGS["upstream"], SETTINGS.get("mount")
+OPTIONS = {"policy": SETTINGS.get("policy")}
+CLIENT = {"url": SETTINGS["service"], "deadline": 20}
+TEXT = "the tide is high\n" * 4000
+PACKED = gzip.compress(TEXT.encode(), mtime=0)
+
+
+def stream(kind, id):
+    yield "first\n"
+    if kind == "endless":
+        try:
+            while True:
+                time.sleep(0.01)
+                yield "line\n"
+        finally:
+            urlopen(f"{UP}/left/{id}").close()
+    urlopen(f"{UP}/gate/{id}").close()
+    if kind == "broken":
+        raise RuntimeError("broken")
+    yield "last\n"
+
+
+def proxy(path, body):
+    """Returns the chunks and the headers of the upstream's answer."""
+    answer = urlopen(Request(f"{UP}/{path}", body or None))
+    headers = {name: answer.headers[name] for name in ("content-type", "content-encoding") if name in answer.headers}
+    return iter(answer.read1, b""), headers
+
+
+def assert_admitted(get):
+    """Tests rarely read or close a response. More of them than there are permits must pass."""
+    statuses = [get("/plain").status_code for _ in range(10)]
+    assert statuses == [200] * 10, statuses

@@ -1,0 +1,122 @@
+"""The application of ../README.md in Django, with sync or async views. As a program, it runs the test clients."""
+
+import json
+
+import django
+from asgiref.sync import async_to_sync, iscoroutinefunction, markcoroutinefunction, sync_to_async
+from common import CLIENT, MOUNT, OPTIONS, PACKED, SETTINGS, TEXT, assert_admitted, proxy, stream
+from django.conf import settings
+from django.core.asgi import get_asgi_application
+from django.core.wsgi import get_wsgi_application
+from django.db import connection
+from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
+from django.middleware.gzip import GZipMiddleware
+from django.shortcuts import redirect
+from django.urls import path
+from django.utils.decorators import sync_and_async_middleware
+from tidegate_client import AsyncClient, Client, asgi, wsgi
+from tidegate_client.django import rate_limit
+
+IS_ASYNC = SETTINGS["server"] == "uvicorn"
+settings.configure(
+    SECRET_KEY="test",
+    ALLOWED_HOSTS=["*"],
+    ROOT_URLCONF=__name__,
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
+    INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"],
+    SESSION_ENGINE="django.contrib.sessions.backends.signed_cookies",
+    CORS_ALLOW_ALL_ORIGINS=True,
+    CORS_EXPOSE_HEADERS=["Retry-After"],
+    MIDDLEWARE=[
+        "corsheaders.middleware.CorsMiddleware",
+        "django.middleware.gzip.GZipMiddleware",
+        "django.contrib.sessions.middleware.SessionMiddleware",
+        "django.contrib.auth.middleware.AuthenticationMiddleware",
+        f"{__name__}.read_user",
+        *([f"{__name__}.limit"] if MOUNT == "middleware" else []),
+    ],
+)
+django.setup()
+# Otherwise the length of a compressed response is random.
+GZipMiddleware.max_random_bytes = None
+
+
+def ask_database():
+    return connection.cursor().execute("SELECT 7").fetchone()[0]
+
+
+@sync_and_async_middleware
+def read_user(get_response):
+    """A session that is read adds `Vary: Cookie`, so this reads it without a limit too."""
+
+    def read(request):
+        str(request.user)
+        return get_response(request)
+
+    return markcoroutinefunction(read) if iscoroutinefunction(get_response) else read
+
+
+limit = rate_limit(Client(**CLIENT), key=lambda request: f"{request.user} {ask_database()}", **OPTIONS)
+
+
+def plain(request):
+    response = HttpResponse(f"{request.user} {ask_database()}")
+    response.set_cookie("a", "1")
+    response.set_cookie("b", "2")
+    return response
+
+
+def echo(request):
+    try:
+        return JsonResponse(json.loads(request.body))
+    except ValueError:
+        return HttpResponse(status=400)
+
+
+def streamed(chunks, headers=None):
+    async def async_chunks():
+        try:
+            while chunk := await sync_to_async(next)(chunks, None):
+                yield chunk
+        finally:
+            await sync_to_async(getattr(chunks, "close", list))()
+
+    return StreamingHttpResponse(async_chunks() if IS_ASYNC else chunks, headers=headers)
+
+
+def mounted(view):
+    async def async_view(request, **parameters):
+        return await sync_to_async(view)(request, **parameters)
+
+    own = async_view if IS_ASYNC else view
+    return limit(own) if MOUNT == "decorator" else own
+
+
+VIEWS = {
+    "plain": plain,
+    "items/<int:id>": lambda request, id: HttpResponse(f"{id} {request.GET['unit']} {request.resolver_match.route}"),
+    "empty": lambda _: HttpResponse(status=204),
+    "redirect": lambda _: redirect("/plain"),
+    "error": lambda _: 1 / 0,
+    "echo": echo,
+    "upload": lambda request: HttpResponse(str(request.FILES["file"].size)),
+    "long": lambda _: HttpResponse(TEXT),
+    "gzip": lambda _: HttpResponse(PACKED, headers={"Content-Encoding": "gzip"}),
+    "proxy/<path:rest>": lambda request, rest: streamed(*proxy(rest, request.body)),
+    "<kind>/<id>": lambda _, kind, id: streamed(stream(kind, id)),
+}
+urlpatterns = [path(route, mounted(view)) for route, view in VIEWS.items()]
+app = get_asgi_application() if IS_ASYNC else get_wsgi_application()
+if MOUNT == "wsgi":
+    app = wsgi.RateLimitMiddleware(app, client=Client(**CLIENT), **OPTIONS)
+if MOUNT == "asgi":
+    app = asgi.RateLimitMiddleware(app, client=AsyncClient(**CLIENT), **OPTIONS)
+
+if __name__ == "__main__":
+    from django import test
+
+    async def fetch(url):
+        return await test.AsyncClient().get(url)
+
+    assert_admitted(test.Client().get)
+    assert_admitted(async_to_sync(fetch))
