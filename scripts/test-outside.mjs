@@ -7,7 +7,12 @@ import { condaDirectory, installCondaProgram } from "./programs/conda-programs.m
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./programs/go-programs.mjs";
 import { downloadJavaLibrary, javaDirectory } from "./programs/java-libraries.mjs";
-import { ENVOY, installPythonPackage, PYTHON_HOSTS, pythonDirectory } from "./programs/python-packages.mjs";
+import {
+  ENVOY,
+  installPythonPackage,
+  PYTHON_HOSTS,
+  pythonDirectory,
+} from "./programs/python-packages.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
 import { endWithNpm, runNode, runTests } from "./testing/test-runner.mjs";
 

@@ -14,11 +14,28 @@ const PYTHONS = ["python=3.11", "python=3.15"];
 const pythons = PYTHONS.map((name) => {
   const program = join(condaDirectory(name), "python");
   const directory = cacheDirectory("python", name.replace("=", "-"), PYTHON_HOSTS);
-  const command = [program, "-m", "pip", "install", "--quiet", "--target", directory, ...PYTHON_HOSTS.split(" ")];
-  const problem = installCondaProgram(name) ?? installOnce({ directory, name: PYTHON_HOSTS, command, remedy: "conda-forge" });
+  const command = [
+    program,
+    "-m",
+    "pip",
+    "install",
+    "--quiet",
+    "--target",
+    directory,
+    ...PYTHON_HOSTS.split(" "),
+  ];
+  const problem =
+    installCondaProgram(name) ??
+    installOnce({ directory, name: PYTHON_HOSTS, command, remedy: "conda-forge" });
   if (problem !== undefined) throw new Error(problem);
   return { name, program, directory };
 });
 const env = { ...process.env, TIDEGATE_TEST_PYTHONS: JSON.stringify(pythons) };
-const command = [join(root, "scripts", "test-outside.mjs"), "test/outside/hosts/python.test.ts", ...process.argv.slice(2)];
-process.exit(spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status ?? 1);
+const command = [
+  join(root, "scripts", "test-outside.mjs"),
+  "test/outside/hosts/python.test.ts",
+  ...process.argv.slice(2),
+];
+process.exit(
+  spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status ?? 1,
+);

@@ -1,4 +1,4 @@
-"""The Flask application of docs/start/python.md. Under `gunicorn --preload`, it has a connection at the fork."""
+"""Under `gunicorn --preload`, it has a connection at the fork."""
 
 import os
 

@@ -16,6 +16,7 @@ from tidegate_client import _connections, _guard, _keeper
 from tidegate_client._client import outcome_of
 from tidegate_client._remote import OverloadError, queued
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
+from tidegate_client.flask import limit_requests
 
 URL = os.environ["URL"]
 
@@ -156,21 +157,23 @@ class Calls(unittest.TestCase):
     def test_the_user_of_a_flask_session(self):
         client, app = self.client, Flask(__name__)
 
-        @app.before_request
-        def limit_user():
-            if "user_id" in session:
-                decision = client.check("api", f"user:{session['user_id']}")
-                if not decision.allowed:
-                    return decision.problem, decision.problem["status"], decision.headers
-
+        limit_requests(app, client, policy="api", key=lambda _: session.get("user_id"))
         app.secret_key = "test"
         app.add_url_rule("/", "home", lambda: "Hello")
         browser = app.test_client()
         with browser.session_transaction() as own:
-            own["user_id"] = 7
+            own["user_id"] = "7"
         responses = [browser.get("/") for _ in range(4)]
         self.assertEqual([one.status_code for one in responses], [200, 200, 200, 429])
         self.assertIn("Retry-After", responses[3].headers)
+        self.assertEqual(client.usage("api", "7").limits[0].used, 3)
+
+    def test_an_application_is_tested_without_the_service(self):
+        client = Client("http://127.0.0.1:1", on_service_failure="allow")
+        for one, status in (client, 200), (Client("http://127.0.0.1:1", on_service_failure="deny"), 503):
+            limit_requests(app := Flask(__name__), one, policy="api")
+            app.add_url_rule("/", "home", lambda: "Hello")
+            self.assertEqual({app.test_client().get("/").status_code for _ in range(9)}, {status})
 
     def test_functions_choose_plan_and_cost_or_skip(self):
         options = {"plan": lambda _: "pro", "cost": lambda _: 4, "skip": lambda environ: "free" in environ}

@@ -36,6 +36,8 @@ export interface Limited {
   readonly holdsPermits: boolean;
   /** The features whose responses lack our headers, because they do not pass the middleware. */
   readonly notLimited?: readonly FeatureName[];
+  /** Whether it wraps the whole application, so that its denial does not pass the CORS middleware. */
+  readonly isOutsideCors?: true;
   /** Headers that may differ, by feature. Give the reason beside each. */
   readonly mayDiffer?: Partial<Record<FeatureName, readonly string[]>>;
 }
@@ -72,7 +74,7 @@ export async function compare(t: TestContext, host: Host, limited: Limited): Pro
         );
         if (limited.holdsPermits) await assertNothingHeld(limited.url);
       });
-  if (limited.holdsPermits) await t.test("at the limit", () => reachLimit(limited.url, upstream));
+  if (limited.holdsPermits) await t.test("at the limit", () => reachLimit(limited, upstream));
 }
 
 /** The request itself holds one permit. */
@@ -85,7 +87,7 @@ function assertNothingHeld(url: string): Promise<void> {
 }
 
 /** Streams take all permits. A page of another origin reads the denial, and the permits come back. */
-async function reachLimit(url: string, upstream: Upstream): Promise<void> {
+async function reachLimit({ url, isOutsideCors }: Limited, upstream: Upstream): Promise<void> {
   const ids = Array.from({ length: PERMITS }, () => randomUUID());
   const streams: Promise<Seen>[] = [];
   for (const id of ids) {
@@ -99,7 +101,8 @@ async function reachLimit(url: string, upstream: Upstream): Promise<void> {
     await eventually(async () => assert.equal(await begin(), 200), TIMEOUT_MS);
   }
   try {
-    assert.deepEqual(await readInBrowser(`${url}/echo`), [429, 429, true]);
+    if (isOutsideCors) assert.equal((await send(`${url}/plain`)).status, 429);
+    else assert.deepEqual(await readInBrowser(`${url}/echo`), [429, 429, true]);
   } finally {
     ids.forEach(upstream.open);
   }

@@ -17,31 +17,47 @@ const PYTHONS: { name: string; program: string; directory: string | undefined }[
   ? JSON.parse(release)
   : [{ name: "python", program: "python3", directory: process.env.PYTHONPATH }];
 
-const GUNICORN = "gunicorn --no-control-socket --graceful-timeout=0 --preload";
+const GUNICORN = "gunicorn --no-control-socket --graceful-timeout=0";
 const SERVERS = {
   uvicorn: (port: number) => `uvicorn --port=${port}`,
-  threads: (port: number) => `${GUNICORN} --threads=8 -b 127.0.0.1:${port}`,
+  threads: (port: number) => `${GUNICORN} --preload --threads=8 -b 127.0.0.1:${port}`,
   gevent: (port: number) => `${GUNICORN} -k gevent -b 127.0.0.1:${port}`,
 };
 
 /** A dependency cannot add headers to a route's own `Response`, and runs after the body is parsed. */
 const DEPENDENCY: FeatureName[] = [
-  "wrong JSON", "stream", "broken stream", "compressed by the handler", "proxied", "proxied and compressed",
-  "proxied stream", "proxied after 100 Continue", "unknown route", "the caller leaves",
+  "wrong JSON",
+  "stream",
+  "broken stream",
+  "compressed by the handler",
+  "proxied",
+  "proxied and compressed",
+  "proxied stream",
+  "proxied after 100 Continue",
+  "unknown route",
+  "the caller leaves",
 ];
 const FASTAPI: FeatureName[] = ["preflight", "error", "timeout", "WebSocket"];
 
-type Mount = Pick<Limited, "notLimited"> & { readonly isOutsideCors?: true };
+type Mount = Pick<Limited, "notLimited" | "isOutsideCors">;
 const OUTSIDE: Mount = { isOutsideCors: true };
 const DJANGO: Record<string, Mount> = {
   middleware: { notLimited: ["preflight"] },
   decorator: { notLimited: ["preflight", "error", "unknown route"] },
 };
-const FLASK = { wsgi: OUTSIDE, hook: { notLimited: ["preflight"] } } satisfies Record<string, Mount>;
+const FLASK = { wsgi: OUTSIDE, hook: { notLimited: ["preflight"] } } satisfies Record<
+  string,
+  Mount
+>;
 
 /** With the mounts that CI runs. */
 const HOSTS: [string, keyof typeof SERVERS, Record<string, Mount>, string[]][] = [
-  ["fastapi", "uvicorn", { asgi: { notLimited: FASTAPI }, dependency: { notLimited: [...FASTAPI, ...DEPENDENCY] } }, ["asgi", "dependency"]],
+  [
+    "fastapi",
+    "uvicorn",
+    { asgi: { notLimited: FASTAPI }, dependency: { notLimited: [...FASTAPI, ...DEPENDENCY] } },
+    ["asgi", "dependency"],
+  ],
   ["flask", "threads", FLASK, ["wsgi", "hook"]],
   ["flask", "gevent", FLASK, []],
   ["django", "threads", { ...DJANGO, wsgi: OUTSIDE }, []],
@@ -55,9 +71,22 @@ after(() => Promise.all([upstream.stop(), service.stop()]));
 for (const { name, program, directory } of PYTHONS)
   for (const [host, server, mounts, inCi] of HOSTS.filter((one) => release || one[3].length > 0)) {
     const optionsOf = (own: object) => {
-      const settings = { upstream: upstream.url, service: `http://127.0.0.1:${service.httpPort}`, server, ...own };
+      const settings = {
+        upstream: upstream.url,
+        service: `http://127.0.0.1:${service.httpPort}`,
+        server,
+        ...own,
+      };
       const PYTHONPATH = `${join(ROOT, "clients/python/src")}:${directory}`;
-      return { cwd: join(import.meta.dirname, "python"), env: { ...process.env, PYTHONPATH, SETTINGS: JSON.stringify(settings) } };
+      return {
+        cwd: join(import.meta.dirname, "python"),
+        env: {
+          ...process.env,
+          PYTHONPATH,
+          PYTHONHASHSEED: "0",
+          SETTINGS: JSON.stringify(settings),
+        },
+      };
     };
     const serve = async (t: TestContext, own: object) => {
       const port = await freePort();
@@ -74,9 +103,19 @@ for (const { name, program, directory } of PYTHONS)
         for (const policy of release ? ["rate", "queue", "permits"] : ["permits"])
           await t.test(`${mount}: ${policy}`, async (t) => {
             const url = await serve(t, { mount, policy });
-            await compare(t, { upstream, plain, lacks }, { url, holdsPermits: policy === "permits", ...mounts[mount] });
+            await compare(
+              t,
+              { upstream, plain, lacks },
+              { url, holdsPermits: policy === "permits", ...mounts[mount] },
+            );
             if (policy === "permits")
-              await t.test("the test client", () => promisify(execFile)(program, [`${host}_app.py`], optionsOf({ mount, policy })).then());
+              await t.test("the test client", () =>
+                promisify(execFile)(
+                  program,
+                  [`${host}_app.py`],
+                  optionsOf({ mount, policy }),
+                ).then(),
+              );
           });
     });
   }

@@ -60,6 +60,7 @@ class Client:
 
     def __init__(
         self,
+        /,
         url: str | Sequence[str],
         *,
         token: str | None = None,

@@ -65,10 +65,14 @@ class Closing:
     """A body that the server closes when the response has ended."""
 
     body: Iterable[bytes]
-    close: Callable[[], None]
+    end: Callable[[], None]
 
+    # Both keep this object alive. Once it is collected, its permit is released.
     def __iter__(self) -> Iterator[bytes]:
-        return iter(self.body)
+        yield from self.body
+
+    def close(self) -> None:
+        self.end()
 
 
 class SizedClosing(Closing):

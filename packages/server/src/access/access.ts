@@ -148,6 +148,10 @@ export class Access {
       throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
     }
     if (readers.has(caller)) return caller;
+    if (!isOpen && readers.size === 0 && caller.name === ANONYMOUS)
+      throw this.#needsToken(
+        "The file has access, but no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
+      );
     if (!isOpen)
       throw this.#lacks(caller, request.method === "GET" ? '"read" or "admin"' : '"admin"');
     const reason = whyNotLocal(request);
@@ -193,7 +197,9 @@ export class Access {
   #lacks(caller: Caller, right: string): ProblemError {
     // An open service reads no token, so sending one is no remedy.
     if (this.#callers.isOpen) {
-      const remedy = "Grant it under access in the service's file: see docs/access.md.";
+      const remedy =
+        "Grant it under access in the service's file, and set TIDEGATE_ADMIN_TOKEN, which the dashboard and " +
+        "tidegate top then need: see docs/access.md.";
       return this.#reject("unauthenticated", `This call needs the right ${right}. ${remedy}`);
     }
     return caller.name === ANONYMOUS

@@ -1,0 +1,38 @@
+// Follows the recipes for Python word for word, and the part of its page about Django.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { followPage } from "../../support/follow-page.ts";
+import { PYTHON } from "./drivers.ts";
+
+const python = PYTHON.map((word) => `'${word}'`).join(" ");
+
+const DJANGO = `
+import django
+from django.conf import settings
+settings.configure()
+django.setup()
+from types import SimpleNamespace
+from django.http import HttpResponse
+from django.test import RequestFactory
+from limits import limit
+for name in "grace", "":
+    request = RequestFactory().get("/")
+    request.user = SimpleNamespace(get_username=lambda: name)
+    print(limit(lambda request: HttpResponse(request.rate_limit.key))(request).text)
+`;
+
+test("the recipes print their results, and the admin commands still work", () =>
+  followPage("docs/recipes/python.md", async (terminal, block) => {
+    await terminal.write("tidegate.yaml", block("policies:"));
+    const [token, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
+    await terminal.start(`${token}; echo $TIDEGATE_ADMIN_TOKEN > token\n${serve}`);
+    await terminal.write("recipes.py", block("def log_in") + block("def spend"));
+    assert.equal(await terminal.run(`${python} recipes.py`), block("429 429") + block("pro 801"));
+    assert.match(await terminal.run("TIDEGATE_ADMIN_TOKEN=$(cat token) tidegate top"), /pair|api/);
+    await followPage("docs/start/python.md", async (_, own) => {
+      await terminal.write("limits.py", own("tidegate_client.django import"));
+      await terminal.write("views.py", DJANGO);
+      assert.equal(await terminal.run(`${python} views.py`), "grace\n127.0.0.1\n");
+    });
+  }));

@@ -1,0 +1,26 @@
+// Runs the rows of docs/coming-from/slowapi.md beside slowapi and Django REST framework.
+
+import { execFile } from "node:child_process";
+import { join } from "node:path";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { followPage } from "../../support/follow-page.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { PYTHON } from "../clients/drivers.ts";
+
+const MORE = `
+  clock: { onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 2, window: 1h }] }
+  month: { limits: [{ algorithm: calendar-window, limit: 1000, per: month }] }
+`;
+
+test("the claims about slowapi and Django REST framework hold", (t) =>
+  followPage("docs/coming-from/slowapi.md", async (_terminal, block) => {
+    const service = await startTidegate(block("policies:") + MORE);
+    t.after(() => service.stop());
+    const [program, ...rest] = PYTHON;
+    const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
+    // With -P, the file does not hide the package of its name.
+    await promisify(execFile)(program!, [...rest, "-P", join(import.meta.dirname, "slowapi.py")], {
+      env,
+    });
+  }));
