@@ -15,6 +15,7 @@ const pythons = PYTHONS.map((name) => {
   const program = join(condaDirectory(name), "python");
   const directory = cacheDirectory("python", name.replace("=", "-"), PYTHON_HOSTS);
   const command = [
+    "env",
     program,
     "-m",
     "pip",

@@ -29,7 +29,7 @@ test("the recipes print their results, and the admin commands still work", () =>
     await terminal.start(`${token}; echo $TIDEGATE_ADMIN_TOKEN > token\n${serve}`);
     await terminal.write("recipes.py", block("def log_in") + block("def spend"));
     assert.equal(await terminal.run(`${python} recipes.py`), block("429 429") + block("pro 801"));
-    assert.match(await terminal.run("TIDEGATE_ADMIN_TOKEN=$(cat token) tidegate top"), /pair|api/);
+    assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
     await followPage("docs/start/python.md", async (_, own) => {
       await terminal.write("limits.py", own("tidegate_client.django import"));
       await terminal.write("views.py", DJANGO);

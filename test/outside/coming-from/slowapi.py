@@ -38,7 +38,7 @@ def statuses(paths, limiter=None, url=URL, **options):
     if limiter:
         app.get("/items/{id}")(limiter.limit("2/hour")(item))
     else:
-        limit = rate_limit(AsyncClient(url, deadline=20), policy="slowapi", **options)
+        limit = rate_limit(AsyncClient(url, deadline=20), policy="throttle", **options)
         app.get("/items/{id}", dependencies=[Depends(limit)])(item)
     return [TestClient(app, raise_server_exceptions=False).get(f"/items/{one}").status_code for one in paths]
 
@@ -58,10 +58,9 @@ class Rows(unittest.TestCase):
         limiter, before = Limiter(get_remote_address), time.time()
         statuses("1", limiter)
         (theirs,) = limiter._storage.expirations.values()
-        ends = [client.check(name, "a") and client.usage(name, "a").limits[0].period_end for name in ("slowapi", "clock")]
-        for end in theirs, ends[0].timestamp():
-            self.assertTrue(before - 1 <= end - 3600 <= time.time() + 1)
-        self.assertEqual(ends[1].timestamp() % 3600, 0)
+        self.assertTrue(before <= theirs - 3600 <= time.time())
+        self.assertEqual(client.usage("slowapi", "a").limits[0].period_end.timestamp() % 3600, 0)
+        self.assertGreater([client.check("throttle", "a") for _ in range(3)][2].retry_after, 3500)
 
     def test_an_outage(self):
         self.assertEqual(statuses("1", Limiter(get_remote_address, storage_uri="redis://127.0.0.1:1")), [500])

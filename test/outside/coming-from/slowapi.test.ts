@@ -9,7 +9,6 @@ import { startTidegate } from "../../support/tidegate-process.ts";
 import { PYTHON } from "../clients/drivers.ts";
 
 const MORE = `
-  clock: { onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 2, window: 1h }] }
   month: { limits: [{ algorithm: calendar-window, limit: 1000, per: month }] }
 `;
 
