@@ -84,6 +84,19 @@ class Calls(unittest.TestCase):
         self.assertEqual(check_behind(OverloadError("too busy")), "overload")
         self.assertEqual(check_behind(TimeoutError()), "fail-open")
 
+    def test_a_timeout_in_a_burst_is_a_denial_if_others_are_answered(self):
+        client = Client(URL, deadline=20)
+        client.ping()
+
+        def post(*_):
+            del client._own.remote._post
+            queued.since = time.monotonic() - 3
+            client.check("api", "has waited")
+            raise _connections.NotSentError() from TimeoutError()
+
+        client._own.remote._post = post
+        self.assertEqual(client.check("api", "unlucky").source, "overload")
+
     def test_a_lookup_that_hangs_ends_with_the_deadline(self):
         over = threading.Event()
         with mock.patch("socket.getaddrinfo", lambda *_: over.wait() and []), self.assertLogs("tidegate_client"):

@@ -48,6 +48,7 @@ class Address:
     is_new: bool = True
     failures: int = 0
     probe_at: float = 0
+    answered_at: float = 0
     reason: str = ""
 
     def admit(self) -> bool:
@@ -60,6 +61,7 @@ class Address:
 
     def succeeded(self) -> None:
         failures, self.failures, self.is_new = self.failures, 0, False
+        self.answered_at = monotonic()
         if failures >= MAX_FAILURES:
             log.info("The Tidegate service at %s answers again.", self.url)
 
@@ -80,7 +82,7 @@ class Remote:
         self._turns = threading.Semaphore(MAX_IN_FLIGHT)
         self._lock = threading.Lock()
         self._deadline = deadline
-        self._answered_at = self._failed_at = 0.0
+        self._answered_at = self._failed_at = self._crowded_at = 0.0
         self._rejection = ""
 
     def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
@@ -103,6 +105,8 @@ class Remote:
         # flood would then keep permits from returning.
         with nullcontext() if first else self._turns:
             waited = 0 if first else monotonic() - started
+            if waited > self._deadline / 10:
+                self._crowded_at = monotonic()
             for address in sorted(self._addresses, key=lambda one: one.url != first):
                 with self._lock:
                     if not address.admit():
@@ -116,7 +120,9 @@ class Remote:
                 try:
                     answers = self._post(address, data, len(calls), end)
                 except (NotSentError, HTTPException, OSError, ValueError) as error:
-                    if isinstance(error, TimeoutError) and waited > deadline / 10 and self._answered_at > started:
+                    # Nor does a timeout in a burst, if the address has answered others.
+                    is_late = isinstance(error.__cause__ or error, TimeoutError)
+                    if is_late and min(self._crowded_at, address.answered_at) > started:
                         raise OverloadError(OVERLOADED) from None
                     self._fail(address, error)
                     if calls and not isinstance(error, NotSentError):
