@@ -31,17 +31,19 @@ class Connections:
         self._idle: deque[tuple[HTTPConnection, float]] = deque()
 
     def post(self, path: str, data: bytes, end: float, least: float) -> tuple[int, bytes]:
-        """Waits until `end`. With a connection, the service has `least` seconds, however late this process is."""
+        """Waits until `end`. Once it is sent, the service has `least` seconds, however late this process is."""
         connection = self._find_idle() or self._open(end, least)
-        sock, end = connection.sock, max(end, time.monotonic() + least)
-        connection.response_class = lambda *_, **__: HTTPResponse(Reader(sock, end))  # type: ignore[assignment,arg-type]
+        sock = connection.sock
         try:
             sock.settimeout(max(end - time.monotonic(), least))
             connection.request("POST", self._url.path + path, data, self._headers)
-            response = connection.getresponse()
+            reader: Any = Reader(sock, max(end, time.monotonic() + least))
+            connection.response_class = lambda *_, **__: HTTPResponse(reader)  # type: ignore[assignment]
             body = b""
-            while len(body) < MAX_RESPONSE_BYTES and (chunk := response.read(2**16)):
-                body += chunk
+            with reader, connection.getresponse() as response:
+                while chunk := response.read(2**16):
+                    if len(body := body + chunk) > MAX_RESPONSE_BYTES:
+                        raise ValueError("the response is too large")
         except BaseException:
             connection.close()
             raise

@@ -1,5 +1,6 @@
 """The settings and the helpers of the three applications."""
 
+import asyncio
 import gzip
 import json
 import os
@@ -27,6 +28,14 @@ def stream(kind, id):
     if kind == "broken":
         raise RuntimeError("broken")
     yield "last\n"
+
+
+async def async_endless(id):
+    try:
+        while True:
+            yield await asyncio.sleep(0.01, "line\n")
+    finally:
+        urlopen(f"{UP}/left/{id}").close()
 
 
 def proxy(path, body):

@@ -4,7 +4,7 @@ import json
 
 import django
 from asgiref.sync import async_to_sync, iscoroutinefunction, markcoroutinefunction, sync_to_async
-from common import CLIENT, MOUNT, OPTIONS, PACKED, SETTINGS, TEXT, assert_admitted, proxy, stream
+from common import CLIENT, MOUNT, OPTIONS, PACKED, SETTINGS, TEXT, assert_admitted, async_endless, proxy, stream
 from django.conf import settings
 from django.core.asgi import get_asgi_application
 from django.core.wsgi import get_wsgi_application
@@ -75,11 +75,8 @@ def echo(request):
 
 def streamed(chunks, headers=None):
     async def async_chunks():
-        try:
-            while chunk := await sync_to_async(next)(chunks, None):
-                yield chunk
-        finally:
-            await sync_to_async(getattr(chunks, "close", list))()
+        while chunk := await sync_to_async(next)(chunks, None):
+            yield chunk
 
     return StreamingHttpResponse(async_chunks() if IS_ASYNC else chunks, headers=headers)
 
@@ -103,6 +100,7 @@ VIEWS = {
     "long": lambda _: HttpResponse(TEXT),
     "gzip": lambda _: HttpResponse(PACKED, headers={"Content-Encoding": "gzip"}),
     "proxy/<path:rest>": lambda request, rest: streamed(*proxy(rest, request.body)),
+    "endless/<id>": lambda _, id: StreamingHttpResponse(async_endless(id) if IS_ASYNC else stream("endless", id)),
     "<kind>/<id>": lambda _, kind, id: streamed(stream(kind, id)),
 }
 urlpatterns = [path(route, mounted(view)) for route, view in VIEWS.items()]

@@ -3,7 +3,7 @@
 import asyncio
 from contextvars import ContextVar
 
-from common import CLIENT, MOUNT, OPTIONS, PACKED, TEXT, UP, assert_admitted, proxy, stream, urlopen
+from common import CLIENT, MOUNT, OPTIONS, PACKED, TEXT, UP, assert_admitted, async_endless, proxy, stream, urlopen
 from fastapi import APIRouter, Depends, FastAPI, Request, Response, UploadFile, WebSocket
 from fastapi.middleware.cors import CORSMiddleware
 from fastapi.middleware.gzip import GZipMiddleware
@@ -71,18 +71,7 @@ async def timeout(id: str):
     await asyncio.to_thread(urlopen, f"{UP}/gate/{id}")
 
 
-@routes.get("/endless/{id}")
-def endless(id: str):
-    async def lines():
-        try:
-            while True:
-                yield await asyncio.sleep(0.01, "line\n")
-        finally:
-            urlopen(f"{UP}/left/{id}")
-
-    return StreamingResponse(lines())
-
-
+routes.get("/endless/{id}")(lambda id: StreamingResponse(async_endless(id)))
 routes.get("/{kind}/{id}")(lambda kind, id: StreamingResponse(stream(kind, id)))
 routes.get("/empty", status_code=204)(lambda: None)
 routes.get("/redirect", status_code=302, response_class=RedirectResponse)(lambda: "/plain")
