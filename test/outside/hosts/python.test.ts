@@ -90,7 +90,7 @@ for (const { name, program, directory } of PYTHONS)
     };
     const serve = async (t: TestContext, own: object) => {
       const port = await freePort();
-      const command = `-m ${SERVERS[server](port)} ${host}_app:app`.split(" ");
+      const command = `-m ${SERVERS[server](port)} ${host}-app:app`.split(" ");
       const child = spawn(program, command, { ...optionsOf(own), stdio: "ignore", detached: true });
       t.after(() => process.kill(-child.pid!, "SIGKILL"));
       await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
@@ -112,7 +112,7 @@ for (const { name, program, directory } of PYTHONS)
               await t.test("the test client", () =>
                 promisify(execFile)(
                   program,
-                  [`${host}_app.py`],
+                  [`${host}-app.py`],
                   optionsOf({ mount, policy }),
                 ).then(),
               );

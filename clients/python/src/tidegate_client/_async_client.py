@@ -3,14 +3,15 @@
 import asyncio
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import wraps
+from ssl import SSLContext
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
 from ._client import UNUSED, Client, Requests, advance, duration, outcome_of
-from ._decision import Decision, Fields, body_of, present
+from ._decision import Decision, Fields, OnFailure, body_of, present
 from ._remote import queued
 
 P = ParamSpec("P")
@@ -54,20 +55,29 @@ def awaitable(
     return call
 
 
-def with_client(method: Callable[Concatenate[Client, P], None]) -> Callable[Concatenate["AsyncClient", P], None]:
-    @wraps(method)
-    def init(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> None:
-        self._sync = Client(*args, **kwargs)  # type: ignore[arg-type]
-
-    return init
-
-
 class AsyncClient:
     """Like Client, for asyncio. Any event loop may use it. A settlement goes on if its task is cancelled."""
 
-    _sync: Client
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        *,
+        token: str | None = None,
+        ssl: SSLContext | None = None,
+        deadline: float = 0.25,
+        on_service_failure: OnFailure | None = None,
+        expected_clients: int = 1,
+    ) -> None:
+        """See Client()."""
+        self._sync = Client(
+            url,
+            token=token,
+            ssl=ssl,
+            deadline=deadline,
+            on_service_failure=on_service_failure,
+            expected_clients=expected_clients,
+        )
 
-    __init__ = with_client(Client.__init__)
     check = awaitable(Client.check)
     peek = awaitable(Client.peek)
     settle = awaitable(Client.settle, is_urgent=True)

@@ -60,7 +60,6 @@ class Client:
 
     def __init__(
         self,
-        /,
         url: str | Sequence[str],
         *,
         token: str | None = None,
