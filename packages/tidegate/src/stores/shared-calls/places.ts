@@ -16,7 +16,7 @@ import type { Group, TakeWaiter } from "../../ports/store.ts";
 import { createSystemId } from "../../runtime/system.ts";
 
 /** The pauses for units that may come back at any time, as permits do. */
-const LEAST_POLL_MS = 5;
+const LEAST_POLL_MS = 3;
 const FIRST_POLL_MS = 20;
 /** If a large request dies, smaller ones yield to it for one pause at most. */
 const LARGE_PAUSE_MS = 1_000;
