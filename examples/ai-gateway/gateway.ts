@@ -109,8 +109,11 @@ async function forward(
 }
 
 /** No header of the caller is passed on: some, such as anthropic-beta, can change the price. */
-function headersFor({ keyVariable }: Upstream, path: string): Headers {
+function headersFor({ url, keyVariable }: Upstream, path: string): Headers {
   const headers = new Headers({ "content-type": "application/json" });
+  // After a stream, llama.cpp closes its connection unannounced, which can fail the next call.
+  // Without TLS, a new one is cheap.
+  if (url.startsWith("http:")) headers.set("connection", "close");
   const key = keyVariable && process.env[keyVariable];
   if (path === "/v1/messages") {
     headers.set("anthropic-version", "2023-06-01");

@@ -118,7 +118,8 @@ async function readInBrowser(url: string): Promise<unknown> {
     const page = await browser.newPage();
     await page.goto(`${ORIGIN}:${new URL(url).port}/plain`);
     return await page.evaluate(`(async () => {
-      const response = await fetch("${url}", { method: "POST", headers: { "content-type": "application/json" }, body: "{}" });
+      const headers = { "content-type": "application/json" };
+      const response = await fetch("${url}", { method: "POST", headers, body: "{}" });
       return [response.status, (await response.json()).status, response.headers.has("retry-after")];
     })()`);
   } finally {

@@ -11,6 +11,14 @@ import { freePort } from "../../support/free-port.ts";
 
 export const MODEL = "tiny";
 
+// After a stream, llama.cpp closes a connection that it has promised to keep. The next request could be on it already.
+const send = fetch;
+globalThis.fetch = (input, init) => {
+  const headers = new Headers(init?.headers ?? (input as Request).headers);
+  headers.set("connection", "close");
+  return send(input, { ...init, headers });
+};
+
 export interface ModelServer {
   /** Without a slash at the end. */
   readonly url: string;

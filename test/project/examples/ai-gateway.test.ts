@@ -119,7 +119,7 @@ test("the upstream gets its own key, and the caller never sees a refusal of it",
   process.env.UPSTREAM_KEY = "secret";
   const { url, received, model } = await start(context, { keyVariable: "UPSTREAM_KEY" });
   for (const path of [CHAT, "messages"]) await (await post(url, path, {})).text();
-  const json = { "content-type": "application/json" };
+  const json = { "content-type": "application/json", connection: "close" };
   assert.deepEqual(
     received.map((one) => one.headers),
     [
