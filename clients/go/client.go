@@ -9,11 +9,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
 	"regexp"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -53,6 +51,7 @@ func (o Options) validate() error {
 type Client struct {
 	remote   *remote
 	fallback *fallback
+	lines    lines
 }
 
 // New returns a client. It connects at the first call.
@@ -63,52 +62,70 @@ func New(options Options) (*Client, error) {
 	if err := options.validate(); err != nil {
 		return nil, err
 	}
-	return &Client{newRemote(options), newFallback(options)}, nil
+	return &Client{newRemote(options), newFallback(options), lines{byName: map[string]*line{}}}, nil
 }
 
-// Check takes the cost of the request, if it is admitted.
-func (c *Client) Check(ctx context.Context, request Request) (Decision, error) {
-	reservation, err := c.decide(ctx, "check", request)
+// Check takes the cost of a request, if it is admitted. Several requests are decided as one: all or nothing.
+func (c *Client) Check(ctx context.Context, requests ...Request) (Decision, error) {
+	return decisionOf(c.decide(ctx, "check", nil, requests...))
+}
+
+// Peek returns the decision of a check, and takes nothing.
+func (c *Client) Peek(ctx context.Context, request Request) (Decision, error) {
+	return decisionOf(c.decide(ctx, "peek", nil, request))
+}
+
+func decisionOf(reservation *Reservation, err error) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
 	return reservation.Decision, nil
 }
 
-// Reserve takes an estimate and permits, if the request is admitted. Call [Reservation.Settle] after the work.
-func (c *Client) Reserve(ctx context.Context, request Request) (*Reservation, error) {
-	return c.decide(ctx, "reserve", request)
+// Reserve takes an estimate and permits, if the requests are admitted. Pass the work to [Reservation.Run], or call
+// [Reservation.Settle] after it.
+func (c *Client) Reserve(ctx context.Context, requests ...Request) (*Reservation, error) {
+	return c.decide(ctx, "reserve", nil, requests...)
 }
 
 // Ping returns an error unless an address answers. It also fetches the policies, which decide during an outage.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := detach(ctx, func() (reply, error) { return c.remote.send([]call{}, nil) }, func(reply) {})
+	_, err := detach(ctx, func() (reply, error) { return c.remote.send([]call{}, nil) }, nil)
 	return err
 }
 
-func (c *Client) decide(ctx context.Context, method string, request Request) (*Reservation, error) {
-	if err := cmp.Or(ctx.Err(), request.validate()); err != nil {
-		return nil, err
+// Close sends pending settlements a last time, and closes the idle connections. Call it before the process ends.
+func (c *Client) Close() {
+	c.remote.pending.send(true)
+	c.remote.transport.CloseIdleConnections()
+}
+
+func (c *Client) decide(ctx context.Context, method string, hint *waiter, requests ...Request) (*Reservation, error) {
+	if len(requests) == 0 || len(requests) > maxList {
+		return nil, mistake("requests must be 1 to %d, got %d", maxList, len(requests))
 	}
-	body := requestBody{Request: request, Key: text(request.Key), ID: text(request.ID)}
-	if request.TTL != 0 {
-		body.TTL = fmt.Sprintf("%dms", request.TTL.Milliseconds())
-	}
-	body.Cost = copyOf(request.Cost)
-	return detach(ctx, func() (*Reservation, error) {
-		answer, from, err := c.remote.call(call{method, body}, nil)
-		if errors.Is(err, ErrUnavailable) {
-			return c.fallback.decide(c.remote.catalog.Load(), method, body.Request, errors.Is(err, errOverload))
-		}
-		if err != nil {
+	requests = slices.Clone(requests)
+	for at, request := range requests {
+		if err := cmp.Or(ctx.Err(), request.validate()); err != nil {
 			return nil, err
 		}
-		return c.remote.reservation(answer, from), nil
+		requests[at].Cost = copyOf(request.Cost)
+	}
+	body := decisionBody(method, requests, hint)
+	return detach(ctx, func() (*Reservation, error) {
+		reservation, err := c.remote.decide(call{method, body})
+		if errors.Is(err, ErrUnavailable) {
+			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))
+		}
+		if err == nil {
+			reservation.settled = func() { c.lines.wake(lineName(requests)) }
+		}
+		return reservation, err
 	}, (*Reservation).abandon)
 }
 
 // detach runs work to its end, and ctx ends only the wait. So an impatient caller can neither open a circuit nor keep
-// it closed. If the caller has left, undo receives the result.
+// it closed. If the caller has left, undo receives the result, unless it is nil.
 func detach[T any](ctx context.Context, work func() (T, error), undo func(T)) (T, error) {
 	var result, none T
 	var err error
@@ -125,59 +142,9 @@ func detach[T any](ctx context.Context, work func() (T, error), undo func(T)) (T
 		return result, err
 	}
 	go func() {
-		if <-done; err == nil {
+		if <-done; err == nil && undo != nil {
 			undo(result)
 		}
 	}()
 	return none, ctx.Err()
-}
-
-// An Outcome is the end of the work, for an adaptive limit.
-type Outcome string
-
-// The outcomes. Overload lowers an adaptive limit.
-const (
-	Success  Outcome = "success"
-	Overload Outcome = "overload"
-	Other    Outcome = "other"
-)
-
-// A Settlement ends a reservation. All fields are optional.
-type Settlement struct {
-	Used    Cost          `json:"used,omitempty"` // replaces the estimate
-	Outcome Outcome       `json:"outcome,omitempty"`
-	Latency time.Duration `json:"-"` // for an adaptive limit; default: the time since the reservation
-}
-
-// A Reservation is a decision that holds its cost and its permits until it is settled.
-type Reservation struct {
-	Decision
-	mutex  sync.Mutex
-	settle func(Settlement) (bool, error) // nil if nothing is held
-}
-
-// Settle corrects the cost and releases the permits. It returns false if nothing was held or no address answered, so a
-// second call is harmless. The settlement is sent even if ctx has ended: ctx ends only the wait.
-func (r *Reservation) Settle(ctx context.Context, settlement Settlement) (bool, error) {
-	if err := validateCost("used", settlement.Used); err != nil {
-		return false, err
-	}
-	settlement.Used = copyOf(settlement.Used)
-	return detach(ctx, func() (bool, error) {
-		r.mutex.Lock()
-		defer r.mutex.Unlock()
-		if r.settle == nil {
-			return false, nil
-		}
-		settled, err := r.settle(settlement)
-		if err == nil {
-			r.settle = nil
-		}
-		return settled, err
-	}, func(bool) {})
-}
-
-// abandon returns the cost and the permits of a request whose work has not begun.
-func (r *Reservation) abandon() {
-	_, _ = r.Settle(context.Background(), Settlement{Used: Units(0), Outcome: Other})
 }

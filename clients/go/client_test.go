@@ -24,17 +24,16 @@ func TestPlainCalls(t *testing.T) {
 	client, ctx := testservice.Start(t).Client, t.Context()
 	callModel := func() int64 { return 300 }
 	err := func() error {
-		request := tidegate.Request{Policy: "llm", Key: "user:42", Cost: tidegate.ByUnit{"tokens": 800}}
-		reservation, err := client.Reserve(ctx, request)
+		user := tidegate.Request{Policy: "llm", Key: "user:42", Cost: tidegate.ByUnit{"tokens": 800}}
+		team := tidegate.Request{Policy: "llm", Key: "team:7", Cost: user.Cost}
+		turn, err := client.Schedule(ctx, time.Minute, user, team)
 		if err != nil {
 			return err
 		}
-		if !reservation.Allowed {
-			return fmt.Errorf("try again in %v", reservation.RetryAfter)
-		}
-		defer reservation.Settle(ctx, tidegate.Settlement{}) // releases the permits on every path
-		_, err = reservation.Settle(ctx, tidegate.Settlement{Used: tidegate.ByUnit{"tokens": callModel()}})
-		return err
+		return turn.Run(ctx, func() error {
+			_, err := turn.Settle(ctx, tidegate.Settlement{Used: tidegate.ByUnit{"tokens": callModel()}})
+			return err
+		})
 	}()
 	decision, _ := client.Check(ctx, tidegate.Request{Policy: "llm", Key: "user:42", Cost: tidegate.Units(0)})
 	testservice.Equal(t, err, nil)
@@ -56,8 +55,8 @@ func TestBinaryKeysStayDifferent(t *testing.T) {
 		reservation, err := client.Reserve(t.Context(), tidegate.Request{Policy: "jobs", Key: key})
 		testservice.Equal(t, err == nil && reservation.Allowed && reservation.Source == "local", true)
 		defer func() {
-			settled, _ := reservation.Settle(t.Context(), tidegate.Settlement{})
-			testservice.Equal(t, settled, true)
+			receipt, _ := reservation.Settle(t.Context(), tidegate.Settlement{})
+			testservice.Equal(t, receipt.Settled, true)
 		}()
 	}
 }

@@ -10,23 +10,33 @@ import (
 	"unicode/utf16"
 )
 
-const maxUnits = 999_999_999_999_999
+const (
+	maxUnits = 999_999_999_999_999
+	maxList  = 256
+)
 
 // Never is the RetryAfter of a denial if no wait helps.
 const Never = time.Duration(math.MaxInt64)
 
-// ErrUnavailable means that no address has answered. Only [Client.Ping] returns it.
+// ErrUnavailable means that the service has not answered. Check, Peek, Reserve, Schedule and Settle never return it.
 var ErrUnavailable = errors.New("tidegate: the service is unavailable")
 
-// A Request asks for units of a policy for one key.
+// ErrDenied is the error of [Reservation.Run] for a denial.
+var ErrDenied = errors.New("tidegate: denied")
+
+// A Request asks for units of a policy for one key. A list has one ID and one TTL: set them in any of its requests.
 type Request struct {
-	Policy string        `json:"policy"`
-	Key    string        `json:"key"`
-	Cost   Cost          `json:"cost,omitempty"` // nil is Units(1)
-	Plan   string        `json:"plan,omitempty"`
-	ID     string        `json:"id,omitempty"` // a repetition with the same ID is charged once
-	TTL    time.Duration `json:"-"`            // only for Reserve: the time after which its permits expire
+	Policy string
+	Key    string
+	Cost   Cost // nil is Units(1)
+	Plan   string
+	Limits []Limit       // in place of a plan
+	ID     string        // a repetition with the same ID is charged once
+	TTL    time.Duration // of a reservation: the time after which it expires, unless it is extended
 }
+
+// A Limit has the fields of a limit in tidegate.yaml: Limit{"algorithm": "fixed-window", "limit": 5, "window": "1m"}.
+type Limit map[string]any
 
 // A Cost is [Units] or [ByUnit].
 type Cost interface {
@@ -61,6 +71,7 @@ func copyOf(cost Cost) Cost {
 // A Decision admits or denies a request. Its numbers belong to the most restrictive limit.
 type Decision struct {
 	Allowed    bool
+	Policy     string
 	Key        string
 	Source     string // during an outage "fail-open", "fail-closed" or "fallback"
 	LimitName  string
@@ -68,8 +79,25 @@ type Decision struct {
 	Remaining  int64
 	RetryAfter time.Duration     // the wait after a denial, or Never
 	Delay      time.Duration     // the wait of an admitted request in the queue of a leaky bucket
+	OnlyHeld   bool              // the denial ends when a reservation is settled, so RetryAfter is only a hint
 	Headers    map[string]string // for the response
 	Denial     *Problem          // the body of the response; nil if the request is admitted
+	Crossed    []Crossing        // the thresholds that this request has reached
+	Parts      []*Decision       // for several requests: one for each; nil if another was denied before it was decided
+	Limits     []LimitStatus     // only from Peek
+}
+
+// A Crossing is a threshold that a key has reached.
+type Crossing struct {
+	Policy, Key, LimitName string
+	Threshold              float64 // a share of the limit, such as 0.8
+	Limit, Used            int64
+}
+
+// LimitStatus is the state of one limit.
+type LimitStatus struct {
+	Name, Unit       string
+	Limit, Remaining int64
 }
 
 // A Problem has the problem details of RFC 9457. As an error it is a mistake, such as an unknown policy, a wrong
@@ -107,6 +135,8 @@ func validateCost(name string, cost Cost) error {
 	}
 	return nil
 }
+
+func milliseconds(length time.Duration) float64 { return length.Seconds() * 1000 }
 
 // duration converts milliseconds. The result is Never if they exceed its 292 years.
 func duration(ms float64) time.Duration {

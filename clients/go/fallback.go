@@ -47,12 +47,26 @@ type limit struct {
 
 func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" || l.Algorithm == "adaptive" }
 
+func (c *catalog) policyFor(request Request) string {
+	if c.Limits[request.Policy] == nil {
+		return c.DefaultPolicy
+	}
+	return request.Policy
+}
+
+// lacksPlan returns whether the catalog has the policy of a request, but not its plan.
+func (c *catalog) lacksPlan(request Request) bool {
+	if c == nil || request.Plan == "" {
+		return false
+	}
+	plans := c.Limits[c.policyFor(request)]
+	_, ok := plans[request.Plan]
+	return plans != nil && !ok
+}
+
 // find returns the name of the policy that decides, and its limits that are not soft.
 func (c *catalog) find(request Request) (string, []limit, error) {
-	name := request.Policy
-	if c.Limits[name] == nil {
-		name = c.DefaultPolicy
-	}
+	name := c.policyFor(request)
 	if c.Limits[name] == nil {
 		return "", nil, mistake("policy must be a policy of the service, got %q", request.Policy)
 	}
@@ -66,7 +80,7 @@ func (c *catalog) find(request Request) (string, []limit, error) {
 	for unit := range amounts {
 		isKnown := slices.ContainsFunc(all, func(l limit) bool { return l.Unit == unit })
 		for _, l := range limits {
-			if _, isGiven := amounts[l.Unit]; !isKnown && !isGiven && l.Unit != "" {
+			if _, isGiven := amounts[l.Unit]; !isKnown && !isGiven && l.Unit != "" && request.Limits == nil {
 				return "", nil, mistake("cost must be given in %s, got %q", l.Unit, unit)
 			}
 		}
@@ -97,32 +111,69 @@ func newFallback(options Options) *fallback {
 	return &fallback{Options: options, seed: maphash.MakeSeed(), buckets: map[bucketID]*bucket{}}
 }
 
-func (f *fallback) decide(known *catalog, method string, request Request, isOverload bool) (*Reservation, error) {
+// decide charges the requests one by one, and takes all charges back unless all are admitted.
+func (f *fallback) decide(known *catalog, method string, requests []Request, isOverload bool) (*Reservation, error) {
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	var parts []*Decision
+	taken := &localHold{mutex: &f.mutex}
+	for _, request := range requests {
+		part, charges, err := f.decideOne(known, method, request, isOverload)
+		if err != nil {
+			taken.correct(Settlement{Used: Units(0)})
+			return nil, err
+		}
+		parts, taken.charges = append(parts, &part), append(taken.charges, charges)
+	}
+	reservation := &Reservation{Decision: strictest(parts)}
+	if len(parts) > 1 {
+		reservation.Parts = parts
+	}
+	if method == "peek" || !reservation.Allowed {
+		taken.correct(Settlement{Used: Units(0)})
+	} else if len(slices.Concat(taken.charges...)) > 0 {
+		reservation.holder = taken
+	}
+	return reservation, nil
+}
+
+func strictest(decisions []*Decision) Decision {
+	return *slices.MinFunc(decisions, func(a, b *Decision) int {
+		return cmp.Or(cmp.Compare(b.RetryAfter, a.RetryAfter), cmp.Compare(a.Remaining, b.Remaining))
+	})
+}
+
+func (f *fallback) decideOne(known *catalog, method string, request Request, isOverload bool) (Decision, []charge, error) {
 	var settings policy
 	var limits []limit
 	if known != nil {
 		var err error
 		if request.Policy, limits, err = known.find(request); err != nil {
-			return nil, err
+			return Decision{}, nil, err
 		}
 		settings = known.Policies[request.Policy]
 	}
 	if request.Cost == nil {
 		request.Cost = Units(1)
 	}
-	open := Decision{Allowed: true, Key: request.Key, Source: "fail-open"}
+	// Only the service can read the limits of a request.
+	readable := limits
+	if request.Limits != nil {
+		readable = nil
+	}
+	open := Decision{Allowed: true, Policy: request.Policy, Key: request.Key, Source: "fail-open"}
 	open.LimitName, open.Limit, open.Remaining = "unlimited", maxUnits, maxUnits
-	isFree := len(limits) > 0 && !slices.ContainsFunc(limits, func(l limit) bool {
+	isFree := len(readable) > 0 && !slices.ContainsFunc(readable, func(l limit) bool {
 		amount, _ := request.Cost.amount(l.Unit)
 		return amount > 0
 	})
 	if settings.Shadow || request.Cost == Units(0) || isFree {
-		return &Reservation{Decision: open}, nil
+		return open, nil, nil
 	}
-	for _, l := range limits {
+	for _, l := range readable {
 		if amount, _ := request.Cost.amount(l.Unit); amount > l.Limit {
 			open.LimitName, open.Limit, open.Remaining = l.Name, l.Limit, l.Limit
-			return &Reservation{Decision: open.denied(Never)}, nil
+			return open.denied(Never), nil, nil
 		}
 	}
 	switch mode := cmp.Or(f.OnServiceFailure, settings.OnStoreFailure); {
@@ -131,12 +182,13 @@ func (f *fallback) decide(known *catalog, method string, request Request, isOver
 	case mode == Deny:
 		open.Source = "fail-closed"
 	case mode == Local && len(limits) > 0:
-		return f.count(method, request, limits), nil
+		decision, charges := f.count(method, request, limits)
+		return decision, charges, nil
 	default:
-		return &Reservation{Decision: open}, nil
+		return open, nil, nil
 	}
 	open.Remaining = 0
-	return &Reservation{Decision: open.denied(time.Second)}, nil
+	return open.denied(time.Second), nil, nil
 }
 
 type charge struct {
@@ -145,43 +197,32 @@ type charge struct {
 	amount, size int64
 }
 
-func (f *fallback) count(method string, request Request, limits []limit) *Reservation {
-	f.mutex.Lock()
-	defer f.mutex.Unlock()
-	var decisions []Decision
+func (f *fallback) count(method string, request Request, limits []limit) (Decision, []charge) {
+	var decisions []*Decision
 	var charges []charge
 	for _, l := range limits {
 		amount, _ := request.Cost.amount(l.Unit)
 		size := max(1, l.Limit/int64(f.ExpectedClients))
 		perMs := float64(size) / l.WindowMs
 		b := f.refilled(request, l, perMs)
-		own := Decision{Allowed: true, Key: request.Key, Source: "fallback", LimitName: l.Name, Limit: size}
-		own.Remaining = max(0, size-int64(math.Ceil(b.used)))
+		own := Decision{Allowed: true, Policy: request.Policy, Key: request.Key, Source: "fallback"}
+		own.LimitName, own.Limit, own.Remaining = l.Name, size, max(0, size-int64(math.Ceil(b.used)))
 		switch {
 		case amount > size:
 			own = own.denied(time.Second)
 		case amount > own.Remaining:
 			own = own.denied(duration((b.used + float64(amount-size)) / perMs))
+			own.OnlyHeld = l.hasPermits()
 		case method != "check" || !l.hasPermits():
 			own.Remaining -= amount
 			charges = append(charges, charge{l, b, amount, size})
 		}
-		decisions = append(decisions, own)
-	}
-	reservation := &Reservation{Decision: slices.MinFunc(decisions, func(a, b Decision) int {
-		return cmp.Or(cmp.Compare(b.RetryAfter, a.RetryAfter), cmp.Compare(a.Remaining, b.Remaining))
-	})}
-	if !reservation.Allowed {
-		return reservation
+		decisions = append(decisions, &own)
 	}
 	for _, c := range charges {
 		c.used += float64(c.amount)
 	}
-	reservation.settle = func(settlement Settlement) (bool, error) {
-		f.correct(charges, settlement.Used)
-		return true, nil
-	}
-	return reservation
+	return strictest(decisions), charges
 }
 
 func (f *fallback) refilled(request Request, l limit, perMs float64) *bucket {
@@ -195,25 +236,44 @@ func (f *fallback) refilled(request Request, l limit, perMs float64) *bucket {
 	return b
 }
 
-func (f *fallback) correct(charges []charge, used Cost) {
-	f.mutex.Lock()
-	defer f.mutex.Unlock()
-	for _, c := range charges {
-		actual := c.amount
-		if c.hasPermits() {
-			actual = 0
-		} else if used != nil {
-			if amount, ok := used.amount(c.Unit); ok {
-				actual = amount
-			}
+// localHold is a reservation that the fallback has granted.
+type localHold struct {
+	mutex   *sync.Mutex
+	charges [][]charge // by request
+}
+
+func (h *localHold) extend() (bool, error) { return true, nil }
+
+func (h *localHold) settle(settlement Settlement) (Receipt, error) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	h.correct(settlement)
+	return Receipt{Settled: true}, nil
+}
+
+func (h *localHold) correct(settlement Settlement) {
+	for at, charges := range h.charges {
+		used := settlement.Used
+		if at < len(settlement.UsedEach) {
+			used = settlement.UsedEach[at]
 		}
-		c.used = min(max(0, c.used+float64(actual-c.amount)), 2*float64(c.size))
+		for _, c := range charges {
+			actual := c.amount
+			if c.hasPermits() {
+				actual = 0
+			} else if used != nil {
+				if amount, ok := used.amount(c.Unit); ok {
+					actual = amount
+				}
+			}
+			c.used = min(max(0, c.used+float64(actual-c.amount)), 2*float64(c.size))
+		}
 	}
 }
 
 // denied returns a denial with the headers and the body that the service would write.
 func (d Decision) denied(wait time.Duration) Decision {
-	d.Allowed, d.RetryAfter = false, wait
+	d.Allowed, d.RetryAfter, d.Delay = false, wait, 0
 	name := fmt.Sprintf("limit %q of %d", d.LimitName, d.Limit)
 	d.Denial = &Problem{
 		Type:             problemTypes + "quota-exceeded",
@@ -233,7 +293,7 @@ func (d Decision) denied(wait time.Duration) Decision {
 		again = "try again in 1 second."
 	}
 	d.Denial.Detail = fmt.Sprintf("The %s has %d left, which is less than the request costs; %s", name, d.Remaining, again)
-	if d.Source != "fallback" {
+	if d.Source == "fail-closed" || d.Source == "overload" {
 		d.Denial = &Problem{
 			Type:   problemTypes + "temporary-reduced-capacity",
 			Title:  "Request cannot be satisfied due to temporary server capacity constraints",

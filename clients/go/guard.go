@@ -3,9 +3,9 @@ package tidegate
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"strings"
 	"sync/atomic"
-	"time"
 )
 
 // A Guard has the options of a middleware whose requests have the type R. Only Policy is required. Its methods are for
@@ -14,12 +14,16 @@ type Guard[R any] struct {
 	Policy string
 	Key    func(R) string // the default, also for "", is the client's address
 	Cost   func(R) Cost
-	Plan   func(R) string
+	Plan   func(R) string // if the policy lacks the plan, its own limits apply, with a warning
+	Limits func(R) []Limit
 	Skip   func(R) bool // a skipped request is not counted
 	// TrustProxy is the number of proxies that append to X-Forwarded-For. Set it only if clients cannot reach the
 	// server directly.
 	TrustProxy int
 	IPv6Prefix int // the length of the prefix that counts as one client; default 64
+	// Denied answers a denial of [Client.Middleware], in place of the problem details. The headers are set, and
+	// [FromContext] has the decision.
+	Denied http.HandlerFunc
 }
 
 // MustBeValid panics if an option is wrong.
@@ -41,7 +45,8 @@ type Peer struct {
 }
 
 // Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
-// settles with its result, also after a panic. After an error it does not call respond. It logs a mistake.
+// extends the permits meanwhile. It settles with the result, also after a panic. After an error it does not call
+// respond. It logs a mistake.
 func (g Guard[R]) Serve(
 	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision) Settlement,
 ) error {
@@ -56,13 +61,8 @@ func (g Guard[R]) Serve(
 		}
 		return err
 	}
-	if reservation.Delay > 0 {
-		select {
-		case <-time.After(reservation.Delay):
-		case <-ctx.Done():
-			reservation.abandon()
-			return ctx.Err()
-		}
+	if err := reservation.awaitStart(ctx); err != nil {
+		return err
 	}
 	// All limits of a request share this: the denial of an inner one is no sign of overload.
 	isDenied, ok := ctx.Value(deniedKey{}).(*atomic.Bool)
@@ -80,12 +80,14 @@ func (g Guard[R]) Serve(
 			client.remote.Logger.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
 		}
 	}()
+	defer reservation.keep()()
 	end = respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
 	return nil
 }
 
 func (g Guard[R]) admit(ctx context.Context, client *Client, r R, peer Peer) (*Reservation, error) {
 	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
+	request.Limits = optional(g.Limits, r)
 	if request.Key == "" {
 		if forwarded := strings.Join(peer.ForwardedFor, ","); g.TrustProxy > 0 && forwarded != "" {
 			// Each proxy appends its peer. The client may have written the entries before these.
@@ -97,7 +99,16 @@ func (g Guard[R]) admit(ctx context.Context, client *Client, r R, peer Peer) (*R
 			return nil, err
 		}
 	}
-	return client.decide(ctx, "admit", request)
+	if !client.remote.catalog.Load().lacksPlan(request) {
+		// The answer may bring the catalog.
+		reservation, err := client.decide(ctx, "admit", nil, request)
+		if err == nil || !client.remote.catalog.Load().lacksPlan(request) {
+			return reservation, err
+		}
+	}
+	client.remote.warn("The limits of policy " + g.Policy + " apply in place of an unknown plan.")
+	request.Plan = ""
+	return client.decide(ctx, "admit", nil, request)
 }
 
 func optional[R, T any](option func(R) T, r R) (value T) {

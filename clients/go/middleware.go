@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,11 +22,18 @@ type MiddlewareOptions = Guard[*http.Request]
 // logged, and answered with status 500. Middleware panics if an option is wrong.
 func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.Handler {
 	options.MustBeValid()
+	if options.Denied == nil {
+		options.Denied = writeDenial
+	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			peer := Peer{r.RemoteAddr, r.Header.Values("X-Forwarded-For")}
 			err := options.Serve(r.Context(), c, r, peer, func(ctx context.Context, decision Decision) Settlement {
-				return respond(w, r.WithContext(ctx), decision, next)
+				if decision.Allowed {
+					return respond(ctx, w, r, decision.Headers, next)
+				}
+				w.Header().Set("Cache-Control", "no-store")
+				return respond(ctx, w, r, decision.Headers, options.Denied)
 			})
 			if err != nil && r.Context().Err() != nil {
 				http.Error(w, "The request ended before it was admitted.", http.StatusServiceUnavailable)
@@ -35,43 +44,103 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 	}
 }
 
-func respond(w http.ResponseWriter, r *http.Request, decision Decision, next http.Handler) Settlement {
-	for name, value := range decision.Headers {
-		w.Header().Add(name, value)
-	}
-	if !decision.Allowed {
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.Header().Set("Cache-Control", "no-store")
-		w.WriteHeader(decision.Denial.Status)
-		_ = json.NewEncoder(w).Encode(decision.Denial)
-		return Settlement{}
-	}
-	// The latency ends when the response begins, or a slow reader would lower an adaptive limit.
-	started := time.Now()
-	latency := sync.OnceValue(func() time.Duration { return time.Since(started) })
-	// The writer of httpsnoop has the same optional interfaces as w, such as Flusher and Hijacker.
-	w = httpsnoop.Wrap(w, httpsnoop.Hooks{
-		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
-			return func(part []byte) (int, error) { latency(); return next(part) }
-		},
-		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
-			return func(body io.Reader) (int64, error) { latency(); return next(body) }
-		},
-		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc { return func() { latency(); next() } },
-		Hijack: func(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
-			return func() (net.Conn, *bufio.ReadWriter, error) { latency(); return next() }
-		},
-	})
-	status := httpsnoop.CaptureMetrics(next, w, r).Code
-	return Settlement{Outcome: outcomeOf(r, status), Latency: latency()}
+func writeDenial(w http.ResponseWriter, r *http.Request) {
+	decision, _ := FromContext(r.Context())
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(decision.Denial.Status)
+	_ = json.NewEncoder(w).Encode(decision.Denial)
 }
 
-func outcomeOf(r *http.Request, status int) Outcome {
+func respond(
+	ctx context.Context, w http.ResponseWriter, r *http.Request, headers map[string]string, next http.Handler,
+) Settlement {
+	inner := r.WithContext(ctx)
+	defer copyBack(r, inner)
+	for name, value := range headers {
+		w.Header().Add(name, value)
+	}
+	var once sync.Once
+	var end Settlement
+	started, hadInterim := time.Now(), false
+	// The latency ends when the response begins, or a slow reader would lower an adaptive limit.
+	begin := func(status int) {
+		once.Do(func() {
+			end = Settlement{Outcome: outcomeOfStatus(status), Latency: time.Since(started)}
+			copyBack(r, inner)
+			for name, value := range headers {
+				// A ReverseProxy clears all headers after an interim response, such as 100 Continue.
+				if hadInterim && !slices.Contains(w.Header().Values(name), value) {
+					w.Header().Add(name, value)
+				}
+			}
+		})
+	}
+	next.ServeHTTP(watch(w, func(status int) {
+		if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
+			begin(status)
+		} else {
+			hadInterim = true
+		}
+	}), inner)
+	if begin(http.StatusOK); end.Outcome == Success && ctx.Err() != nil {
+		end.Outcome = Other
+	}
+	return end
+}
+
+// watch calls before with a status, before anything is written. Its writer has the same optional interfaces as w.
+func watch(w http.ResponseWriter, before func(status int)) http.ResponseWriter {
+	return httpsnoop.Wrap(w, httpsnoop.Hooks{
+		WriteHeader: func(next httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc {
+			return func(status int) { before(status); next(status) }
+		},
+		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
+			return func(part []byte) (int, error) { before(http.StatusOK); return next(part) }
+		},
+		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
+			return func(body io.Reader) (int64, error) { before(http.StatusOK); return next(body) }
+		},
+		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
+			return func() { before(http.StatusOK); next() }
+		},
+		Hijack: func(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
+			return func() (net.Conn, *bufio.ReadWriter, error) { before(http.StatusOK); return next() }
+		},
+	})
+}
+
+var wildcard = regexp.MustCompile(`\{([^}.$]+)`)
+
+// copyBack gives a request the changes that handlers have made to its copy. The server removes the files of an upload
+// by MultipartForm, and outer loggers read the rest. It writes only changed fields: another goroutine may read the others.
+func copyBack(outer, inner *http.Request) {
+	if outer.Pattern != inner.Pattern {
+		for _, match := range wildcard.FindAllStringSubmatch(inner.Pattern, -1) {
+			outer.SetPathValue(match[1], inner.PathValue(match[1]))
+		}
+	}
+	if outer.Form == nil && inner.Form != nil {
+		outer.Form, outer.PostForm = inner.Form, inner.PostForm
+	}
+	update(&outer.Pattern, inner.Pattern)
+	update(&outer.MultipartForm, inner.MultipartForm)
+	update(&outer.RemoteAddr, inner.RemoteAddr)
+	update(&outer.Method, inner.Method)
+	update(&outer.Host, inner.Host)
+	update(&outer.URL, inner.URL)
+}
+
+func update[T comparable](field *T, value T) {
+	if *field != value {
+		*field = value
+	}
+}
+
+func outcomeOfStatus(status int) Outcome {
 	switch {
-	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable,
-		status == http.StatusGatewayTimeout:
+	case slices.Contains(overloadStatuses, status):
 		return Overload
-	case status >= http.StatusBadRequest, r.Context().Err() != nil:
+	case status >= http.StatusBadRequest:
 		return Other
 	}
 	return Success

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,9 +14,9 @@ import (
 	"net/http/httptrace"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"github.com/sony/gobreaker/v2"
 )
@@ -33,54 +34,6 @@ var (
 	errNotSent = errors.New("no connection")
 	errRefused = errors.New("HTTP 401")
 )
-
-type call struct {
-	Method string `json:"method"`
-	Body   any    `json:"body"`
-}
-
-type requestBody struct {
-	Request
-	Key text   `json:"key"`
-	ID  text   `json:"id,omitempty"`
-	TTL string `json:"ttl,omitempty"`
-}
-
-// text keeps the bytes that are not UTF-8 as lone surrogates (PEP 383). encoding/json would make them all equal.
-type text string
-
-func (t text) MarshalJSON() ([]byte, error) {
-	quoted := []byte{'"'}
-	for at, char := range t {
-		if char == utf8.RuneError && !strings.HasPrefix(string(t[at:]), "\uFFFD") {
-			quoted = fmt.Appendf(quoted, `\udc%02x`, t[at])
-		} else if char < ' ' || char == '"' || char == '\\' {
-			quoted = fmt.Appendf(quoted, `\u%04x`, char)
-		} else {
-			quoted = utf8.AppendRune(quoted, char)
-		}
-	}
-	return append(quoted, '"'), nil
-}
-
-// hold identifies a reservation in its settlement.
-type hold struct {
-	ID       string          `json:"id"`
-	Requests json.RawMessage `json:"requests"`
-	TTLMs    float64         `json:"ttlMs"`
-}
-
-type answer struct {
-	Result struct {
-		Decision
-		hold
-		RetryAfterMs *float64
-		DelayMs      float64
-		Settled      bool
-	}
-	Headers         map[string]string
-	Denial, Problem *Problem
-}
 
 type reply struct {
 	Answers []answer
@@ -106,6 +59,8 @@ type remote struct {
 	rejection atomic.Pointer[Problem]   // the last status 401
 	failedAt  atomic.Pointer[time.Time] // of the last failure, other than that of a probe
 	lag       lagMeter
+	pending   pendingSettlements
+	warnedAt  sync.Map // by message
 }
 
 func newRemote(options Options) *remote {
@@ -157,53 +112,61 @@ func (r *remote) newAddress(url string) *address {
 	return a
 }
 
-func (r *remote) reservation(granted answer, from *address) *Reservation {
-	result := granted.Result
-	reservation := &Reservation{Decision: result.Decision}
-	reservation.Headers, reservation.Denial = granted.Headers, granted.Denial
-	reservation.Delay, reservation.RetryAfter = duration(result.DelayMs), Never
-	if result.RetryAfterMs != nil {
-		reservation.RetryAfter = duration(*result.RetryAfterMs)
+// warn logs a message once a minute at most.
+func (r *remote) warn(message string) {
+	last, wasLogged := r.warnedAt.LoadOrStore(message, time.Now())
+	if !wasLogged || time.Since(last.(time.Time)) > time.Minute && r.warnedAt.CompareAndSwap(message, last, time.Now()) {
+		r.Logger.Warn(message)
 	}
-	if result.TTLMs > 0 {
-		reservation.settle = func(settlement Settlement) (bool, error) {
-			body := struct {
-				hold
-				Settlement
-				LatencyMs float64 `json:"latencyMs,omitempty"`
-			}{result.hold, settlement, settlement.Latency.Seconds() * 1000}
-			answer, _, err := r.call(call{"settle", body}, from)
-			if errors.Is(err, ErrUnavailable) {
-				return false, nil
-			}
-			return answer.Result.Settled, err
+}
+
+func (r *remote) decide(one call) (*Reservation, error) {
+	var granted result
+	answer, err := r.call(one, nil, &granted)
+	if err != nil {
+		return nil, err
+	}
+	reservation := &Reservation{Decision: granted.decision()}
+	reservation.Headers, reservation.Denial = answer.Headers, answer.Denial
+	reservation.start = time.Now().Add(reservation.Delay)
+	if ttlMs := granted.TTLMs; ttlMs > 0 {
+		reservation.pause = duration(min(ttlMs, cmp.Or(granted.PermitTTLMs, ttlMs)) / extensionsPerTTL)
+		reservation.holder = &held{
+			settleBody: settleBody{hold: granted.hold}, remote: r, granter: answer.from, until: time.Now().Add(duration(ttlMs)),
 		}
 	}
-	return reservation
+	return reservation, nil
 }
 
-func (r *remote) call(one call, granter *address) (answer, *address, error) {
+// call stores the result of a call in result.
+func (r *remote) call(one call, granter *address, result any) (answer, error) {
 	reply, err := r.send([]call{one}, granter)
 	if err != nil {
-		return answer{}, nil, err
+		return answer{}, err
 	}
-	switch problem := reply.Answers[0].Problem; {
-	case problem == nil:
-		return reply.Answers[0], reply.from, nil
-	case problem.Status >= http.StatusInternalServerError:
-		return answer{}, nil, ErrUnavailable
-	default:
-		return answer{}, nil, problem
+	own := reply.Answers[0]
+	own.from = reply.from
+	switch {
+	case own.Problem != nil && own.Problem.Status < http.StatusInternalServerError:
+		return own, own.Problem
+	case own.Problem != nil:
+		return own, fmt.Errorf("%w: %s", ErrUnavailable, own.Problem.Detail)
+	case own.Result != nil && json.Unmarshal(own.Result, result) != nil:
+		return own, fmt.Errorf("%w: the response is not from Tidegate", ErrUnavailable)
 	}
+	return own, nil
 }
 
-// send posts the calls to the first address that is available. Only a settlement has a granter, which it tries first.
+// send posts the calls to the first address that is available. A settlement or an extension tries its granter first.
 func (r *remote) send(calls []call, granter *address) (reply, error) {
 	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
 	body, err := json.Marshal(map[string]any{
 		"ready": true, "deadlineMs": r.Deadline.Milliseconds(), "catalogVersion": version, "calls": calls,
 	})
-	if err != nil || len(body) > maxCallBytes {
+	if err != nil {
+		return reply{}, mistake("limits must have plain values: %v", err)
+	}
+	if len(body) > maxCallBytes {
 		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
 	}
 	longest := max(r.Deadline, time.Second)
@@ -288,26 +251,45 @@ func (r *remote) outage() error {
 	return err
 }
 
-func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (reply, error) {
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
-	defer cancel()
-	var isConnected atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { isConnected.Store(false) },
-		GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
+func (r *remote) roundTrip(ctx context.Context, url string, body []byte) (*http.Response, error) {
+	var isConnected, wasStale atomic.Bool
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { isConnected.Store(false); wasStale.Store(false) },
+		GotConn: func(got httptrace.GotConnInfo) {
+			if secure, ok := got.Conn.(*tls.Conn); ok {
+				got.Conn = secure.NetConn()
+			}
+			// Once it is closed, no byte of the call is written to it, so another connection may take the call.
+			if got.Reused && isStale(got.Conn) {
+				wasStale.Store(true)
+				_ = got.Conn.Close()
+			} else {
+				isConnected.Store(true)
+			}
+		},
 	})
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+"/v1/batch", bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(traced, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return reply{}, fmt.Errorf("%w: %v", errNotSent, err)
+		return nil, fmt.Errorf("%w: %v", errNotSent, err)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	if r.Token != "" {
 		request.Header.Set("Authorization", "Bearer "+r.Token)
 	}
 	response, err := r.transport.RoundTrip(request)
-	if err != nil && !isConnected.Load() {
-		return reply{}, fmt.Errorf("%w: %v", errNotSent, err)
+	switch {
+	case err == nil || isConnected.Load():
+		return response, err
+	case wasStale.Load() && ctx.Err() == nil:
+		return r.roundTrip(ctx, url, body)
 	}
+	return nil, fmt.Errorf("%w: %v", errNotSent, err)
+}
+
+func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (reply, error) {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	response, err := r.roundTrip(ctx, a.url+"/v1/batch", body)
 	if err != nil {
 		return reply{}, err
 	}

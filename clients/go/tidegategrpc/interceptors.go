@@ -29,7 +29,7 @@ type Options = tidegate.Guard[context.Context]
 
 // UnaryServerInterceptor limits unary calls. It panics if an option is wrong.
 func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.UnaryServerInterceptor {
-	options.MustBeValid()
+	mustBeValid(options)
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		var response any
 		err := intercept(ctx, client, options, func(ctx context.Context, _ func() time.Duration) (err error) {
@@ -43,11 +43,17 @@ func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.Unary
 // StreamServerInterceptor limits streams. A stream counts once, and holds its permits until its handler returns. It
 // panics if an option is wrong.
 func StreamServerInterceptor(client *tidegate.Client, options Options) grpc.StreamServerInterceptor {
-	options.MustBeValid()
+	mustBeValid(options)
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 		return intercept(stream.Context(), client, options, func(ctx context.Context, latency func() time.Duration) error {
 			return next(server, admittedStream{stream, ctx, latency})
 		})
+	}
+}
+
+func mustBeValid(options Options) {
+	if options.MustBeValid(); options.Denied != nil {
+		panic("tidegate: Denied must be nil for an interceptor; it is an option of the middleware for net/http")
 	}
 }
 

@@ -104,6 +104,20 @@ func TestAMethodCanBeExempt(t *testing.T) {
 	testservice.Equal(t, status.Code(err), codes.Internal)
 }
 
+func TestAStreamKeepsItsPermitBeyondTheTTL(t *testing.T) {
+	service := testservice.Start(t)
+	client := serve(t, service.Client, tidegategrpc.Options{Policy: "brief"})
+	stream, _ := client.Watch(t.Context(), &health.HealthCheckRequest{})
+	stream.Header()
+	// The client extends after each third of the ttl.
+	for range 4 {
+		answered := make(chan struct{})
+		service.BeforeNextAnswer(func() { close(answered) })
+		<-answered
+	}
+	testservice.Equal(t, check(t.Context(), client, "key"), "ResourceExhausted []")
+}
+
 func TestACallHoldsItsPermitUntilItEnds(t *testing.T) {
 	service := testservice.Start(t)
 	client := serve(t, service.Client, tidegategrpc.Options{Policy: "jobs"})

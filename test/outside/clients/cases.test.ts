@@ -51,17 +51,11 @@ const addresses = await startAddresses({
 });
 after(() => addresses.close());
 
-/** The cases that the thin clients do not pass yet. */
-const NOT_YET =
-  /a list is|own limits|usage and peek|refund, block|jobs wait|a job |is sent again until|529/;
-
 for (const [name, steps] of Object.entries(table.cases)) {
   test(name, async (t) => {
     Object.assign(addresses.proxy, { isConnected: true, isCut: false, bodies: [] });
     const startedMs = performance.now();
-    const runs = drivers
-      .filter((driver) => driver.name !== "go" || !NOT_YET.test(name))
-      .map((driver): Run => ({ driver, key: name, startedMs }));
+    const runs = drivers.map((driver): Run => ({ driver, key: name, startedMs }));
     for (const step of steps) {
       if (typeof step.service === "string") await addresses.actions[step.service]!();
       else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));

@@ -1,33 +1,27 @@
 // The parts of clients/go that are not in the table of cases: its page, its form, and its own tests.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { promisify } from "node:util";
 import { followPage } from "../../support/follow-page.ts";
+import { runInModule } from "../../support/go.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const CONFIGURATION = `
-access: { anonymous: { rights: [check, hold, choose] } }
+access: { anonymous: { rights: [check, hold, choose, reset] } }
 policies:
   api:
     limits: [{ name: api, algorithm: token-bucket, capacity: 3, refill: 1/d }]
     plans: { pro: [{ algorithm: token-bucket, capacity: 10, refill: 1/d }] }
   llm: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1/d, unit: tokens }] }
   jobs: { onStoreFailure: deny, limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
+  brief: { limits: [{ algorithm: concurrency, limit: 1, ttl: 3s }] }
   queue: { limits: [{ algorithm: leaky-bucket, queue: 2, rate: 1/h }] }
 `;
 
-async function run(command: string, variables = {}): Promise<string> {
-  const options = { cwd: join(ROOT, "clients/go"), env: { ...process.env, ...variables } };
-  const { stdout } = await promisify(execFile)("sh", ["-c", command], options).catch((error) =>
-    assert.fail(error.stdout + error.stderr),
-  );
-  return stdout;
-}
+const run = (command: string, variables = {}) => runInModule("clients/go", command, variables);
 
 test("docs/start/go.md leads to a 429, without gRPC", () =>
   followPage("docs/start/go.md", async (terminal, block) => {

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,15 +21,23 @@ import (
 )
 
 type step struct {
-	Do, Token, CA, Cert, Key, Policy, Inner, Plan, ID string
-	URL                                               []string
-	OnServiceFailure                                  tidegate.FailureMode
-	DeadlineMs, TTLMs                                 time.Duration
-	ExpectedClients, Count, TrustProxy, IPv6Prefix    int
-	Cost, Used                                        json.RawMessage
+	Do, Token, CA, Cert, Key, Policy, Inner, Plan, ID, Job string
+	Limits                                                 []tidegate.Limit
+	Requests                                               []step
+	MaxWaitMs                                              *time.Duration
+	URL                                                    []string
+	OnServiceFailure                                       tidegate.FailureMode
+	DeadlineMs, TTLMs, DurationMs                          time.Duration
+	ExpectedClients, Count, TrustProxy, IPv6Prefix         int
+	Cost, Used                                             json.RawMessage
 }
 
 type fields map[string]any
+
+type job struct {
+	result atomic.Pointer[fields]
+	finish chan struct{}
+}
 
 // lineCounter counts the records of a logger.
 type lineCounter struct{ atomic.Int64 }
@@ -43,6 +52,7 @@ var (
 	reservation *tidegate.Reservation
 	warnings    *lineCounter
 	release     = make(chan struct{})
+	jobs        = map[string]*job{}
 )
 
 func main() {
@@ -58,32 +68,67 @@ func main() {
 	}
 }
 
-func take(ctx context.Context, s step) (result fields, err error) {
-	request := tidegate.Request{
-		Policy: s.Policy, Key: s.Key, Cost: costOf(s.Cost), Plan: s.Plan, ID: s.ID, TTL: s.TTLMs * time.Millisecond,
+func (s step) requests() (all []tidegate.Request) {
+	if s.Requests == nil {
+		s.Requests = []step{s}
 	}
+	for _, one := range s.Requests {
+		all = append(all, tidegate.Request{
+			Policy: one.Policy, Key: one.Key, Cost: costOf(one.Cost), Plan: one.Plan, Limits: one.Limits,
+			ID: s.ID, TTL: s.TTLMs * time.Millisecond,
+		})
+	}
+	return all
+}
+
+func take(ctx context.Context, s step) (result any, err error) {
+	requests := s.requests()
 	switch s.Do {
 	case "open":
 		return fields{}, open(s)
 	case "ping":
 		return fields{}, client.Ping(ctx)
 	case "check":
-		decision, err := client.Check(ctx, request)
-		return fieldsOf(decision), err
+		return decided(client.Check(ctx, requests...))
+	case "peek":
+		return decided(client.Peek(ctx, requests[0]))
+	case "refund":
+		return decided(client.Refund(ctx, requests[0]))
+	case "reset":
+		return fields{}, client.Reset(ctx, requests[0])
+	case "block":
+		return fields{}, client.Block(ctx, requests[0], s.DurationMs*time.Millisecond)
+	case "usage":
+		all, err := client.Usage(ctx, requests...)
+		if err == nil && s.Requests == nil {
+			return plain(all[0]), nil
+		}
+		return plain(all), err
 	case "reserve":
-		if reservation, err = client.Reserve(ctx, request); err != nil {
+		if reservation, err = client.Reserve(ctx, requests...); err != nil {
 			return nil, err
 		}
 		return fieldsOf(reservation.Decision), nil
 	case "settle":
-		settled, err := reservation.Settle(ctx, tidegate.Settlement{Used: costOf(s.Used)})
-		return fields{"settled": settled}, err
+		receipt, err := reservation.Settle(ctx, settlementOf(s.Used))
+		return plain(receipt), err
+	case "extend":
+		extended, err := reservation.Extend(ctx)
+		return fields{"extended": extended}, err
+	case "schedule":
+		jobs[s.Job] = schedule(ctx, s)
+		return fields{}, nil
+	case "job":
+		return jobs[s.Job].result.Load(), nil
+	case "finish":
+		close(jobs[s.Job].finish)
+		return fields{}, nil
 	case "burst":
 		var admitted atomic.Int64
 		var group sync.WaitGroup
 		for range s.Count {
 			group.Go(func() {
-				if must(client.Check(ctx, request)).Allowed {
+				if must(client.Check(ctx, requests...)).Allowed {
 					admitted.Add(1)
 				}
 			})
@@ -99,6 +144,24 @@ func take(ctx context.Context, s step) (result fields, err error) {
 		return fields{}, nil
 	}
 	return nil, fmt.Errorf("unknown step %q", s.Do)
+}
+
+func schedule(ctx context.Context, s step) *job {
+	own, maxWait := &job{finish: make(chan struct{})}, tidegate.Never
+	own.result.Store(&fields{})
+	if s.MaxWaitMs != nil {
+		maxWait = *s.MaxWaitMs * time.Millisecond
+	}
+	go func(client *tidegate.Client) {
+		turn, err := client.Schedule(ctx, maxWait, s.requests()...)
+		if err != nil {
+			own.result.Store(&fields{"error": err.Error()})
+			return
+		}
+		own.result.Store(new(fieldsOf(turn.Decision)))
+		_ = turn.Run(ctx, func() error { <-own.finish; return nil })
+	}(client)
+	return own
 }
 
 func open(s step) (err error) {
@@ -132,6 +195,7 @@ func serve(s step) int {
 	routes.HandleFunc("/fail", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)
 	})
+	routes.HandleFunc("/busy", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(529) })
 	routes.HandleFunc("/hold", func(w http.ResponseWriter, _ *http.Request) {
 		must(0, http.NewResponseController(w).Flush())
 		<-release
@@ -139,6 +203,7 @@ func serve(s step) int {
 	limit := client.Middleware(tidegate.MiddlewareOptions{
 		Policy:     s.Policy,
 		Cost:       func(*http.Request) tidegate.Cost { return costOf(s.Cost) },
+		Plan:       func(*http.Request) string { return s.Plan },
 		TrustProxy: s.TrustProxy,
 		IPv6Prefix: s.IPv6Prefix,
 	})
@@ -151,7 +216,21 @@ func serve(s step) int {
 	return listener.Addr().(*net.TCPAddr).Port
 }
 
+func settlementOf(used json.RawMessage) (settlement tidegate.Settlement) {
+	var each []json.RawMessage
+	if json.Unmarshal(used, &each) != nil {
+		settlement.Used = costOf(used)
+	}
+	for _, one := range each {
+		settlement.UsedEach = append(settlement.UsedEach, costOf(one))
+	}
+	return settlement
+}
+
 func costOf(text json.RawMessage) tidegate.Cost {
+	if string(text) == "null" {
+		return nil
+	}
 	var units tidegate.Units
 	var amounts tidegate.ByUnit
 	if json.Unmarshal(text, &units) == nil {
@@ -163,10 +242,19 @@ func costOf(text json.RawMessage) tidegate.Cost {
 	return nil
 }
 
-func fieldsOf(d tidegate.Decision) fields {
-	result := fields{
-		"allowed": d.Allowed, "source": d.Source, "limitName": d.LimitName, "limit": d.Limit, "remaining": d.Remaining,
-	}
+var fieldName = regexp.MustCompile(`"[A-Z]\w*":`)
+
+// plain returns a value as JSON, with names that begin in lower case.
+func plain(value any) json.RawMessage {
+	return fieldName.ReplaceAllFunc(must(json.Marshal(value)), func(name []byte) []byte {
+		return append(bytes.ToLower(name[:2]), name[2:]...)
+	})
+}
+
+func decided(d tidegate.Decision, err error) (fields, error) { return fieldsOf(d), err }
+
+func fieldsOf(d tidegate.Decision) (result fields) {
+	must(0, json.Unmarshal(plain(d), &result))
 	if d.RetryAfter != tidegate.Never {
 		result["retryAfterMs"] = d.RetryAfter.Milliseconds()
 	}

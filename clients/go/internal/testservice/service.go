@@ -19,7 +19,8 @@ import (
 type Service struct {
 	*httptest.Server
 	Client    *tidegate.Client
-	LatencyMs float64 // of the last settlement; read it after NextOutcome
+	LatencyMs float64      // of the last settlement; read it after NextOutcome
+	Log       bytes.Buffer // of the client
 	hooks     chan func()
 	outcomes  chan tidegate.Outcome
 }
@@ -62,7 +63,7 @@ func Start(t *testing.T) *Service {
 	s.Client, err = tidegate.New(tidegate.Options{
 		URLs:     []string{s.URL},
 		Deadline: time.Minute,
-		Logger:   slog.New(slog.DiscardHandler),
+		Logger:   slog.New(slog.NewTextHandler(&s.Log, nil)),
 	})
 	Equal(t, err, nil)
 	return s

@@ -1,0 +1,118 @@
+package tidegate_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"tidegate"
+	"tidegate/internal/testservice"
+)
+
+// apiError has the form of the errors of OpenAI's and Anthropic's clients.
+type apiError struct{ StatusCode int }
+
+func (e *apiError) Error() string { return http.StatusText(e.StatusCode) }
+
+func TestRunSettlesWithTheOutcomeOfItsError(t *testing.T) {
+	service, ctx := testservice.Start(t), t.Context()
+	silent, _ := net.Listen("tcp", "127.0.0.1:0")
+	defer silent.Close()
+	_, timeout := (&http.Client{Timeout: time.Millisecond}).Get("http://" + silent.Addr().String())
+	for err, outcome := range map[error]tidegate.Outcome{
+		nil:                                   tidegate.Success,
+		io.EOF:                                tidegate.Other,
+		context.Canceled:                      tidegate.Other,
+		&apiError{400}:                        tidegate.Other,
+		fmt.Errorf("ask: %w", &apiError{529}): tidegate.Overload,
+		context.DeadlineExceeded:              tidegate.Overload,
+		timeout:                               tidegate.Overload,
+	} {
+		turn, _ := service.Client.Schedule(ctx, time.Minute, tidegate.Request{Policy: "jobs", Key: t.Name()})
+		testservice.Equal(t, turn.Run(ctx, func() error { return err }), err)
+		testservice.Equal(t, service.NextOutcome(), outcome)
+	}
+}
+
+func TestRunReleasesAfterAPanicAndRunsNothingAfterADenial(t *testing.T) {
+	service, ctx := testservice.Start(t), t.Context()
+	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
+	first, _ := service.Client.Reserve(ctx, request)
+	second, _ := service.Client.Schedule(ctx, 0, request)
+	testservice.Equal(t, errors.Is(second.Run(ctx, nil), tidegate.ErrDenied), true)
+	defer func() {
+		testservice.Equal(t, recover(), "failed")
+		testservice.Equal(t, service.NextOutcome(), tidegate.Other)
+	}()
+	first.Run(ctx, func() error { panic("failed") })
+}
+
+func TestAJobThatLeavesItsLineHoldsUpNobody(t *testing.T) {
+	service, ctx := testservice.Start(t), t.Context()
+	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
+	first, _ := service.Client.Reserve(ctx, request)
+	short, cancel := context.WithCancel(ctx)
+	service.BeforeNextAnswer(cancel)
+	_, err := service.Client.Schedule(short, tidegate.Never, request)
+	testservice.Equal(t, err, context.Canceled)
+	first.Settle(ctx, tidegate.Settlement{})
+	next, _ := service.Client.Schedule(ctx, time.Minute, request)
+	testservice.Equal(t, next.Allowed, true)
+}
+
+func TestALateOrLostSettlementIsLogged(t *testing.T) {
+	service, ctx := testservice.Start(t), t.Context()
+	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
+	late, _ := service.Client.Reserve(ctx, request)
+	testservice.Equal(t, service.Client.Reset(ctx, request), nil)
+	late.Settle(ctx, tidegate.Settlement{})
+	testservice.Equal(t, strings.Contains(service.Log.String(), "no longer has a reservation"), true)
+	lost, _ := service.Client.Reserve(ctx, request)
+	service.Close()
+	receipt, _ := lost.Settle(ctx, tidegate.Settlement{})
+	testservice.Equal(t, receipt.Pending, true)
+	service.Client.Close()
+	testservice.Equal(t, strings.Contains(service.Log.String(), "A settlement was lost"), true)
+}
+
+func TestUsageTakesAnyNumberOfKeys(t *testing.T) {
+	var requests []tidegate.Request
+	for at := range 600 {
+		requests = append(requests, tidegate.Request{Policy: "api", Key: fmt.Sprint("customer:", at)})
+	}
+	all, err := testservice.Start(t).Client.Usage(t.Context(), requests...)
+	testservice.Equal(t, err, nil)
+	testservice.Equal(t, all[599].Key, "customer:599")
+}
+
+func TestOwnLimitsAndAnOwnDenial(t *testing.T) {
+	limit := testservice.Start(t).Client.Middleware(tidegate.MiddlewareOptions{
+		Policy: "api",
+		Key:    func(*http.Request) string { return t.Name() },
+		Limits: func(*http.Request) []tidegate.Limit {
+			return []tidegate.Limit{{"name": "credits", "algorithm": "sliding-log", "limit": 1, "window": "1d"}}
+		},
+		Denied: func(w http.ResponseWriter, r *http.Request) {
+			decision, _ := tidegate.FromContext(r.Context())
+			http.Error(w, "Buy "+decision.LimitName, http.StatusPaymentRequired)
+		},
+	})
+	testservice.Equal(t, status(t.Context(), limit, "/"), http.StatusNotFound)
+	recorder := httptest.NewRecorder()
+	limit(nil).ServeHTTP(recorder, httptest.NewRequest("GET", "/", nil))
+	testservice.Equal(t, fmt.Sprint(recorder.Code, " ", recorder.Body), "402 Buy credits\n")
+	testservice.Equal(t, recorder.Header().Get("Retry-After") != "", true)
+}
+
+func TestWithoutTheService(t *testing.T) {
+	client, _ := tidegate.New(tidegate.Options{URLs: []string{"http://127.0.0.1:1"}, OnServiceFailure: tidegate.Allow})
+	testservice.Equal(t, status(t.Context(), client.Middleware(tidegate.MiddlewareOptions{Policy: "api"}), "/"), 404)
+}

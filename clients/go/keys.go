@@ -1,0 +1,73 @@
+package tidegate
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// Usage has the true counts of a key.
+type Usage struct {
+	Policy, Key, Plan string
+	Blocked           bool
+	Limits            []LimitUsage
+}
+
+// LimitUsage is the count of one limit.
+type LimitUsage struct {
+	Name, Unit             string
+	Limit, Remaining       int64
+	Used                   int64     // spent by checks and settlements
+	Held                   int64     // by open reservations, so it may come back
+	Previous               int64     // the total of the period before, with keepPrevious
+	PeriodStart, PeriodEnd time.Time // of a fixed or calendar window
+}
+
+// Usage returns the counts of each request's key. It ignores their costs.
+func (c *Client) Usage(ctx context.Context, requests ...Request) (all []Usage, err error) {
+	for chunk := range slices.Chunk(requests, maxList) {
+		var list body
+		for _, request := range chunk {
+			list.Requests = append(list.Requests, keyBody(request))
+		}
+		usages, err := fetch[[]Usage](ctx, c, "usage", list)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, usages...)
+	}
+	return all, nil
+}
+
+// Refund returns the cost of a request that was admitted.
+func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
+	refund := requestBody(request)
+	refund.ID = text(request.ID)
+	result, err := fetch[result](ctx, c, "refund", refund)
+	return result.decision(), err
+}
+
+// Reset clears the counts of a key, releases its permits and ends its block. It ignores the cost.
+func (c *Client) Reset(ctx context.Context, request Request) error {
+	_, err := fetch[any](ctx, c, "reset", keyBody(request))
+	return err
+}
+
+// Block denies a key on all nodes for some time. It ignores the cost.
+func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
+	block := keyBody(request)
+	block.Duration = durationText(length)
+	_, err := fetch[any](ctx, c, "block", block)
+	return err
+}
+
+// fetch makes a call that no fallback can answer.
+func fetch[T any](ctx context.Context, c *Client, method string, body body) (result T, err error) {
+	if err := ctx.Err(); err != nil {
+		return result, err
+	}
+	return detach(ctx, func() (result T, err error) {
+		_, err = c.remote.call(call{method, body}, nil, &result)
+		return result, err
+	}, nil)
+}

@@ -1,0 +1,181 @@
+package tidegate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+)
+
+// An Outcome is the end of the work, for an adaptive limit.
+type Outcome string
+
+// The outcomes. Overload lowers an adaptive limit.
+const (
+	Success  Outcome = "success"
+	Overload Outcome = "overload"
+	Other    Outcome = "other"
+)
+
+var overloadStatuses = []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusGatewayTimeout, 529}
+
+// OutcomeOf returns Overload for a timeout, and for an error whose field StatusCode is 429, 503, 504 or 529, as in the
+// clients of OpenAI and Anthropic.
+func OutcomeOf(err error) Outcome {
+	if err == nil {
+		return Success
+	}
+	for ; err != nil; err = errors.Unwrap(err) {
+		if timeout, ok := err.(interface{ Timeout() bool }); ok && timeout.Timeout() {
+			return Overload
+		}
+		if value := reflect.Indirect(reflect.ValueOf(err)); value.Kind() == reflect.Struct {
+			field, _ := value.Type().FieldByName("StatusCode")
+			status, err := value.FieldByIndexErr(field.Index)
+			if err == nil && status.CanInt() && slices.Contains(overloadStatuses, int(status.Int())) {
+				return Overload
+			}
+		}
+	}
+	return Other
+}
+
+// A Settlement ends a reservation. All fields are optional.
+type Settlement struct {
+	Used     Cost   // replaces the estimate
+	UsedEach []Cost // for a list, in place of Used: one for each request. Nil keeps its estimate
+	Outcome  Outcome
+	Latency  time.Duration // for an adaptive limit; default: the time since the reservation
+}
+
+// A Receipt is the result of a settlement.
+type Receipt struct {
+	Settled bool // false if nothing was held, or if it is pending
+	Pending bool // it got no answer, and is sent again until the ttl ends
+	Crossed []Crossing
+}
+
+// holder keeps a reservation: the service, or the fallback.
+type holder interface {
+	settle(Settlement) (Receipt, error)
+	extend() (bool, error)
+}
+
+// A Reservation is a decision that holds its cost and its permits until it is settled, or until its ttl ends.
+type Reservation struct {
+	Decision
+	start   time.Time     // the end of its Delay
+	pause   time.Duration // between two extensions; 0 if it needs none
+	settled func()
+	mutex   sync.Mutex
+	holder  holder // nil if nothing is held
+}
+
+// Run calls work, and extends the reservation meanwhile. Then it settles with the [OutcomeOf] its error, also after a
+// panic, unless work has settled. It waits for Delay first. For a denial it returns [ErrDenied] at once.
+func (r *Reservation) Run(ctx context.Context, work func() error) error {
+	if !r.Allowed {
+		return fmt.Errorf("%w: %s", ErrDenied, r.Denial.Detail)
+	}
+	if err := r.awaitStart(ctx); err != nil {
+		return err
+	}
+	end := Settlement{Outcome: Other}
+	defer func() { _, _ = r.Settle(context.WithoutCancel(ctx), end) }()
+	defer r.keep()()
+	err := work()
+	// A remote caller may have chosen the deadline of ctx, so its end must not lower an adaptive limit.
+	if ctx.Err() == nil {
+		end.Outcome = OutcomeOf(err)
+	}
+	return err
+}
+
+// Settle corrects the cost and releases the permits. A second call is harmless. The settlement is sent even if ctx has
+// ended: ctx ends only the wait. If it is late or lost, the client logs a warning.
+func (r *Reservation) Settle(ctx context.Context, settlement Settlement) (Receipt, error) {
+	settlement.Used, settlement.UsedEach = copyOf(settlement.Used), slices.Clone(settlement.UsedEach)
+	err := validateCost("used", settlement.Used)
+	for at, used := range settlement.UsedEach {
+		settlement.UsedEach[at], err = copyOf(used), errors.Join(err, validateCost("used", used))
+	}
+	if err != nil {
+		return Receipt{}, err
+	}
+	return detach(ctx, func() (Receipt, error) {
+		r.mutex.Lock()
+		defer r.mutex.Unlock()
+		if r.holder == nil {
+			return Receipt{}, nil
+		}
+		receipt, err := r.holder.settle(settlement)
+		if err == nil {
+			r.holder = nil
+			r.settled()
+		}
+		return receipt, err
+	}, nil)
+}
+
+// Extend restarts the ttl. It returns false if the reservation is not held any more. [Reservation.Run] and the
+// middlewares call it by themselves.
+func (r *Reservation) Extend(ctx context.Context) (bool, error) {
+	return detach(ctx, func() (bool, error) {
+		r.mutex.Lock()
+		defer r.mutex.Unlock()
+		if r.holder == nil {
+			return false, nil
+		}
+		return r.holder.extend()
+	}, nil)
+}
+
+// keep extends the reservation until the returned function is called.
+func (r *Reservation) keep() (stop func()) {
+	if r.pause == 0 {
+		return func() {}
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for pause := r.pause; sleep(ctx, pause, nil) == nil; {
+			isHeld, err := r.Extend(ctx)
+			if pause = r.pause; err != nil {
+				pause = min(pause, resendPause)
+			} else if !isHeld {
+				return
+			}
+		}
+	}()
+	return stop
+}
+
+// awaitStart waits for the turn in a leaky bucket. If ctx ends before, it abandons the reservation.
+func (r *Reservation) awaitStart(ctx context.Context) error {
+	if r.Delay == 0 {
+		return nil
+	}
+	defer r.keep()()
+	err := sleep(ctx, time.Until(r.start), nil)
+	if err != nil {
+		r.abandon()
+	}
+	return err
+}
+
+// abandon returns the cost and the permits of a request whose work has not begun.
+func (r *Reservation) abandon() {
+	_, _ = r.Settle(context.Background(), Settlement{Used: Units(0), Outcome: Other})
+}
+
+func sleep(ctx context.Context, pause time.Duration, wake <-chan struct{}) error {
+	select {
+	case <-time.After(pause):
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package tidegate
+
+import "net"
+
+func isStale(net.Conn) bool { return false }

@@ -1,0 +1,55 @@
+// net/http with clients/go, under the race detector.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { runInModule } from "../../support/go.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { compare, POLICIES } from "./compare.ts";
+import { startUpstream } from "./upstream.ts";
+
+const MODULE = "test/outside/hosts/go";
+const KINDS = ["rate", "queue", "permits"];
+
+const directory = mkdtempSync(join(tmpdir(), "tidegate-go-"));
+const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
+after(() => Promise.all([upstream.stop(), service.stop(), rmSync(directory, { recursive: true })]));
+const variables = {
+  UPSTREAM_URL: upstream.url,
+  TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}`,
+};
+
+test("net/http", async (t) => {
+  await runInModule(MODULE, `go build -race -o ${directory} .`);
+  const uploads = join(directory, "uploads");
+  mkdirSync(uploads);
+  const app = spawn(join(directory, "hosts"), ["", ...KINDS], {
+    env: { ...variables, TMPDIR: uploads },
+  });
+  t.after(() => app.kill("SIGKILL"));
+  let log = "";
+  app.stderr.on("data", (text) => (log += text));
+  const urls = JSON.parse((await once(createInterface(app.stdout), "line"))[0]);
+  for (const kind of KINDS)
+    await t.test(kind, (t) =>
+      compare(
+        t,
+        { upstream, plain: urls[""] },
+        { url: urls[kind], holdsPermits: kind === "permits", notLimited: ["preflight"] },
+      ),
+    );
+  await t.test("no file of an upload stays", () =>
+    eventually(async () => assert.deepEqual(readdirSync(uploads), [])),
+  );
+  assert.doesNotMatch(log, /DATA RACE/);
+});
+
+test("httptest, and the optional interfaces of a ResponseWriter", async () => {
+  await runInModule(MODULE, "go test -race -count=1 -vet=off .", variables);
+});
