@@ -115,4 +115,6 @@ func TestOwnLimitsAndAnOwnDenial(t *testing.T) {
 func TestWithoutTheService(t *testing.T) {
 	client, _ := tidegate.New(tidegate.Options{URLs: []string{"http://127.0.0.1:1"}, OnServiceFailure: tidegate.Allow})
 	testservice.Equal(t, status(t.Context(), client.Middleware(tidegate.MiddlewareOptions{Policy: "api"}), "/"), 404)
+	client, _ = tidegate.New(tidegate.Options{URLs: []string{"http://127.0.0.1:1"}, OnServiceFailure: tidegate.Deny})
+	testservice.Equal(t, status(t.Context(), client.Middleware(tidegate.MiddlewareOptions{Policy: "api"}), "/"), 503)
 }

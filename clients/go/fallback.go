@@ -143,7 +143,9 @@ func strictest(decisions []*Decision) Decision {
 	})
 }
 
-func (f *fallback) decideOne(known *catalog, method string, request Request, isOverload bool) (Decision, []charge, error) {
+func (f *fallback) decideOne(
+	known *catalog, method string, request Request, isOverload bool,
+) (Decision, []charge, error) {
 	var settings policy
 	var limits []limit
 	if known != nil {

@@ -112,7 +112,7 @@ func watch(w http.ResponseWriter, before func(status int)) http.ResponseWriter {
 var wildcard = regexp.MustCompile(`\{([^}.$]+)`)
 
 // copyBack gives a request the changes that handlers have made to its copy. The server removes the files of an upload
-// by MultipartForm, and outer loggers read the rest. It writes only changed fields: another goroutine may read the others.
+// by MultipartForm, and outer loggers read the rest. It writes only changed fields: a goroutine may read the others.
 func copyBack(outer, inner *http.Request) {
 	if outer.Pattern != inner.Pattern {
 		for _, match := range wildcard.FindAllStringSubmatch(inner.Pattern, -1) {

@@ -1,4 +1,4 @@
-// The parts of clients/go that are not in the table of cases: its page, its form, and its own tests.
+// The parts of clients/go that are not in the table of cases: its pages, its form, and its own tests.
 
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
@@ -33,6 +33,21 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
     await terminal.start(block("tidegate serve").replace("npx ", ""));
     await terminal.start(block("go run"), "3000");
     assert.equal(await terminal.run(block("curl")), block("429\n"));
+  }));
+
+test("the recipes print their results, and the admin commands still work", () =>
+  followPage("docs/recipes/go.md", async (terminal, block) => {
+    await terminal.write("tidegate.yaml", block("policies:"));
+    const [token, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
+    await terminal.start(`${token}; echo $TIDEGATE_ADMIN_TOKEN > token\n${serve}`);
+    for (const [program, output] of [
+      ["func logIn", "429 429"],
+      ["spend :=", "pro 801"],
+    ] as const) {
+      await terminal.write("main.go", block(program));
+      assert.equal(await run(`go run ${terminal.directory}/main.go`), block(output));
+    }
+    assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
   }));
 
 test("the Go client passes gofmt and go vet", async () => {

@@ -33,7 +33,7 @@ var features = map[string]http.HandlerFunc{
 	"a file": func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "go.mod") },
 	"trailers": func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Trailer", "Sum")
-		io.Copy(w, r.Body)
+		w.Write(must(io.ReadAll(r.Body)))
 		w.Header().Set("Sum", "7")
 		w.Header().Set(http.TrailerPrefix+"Late", r.Trailer.Get("Sent"))
 	},
@@ -47,19 +47,25 @@ var features = map[string]http.HandlerFunc{
 	},
 }
 
-func newRequest(url string) *http.Request {
-	request := must(http.NewRequest(http.MethodPost, url, io.NopCloser(strings.NewReader("tide"))))
-	request.RemoteAddr, request.Trailer = "127.0.0.1:1", http.Header{"Sent": {"yes"}}
+// newRequest has a body only if the handler reads it. Otherwise the upload would race with the response.
+func newRequest(url, feature string) *http.Request {
+	request := must(http.NewRequest(http.MethodGet, url, nil))
+	if request.RemoteAddr = "127.0.0.1:1"; feature == "trailers" {
+		request.Method, request.Trailer = http.MethodPost, http.Header{"Sent": {"yes"}}
+		request.Body = io.NopCloser(strings.NewReader("tide"))
+	}
 	return request
 }
 
-func serve(hasHTTP2 bool) func(http.Handler) *http.Response {
-	return func(handler http.Handler) *http.Response {
+type caller func(handler http.Handler, feature string) *http.Response
+
+func serve(hasHTTP2 bool) caller {
+	return func(handler http.Handler, feature string) *http.Response {
 		server := httptest.NewUnstartedServer(handler)
 		server.EnableHTTP2 = hasHTTP2
 		server.StartTLS()
 		defer server.Close()
-		response, err := server.Client().Do(newRequest(server.URL))
+		response, err := server.Client().Do(newRequest(server.URL, feature))
 		if err != nil {
 			return nil
 		}
@@ -68,10 +74,10 @@ func serve(hasHTTP2 bool) func(http.Handler) *http.Response {
 	}
 }
 
-func record(handler http.Handler) *http.Response {
+func record(handler http.Handler, feature string) *http.Response {
 	defer func() { recover() }()
 	recorder := httptest.NewRecorder()
-	handler.ServeHTTP(recorder, newRequest("/"))
+	handler.ServeHTTP(recorder, newRequest("/", feature))
 	return recorder.Result()
 }
 
@@ -84,16 +90,19 @@ func describe(response *http.Response) (string, bool) {
 	maps.DeleteFunc(response.Header, func(name string, _ []string) bool {
 		return name == "Date" || strings.Contains(name, "Ratelimit")
 	})
-	return fmt.Sprint(response.Status, response.Header, string(must(io.ReadAll(response.Body))), response.Trailer), lacksOurs
+	body := string(must(io.ReadAll(response.Body)))
+	return fmt.Sprint(response.Status, response.Header, body, response.Trailer), lacksOurs
 }
 
 func TestFeatures(t *testing.T) {
-	callers := map[string]func(http.Handler) *http.Response{"recorder": record, "h1": serve(false), "h2": serve(true)}
+	callers := map[string]caller{"recorder": record, "h1": serve(false), "h2": serve(true)}
 	outside := map[string]func(http.Handler) http.Handler{
 		"a logger": func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				next.ServeHTTP(w, r)
-				fmt.Fprint(w, r.RemoteAddr == "192.0.2.1", r.Host == "shop.example")
+				if r.RemoteAddr == "192.0.2.1" {
+					fmt.Fprint(w, r.Host)
+				}
 			})
 		},
 		"TimeoutHandler": func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Hour, "") },
@@ -103,8 +112,11 @@ func TestFeatures(t *testing.T) {
 			limited := limit(policy, feature)
 			for caller, call := range callers {
 				for wrapper, wrap := range outside {
-					want, _ := describe(call(wrap(feature)))
-					if got, lacksOurs := describe(call(wrap(limited))); got != want || lacksOurs {
+					want, _ := describe(call(wrap(feature), name))
+					if (want == "aborted") != (name == "a panic") {
+						t.Errorf("%s, %s, in %s: without a limit, got %.300s", name, caller, wrapper, want)
+					}
+					if got, lacksOurs := describe(call(wrap(limited), name)); got != want || lacksOurs {
 						t.Errorf("%s, %s, %s, in %s: lacks our headers: %v\ngot  %.300s\nwant %.300s",
 							policy, name, caller, wrapper, lacksOurs, got, want)
 					}

@@ -1,0 +1,22 @@
+// Runs the rows of docs/coming-from/httprate.md beside httprate.
+
+import { test } from "node:test";
+import { followPage } from "../../support/follow-page.ts";
+import { runInModule } from "../../support/go.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+
+const MORE = `
+  brief: { limits: [{ algorithm: sliding-window, limit: 2, window: 1s }] }
+`;
+
+test("the claims about httprate hold", (t) =>
+  followPage("docs/coming-from/httprate.md", async (_terminal, block) => {
+    const service = await startTidegate(block("policies:") + MORE);
+    t.after(() => service.stop());
+    const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
+    await runInModule(
+      "test/outside/coming-from/httprate",
+      "go test -count=1 -vet=off .",
+      variables,
+    );
+  }));

@@ -1,0 +1,18 @@
+module rows
+
+go 1.26.0
+
+replace tidegate => ../../../../clients/go
+
+require (
+	github.com/go-chi/httprate v0.16.1
+	tidegate v0.0.0-00010101000000-000000000000
+)
+
+require (
+	github.com/felixge/httpsnoop v1.1.0 // indirect
+	github.com/klauspost/cpuid/v2 v2.2.10 // indirect
+	github.com/sony/gobreaker/v2 v2.4.0 // indirect
+	github.com/zeebo/xxh3 v1.0.2 // indirect
+	golang.org/x/sys v0.48.0 // indirect
+)
