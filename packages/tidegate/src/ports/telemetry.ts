@@ -150,7 +150,7 @@ export interface GossipStatus {
   readonly rounds: number;
   /** Age of the oldest counts of a reachable node, in milliseconds. */
   readonly lagMs: number;
-  /** Number of keys counted, and of those whose counts wait for room in a message. */
+  /** Number of keys counted, and of those whose counts wait for room in a message or in memory. */
   readonly keys: number;
   readonly keysWaiting: number;
   /** Number of keys that take memory beside their count: they had requests lately, or a peer lacks their units. */

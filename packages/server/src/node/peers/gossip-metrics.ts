@@ -14,7 +14,7 @@ const HELP = {
   rounds_total: "Gossip rounds that this node started.",
   lag_seconds: "Age of the most outdated data from a reachable node.",
   keys: "Keys with counts.",
-  keys_waiting: "Keys with counts that did not fit into a message yet.",
+  keys_waiting: "Keys with counts that did not fit into a message or the memory yet.",
   keys_in_debt: "Keys with more units admitted than their limit.",
   debt_units: "Units admitted above the limits and not repaid yet.",
   forgiven_units_total: "Units admitted above the limits that are never repaid.",

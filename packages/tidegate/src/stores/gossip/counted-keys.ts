@@ -6,12 +6,14 @@ import { ActiveKey, CountedKey, type NodeState, type Register } from "./register
 /** Sizes in memory, in bytes, as measured. That of a key is without its text. */
 const KEY_BYTES = 220;
 const REGISTER_BYTES = 200;
-const ACTIVE_BYTES = 480;
-/** For each limit: a register or an active key may have a window of its own. */
+const ACTIVE_BYTES = 600;
+/** For each further limit: a register may have a window of its own. */
 const WINDOW_BYTES = 60;
 
-/** No further key becomes active if the keys here take this part of the memory. */
-const MAX_FILL = 0.9;
+/** The keys here may fill the memory up to MAX_FILL, or take OWN_FILL of it. ACTIVE_FILL is kept for active ones. */
+const MAX_FILL = 0.95;
+const OWN_FILL = 0.5;
+const ACTIVE_FILL = 0.1;
 
 export class CountedKeys {
   size = 0;
@@ -38,6 +40,25 @@ export class CountedKeys {
     return this.bytes / this.#maxBytes;
   }
 
+  /** Whether an active key must be evicted before another one is added. */
+  get isFull(): boolean {
+    return this.#freeFill <= 0 && this.#activeFill > ACTIVE_FILL;
+  }
+
+  /** The number of further keys with a register that fit, if active keys are evicted for them. */
+  get room(): number {
+    const free = this.#freeFill + this.#activeFill - ACTIVE_FILL;
+    return (free * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES);
+  }
+
+  get #freeFill(): number {
+    return Math.max(MAX_FILL - this.totalFill, OWN_FILL - this.fill);
+  }
+
+  get #activeFill(): number {
+    return (this.active.length * ACTIVE_BYTES) / this.#maxBytes;
+  }
+
   find(policy: string, key: string): CountedKey | undefined {
     return this.byPolicy.get(policy)?.get(key);
   }
@@ -54,14 +75,13 @@ export class CountedKeys {
     return added;
   }
 
-  /** Returns a key as an active one; undefined if there is no room. */
-  activate(policy: string, name: string, maxFill = MAX_FILL): ActiveKey | undefined {
-    const found = this.find(policy, name);
-    if (found?.active !== undefined || this.fill >= maxFill) return found?.active;
-    const key = found ?? this.findOrAdd(policy, name);
+  /** Returns a key as an active one, even if the memory is full. */
+  activate(policy: string, name: string): ActiveKey {
+    const key = this.findOrAdd(policy, name);
+    if (key.active !== undefined) return key.active;
     key.active = new ActiveKey(key);
     this.active.push(key.active);
-    this.#count(ACTIVE_BYTES + 2 * WINDOW_BYTES);
+    this.#count(ACTIVE_BYTES);
     return key.active;
   }
 
@@ -71,15 +91,23 @@ export class CountedKeys {
     let length = 0;
     for (let index = 0; index < active.length; index += 1) {
       const key = active[index]!;
-      if (isNeeded(key, index)) {
-        active[length++] = key;
-        continue;
-      }
-      key.counted.active = undefined;
-      this.#count(-ACTIVE_BYTES - 2 * WINDOW_BYTES);
-      this.#removeIfUnused(key.counted);
+      if (isNeeded(key, index)) active[length++] = key;
+      else this.#release(key);
     }
     active.length = length;
+  }
+
+  /** Removes the active key at an index. The last one takes its place. */
+  evict(index: number): void {
+    this.#release(this.active[index]!);
+    this.active[index] = this.active.at(-1)!;
+    this.active.pop();
+  }
+
+  #release({ counted }: ActiveKey): void {
+    counted.active = undefined;
+    this.#count(-ACTIVE_BYTES);
+    this.#removeIfUnused(counted);
   }
 
   /** Adds a register of another node. */

@@ -42,7 +42,7 @@ export class Folding {
   /** Call it in each round. `peers` are the addresses of the expected and the reachable nodes. */
   run(peers: readonly string[], now: number): void {
     const { keys, cluster, horizonUs, retentionUs } = this.#context;
-    const isForced = keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MOST);
+    const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MOST);
     const idleUs =
       isForced || keys.size > FEW_KEYS ? (IDLE_HORIZONS + 0.5) * horizonUs : retentionUs;
     const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);

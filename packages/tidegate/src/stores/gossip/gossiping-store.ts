@@ -4,9 +4,8 @@
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import { invalid, show } from "../../options/problem.ts";
-import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
-import { withoutUnit } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
 import type { GossipStatus, Telemetry } from "../../ports/telemetry.ts";
 import { Copier } from "./copier.ts";
@@ -16,7 +15,7 @@ import { Folding } from "./folding.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { KeyPolicies, type LimitLookup } from "./key-policies.ts";
-import { sumDebts, sweepKeys } from "./key-scans.ts";
+import { evictKeys, sumDebts, sweepKeys } from "./key-scans.ts";
 import { KeyStates } from "./key-states.ts";
 import { createClusterView, type NodeContext } from "./node-context.ts";
 import { Peers } from "./peers.ts";
@@ -55,6 +54,7 @@ export class GossipingStore implements Store {
   readonly #peers: Peers;
   readonly #gossiper: Gossiper;
   readonly #saved: SavedGossip | undefined;
+  readonly #evict: () => void;
   #freshChangedAt = 0;
   readonly #opening: Promise<void>;
 
@@ -71,6 +71,7 @@ export class GossipingStore implements Store {
     const usage = new RemoteUsage(context, telemetry);
     this.#usage = usage;
     this.#shares = new Shares(context);
+    this.#evict = () => evictKeys(context, this.#shares, telemetry);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
     const replica = new Replica(own, this.#keys, (register, previous) => {
       return this.#saved?.isLoading || usage.add(register, previous);
@@ -112,6 +113,7 @@ export class GossipingStore implements Store {
       eachRound: () => {
         this.#keepShares();
         sweepKeys(context, this.#shares);
+        this.#evict();
         folding.run(peers.addresses(), context.steady());
       },
     });
@@ -126,8 +128,6 @@ export class GossipingStore implements Store {
     // A cost of 1 fits every limit.
     if (cost > 1 && isNever(policy, cost)) return this.#store.decide(policy, key, cost, true);
     const counted = this.#findOrAddKey(policy, key);
-    if (counted === undefined)
-      return this.#store.decide(this.#equalShareOf(policy), key, cost, true);
     counted.requested += cost;
     if (!this.#canSpend(counted, policy, cost)) return this.#deny(counted, policy, cost);
     const { allowance, units } = counted;
@@ -156,26 +156,19 @@ export class GossipingStore implements Store {
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;
-      // A flood of keys leaves room for it.
-      const counted = this.#findOrAddKey(policy, key, 1);
-      if (counted !== undefined) this.#publisher.reset(counted, policy, this.#context.steady());
+      this.#publisher.reset(this.#findOrAddKey(policy, key), policy, this.#context.steady());
     }
     return outcome.usage ? { ...outcome, usage: { ...outcome.usage, source: "gossip" } } : outcome;
   }
 
   #take(command: TakeCommand): Outcome {
-    const deniedUs = command.parts.map(() => 0);
-    const parts = command.parts.map((part, index) => {
-      const { policy, key, cost } = part;
-      if (cost === 0) return part;
+    const deniedUs = command.parts.map(({ policy, key, cost }) => {
+      if (cost === 0) return 0;
       const counted = this.#findOrAddKey(policy, key);
-      if (counted === undefined) return { ...part, policy: this.#equalShareOf(policy) };
       counted.requested += cost;
-      if (!this.#canSpend(counted, policy, cost))
-        deniedUs[index] = this.#estimateWaitUs(counted, cost);
-      return part;
+      return this.#canSpend(counted, policy, cost) ? 0 : this.#estimateWaitUs(counted, cost);
     });
-    return this.#store.run({ ...command, parts, deniedUs });
+    return this.#store.run({ ...command, deniedUs });
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
@@ -203,8 +196,9 @@ export class GossipingStore implements Store {
   #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const found = this.#keys.find(policy.name, key);
     // A look must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
-    const counted = found?.policy === policy && this.#keys.activate(policy.name, key);
-    if (!counted) return this.#store.decide(policy, key, cost, consume);
+    if (found?.policy !== policy || (found.active === undefined && this.#keys.isFull))
+      return this.#store.decide(policy, key, cost, consume);
+    const counted = this.#keys.activate(policy.name, key);
     // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
     const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
@@ -229,13 +223,15 @@ export class GossipingStore implements Store {
     return own < decision.remaining ? { ...decision, remaining: own } : decision;
   }
 
-  /** Returns a key, and starts to count it if it is new; undefined if there is no room. */
-  #findOrAddKey(policy: Policy, name: string, maxFill?: number): ActiveKey | undefined {
-    const keys = this.#keys;
-    const { bytes } = keys;
-    const key = keys.activate(policy.name, name, maxFill);
-    if (keys.bytes > bytes) this.#store.keys.trim(policy, [], this.#store.now());
-    if (key !== undefined && key.counted.policy !== policy) this.#policies.set(key.counted, policy);
+  /** Returns a key, and starts to count it if it is new. */
+  #findOrAddKey(policy: Policy, name: string): ActiveKey {
+    let key = this.#keys.find(policy.name, name)?.active;
+    if (key === undefined) {
+      this.#evict();
+      key = this.#keys.activate(policy.name, name);
+      this.#store.keys.trim(policy, [], this.#store.now());
+    }
+    if (key.counted.policy !== policy) this.#policies.set(key.counted, policy);
     return key;
   }
 
@@ -261,19 +257,12 @@ export class GossipingStore implements Store {
     return estimateWaitUs(key, cost, this.#context.steady(), this.#context.cluster);
   }
 
-  /** Returns the policy for keys that cannot be counted for lack of room: its limits divided by the number of nodes. */
-  #equalShareOf(policy: Policy): Policy {
-    this.#store.overflowed(withoutUnit(policy.name));
-    return shareOfPolicy(policy, this.#context.cluster.nodes);
-  }
-
   /** Adds units that the store charged outside of `decide`; below 0 for a refund. */
   #addCharge(policy: Policy, name: string, units: number): void {
     // Evicts nothing: the store is in the middle of a command.
     const key = this.#keys.activate(policy.name, name);
-    if (key === undefined) return;
     key.activeSince = Math.min(key.activeSince, this.#context.steady());
-    // `policy` may come from equalShareOf(), with smaller limits. Publish the whole ones.
+    // A settlement has the limits of its reservation. Publish the present ones.
     this.#publisher.startWindows(key, this.#policies.of(key.counted) ?? policy);
     key.units += units;
     this.#publisher.forgetRefunds(key);

@@ -1,10 +1,12 @@
-// Work over all keys, a few at a time: releases the memory of idle keys, and sums the debts.
+// Work over all keys, a few at a time: releases the memory of idle keys, evicts active ones, and sums the debts.
 
 import { isHash } from "../../policy/counted-key.ts";
-import type { GossipDebts } from "../../ports/telemetry.ts";
+import { withoutUnit } from "../../ports/parts.ts";
+import type { GossipDebts, Telemetry } from "../../ports/telemetry.ts";
 import type { NodeContext } from "./node-context.ts";
+import type { ActiveKey } from "./register.ts";
 import { createAvailability, measureAvailability } from "./remote-units.ts";
-import type { Shares } from "./shares.ts";
+import { type Shares, smallestLimit } from "./shares.ts";
 
 /** Each key is checked for expiry within this time, in microseconds. */
 const SWEEP_US = 60_000_000;
@@ -14,6 +16,9 @@ const DECAY_LAGS = 8;
 
 /** Keys in each step of `sumDebts()`. */
 const KEYS_PER_STEP = 1_000;
+
+/** Random keys compared for an eviction. */
+const EVICTION_SAMPLES = 16;
 
 /** Removes expired keys from the store, and the numbers of active keys that have become idle. */
 export function sweepKeys(context: NodeContext, shares: Shares): void {
@@ -33,6 +38,40 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
     const isDue = (cluster.round + index) % rounds === 0;
     return !isDue || store.countOf(policyName, name, store.now()) !== undefined;
   });
+}
+
+/**
+ * Evicts active keys until there is room: of a few random ones, the one that loses least. Its count stays in the store,
+ * but the peers never get its unpublished units.
+ */
+export function evictKeys(context: NodeContext, shares: Shares, telemetry?: Telemetry): void {
+  const { keys, random, policyOf } = context;
+  while (keys.isFull) {
+    let [victim, least] = [0, Number.POSITIVE_INFINITY];
+    for (let sample = 0; sample < EVICTION_SAMPLES; sample += 1) {
+      const index = Math.floor(random.next() * keys.active.length);
+      const loss = lossOf(keys.active[index]!, context);
+      if (loss < least) [victim, least] = [index, loss];
+    }
+    const key = keys.active[victim]!;
+    const policy = policyOf(key.counted);
+    if (policy !== undefined) shares.endDivision(key, policy);
+    if (key.unpublished !== 0)
+      telemetry?.count?.("memory_evictions", withoutUnit(key.counted.policyName));
+    keys.evict(victim);
+  }
+}
+
+/** Returns the recent demand for a key, plus its count if the peers lack some of it, as a part of its limit. */
+function lossOf(key: ActiveKey, { store, policyOf, horizonUs }: NodeContext): number {
+  const policy = policyOf(key.counted);
+  if (policy === undefined) return 0;
+  const limit = smallestLimit(policy);
+  const recent = (key.demand * horizonUs) / 1_000_000 / limit;
+  if (key.unpublished === 0) return recent;
+  const availability = createAvailability();
+  store.measureAvailability(policy, key.counted, 0, availability);
+  return recent + 1 - availability.remaining / limit;
 }
 
 /** Sums the debts of all keys. Yields the running sums in steps, and the totals at the end. */

@@ -43,10 +43,23 @@ export class Publisher {
       if (this.#isChanged(key, now)) changed.push(key);
       else if (key.demand === 0) key.activeSince = Number.POSITIVE_INFINITY;
     }
-    const chosen = changed.length > maxKeys ? mostChanged(changed, maxKeys) : changed;
+    // A node that leaves has no later round.
+    const fitting = maxKeys === Number.POSITIVE_INFINITY ? changed : this.#fitMemory(changed);
+    const chosen = fitting.length > maxKeys ? mostChanged(fitting, maxKeys) : fitting;
     this.waiting = changed.length - chosen.length;
     if (this.waiting > 0) for (const key of changed) key.roundsWaited += 1;
     for (const key of chosen) this.#write(key, key.counted.policy!, now);
+  }
+
+  /** Leaves out the keys that need a new register, beyond this node's part of the room for them. */
+  #fitMemory(changed: ActiveKey[]): ActiveKey[] {
+    const { keys, cluster } = this.#context;
+    const room = Math.max(keys.room / cluster.nodes, 1);
+    if (changed.length <= room) return changed;
+    const { added = [], continued = [] } = Object.groupBy(changed, ({ counted }) =>
+      counted.own === undefined ? "added" : "continued",
+    );
+    return continued.concat(mostChanged(added, room));
   }
 
   /** Records a reset of a key at once, without waiting for the next round. */

@@ -90,7 +90,7 @@ export class RemoteUsage {
         crossed: crossingsOf(policy, key.name, before, this.#levelsOf(policy, key.name)),
       });
     const isLost = forgiven > 0 && !policy.limits.every(isWindow);
-    if (isLost) active = keys.activate(key.policyName, key.name);
+    if (isLost && !keys.isFull) active = keys.activate(key.policyName, key.name);
     if (active === undefined) return;
     active.forgiven = isLost ? active.forgiven + forgiven : 0;
     active.forgivenOf = isLost ? register : undefined;

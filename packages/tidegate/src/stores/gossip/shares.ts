@@ -254,7 +254,7 @@ function groupOf(policy: Policy, cluster: ClusterView): GroupView {
   return policy.isRegional ? cluster.near : cluster;
 }
 
-function smallestLimit({ limits }: Policy): number {
+export function smallestLimit({ limits }: Policy): number {
   return limits.reduce((least, { limit }) => Math.min(least, limit), Number.POSITIVE_INFINITY);
 }
 

@@ -29,6 +29,7 @@ function createNode() {
   const random = createSeededRandom(1);
   let status!: () => GossipStatus;
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 50, window: "1m" })] });
+  const counted: string[] = [];
   const store = new GossipingStore({
     gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]) }),
     store: countingStore({ clock, random }),
@@ -39,6 +40,7 @@ function createNode() {
     region: "",
     maxBytes: 2_700,
     telemetry: {
+      count: (name) => void counted.push(name),
       gossipWatched: (given) => {
         status = given;
       },
@@ -47,29 +49,34 @@ function createNode() {
     generation: () => 1,
     hasOverrides: () => false,
   });
-  const overflows: string[] = [];
-  store.attach({ count: (name) => void overflows.push(name) });
-  return { store, policy, overflows, timer, status: () => status() };
+  return { store, policy, counted, timer, status: () => status() };
 }
 
-test("keys beyond the maximum are decided by this node's share, in every call", async () => {
-  const { store, policy, timer, status, overflows } = createNode();
+test("a key beyond the maximum evicts the least used one, and has its whole limit in every call", async () => {
+  const { store, policy, timer, status, counted } = createNode();
   await timer.advanceMs(3_000);
   assert.equal(status().joined, true);
   const allowed = (key: string, cost = 1) => {
     const decision = store.decide(policy, key, cost, true);
     return "allowed" in decision && decision.allowed;
   };
-  for (const key of ["a", "b", "c"]) assert.equal(allowed(key), true);
+  for (const [key, cost] of Object.entries({ a: 50, b: 1, c: 2 }))
+    assert.equal(allowed(key, cost), true);
   const admitted = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
-  assert.equal(admitted.length, 10, "a fifth of 50");
-  assert.deepEqual([status().keys, overflows.length], [4, 60]);
-  const parts = [{ policy, key: "e", cost: 11 }];
-  const whole = await store.run({ kind: "take", parts });
-  assert.equal(whole.decision.allowed, false);
-  const part = await store.run({ kind: "take", parts: [{ policy, key: "e", cost: 10 }] });
-  assert.equal(part.decision.allowed, true);
+  assert.equal(admitted.length, 50);
+  assert.deepEqual([status().keys, status().recentKeys, counted], [4, 3, ["memory_evictions"]]);
+  const take = async (key: string, cost: number) =>
+    (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision.allowed;
+  assert.deepEqual([await take("e", 50), await take("e", 1)], [true, false]);
+  assert.deepEqual([allowed("b", 49), allowed("b")], [true, false], "its count has stayed");
+  assert.equal(counted.length, 3);
   // If windows have ended and no node mentions their keys, the keys are forgotten and free their room.
+  await timer.advanceMs(200_000);
+  assert.equal(
+    status().keys,
+    status().recentKeys,
+    "only registers for the absent members are left",
+  );
   await timer.advanceMs(200_000);
   assert.equal(status().keys, 0);
   assert.equal(allowed("d", 40), true);

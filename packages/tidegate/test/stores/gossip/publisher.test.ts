@@ -32,7 +32,7 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   const keyOf = (name: string) => {
     const { keys } = rig.context;
     keys.findOrAdd("api", name).policy = rig.policy;
-    return keys.activate("api", name)!;
+    return keys.activate("api", name);
   };
   return { ...rig, own, publisher, admit, round, keyOf };
 }

@@ -180,7 +180,7 @@ test("keys of several policies have expectations within their own limits", () =>
   const { policy, other } = rig;
   const small = createPolicy("small", { limits: [tokenBucket({ capacity: 10, refill: "10/m" })] });
   const { keys } = rig.context;
-  const tiny = keys.activate("small", "k")!;
+  const tiny = keys.activate("small", "k");
   tiny.counted.policy = small;
   const usage = new RemoteUsage(rig.context);
   usage.startMessage();

@@ -223,6 +223,30 @@ test("a flood of keys stays within the memory, and no limited key is forgotten",
   assert.deepEqual(await remaining(cluster), [0, 0, 0]);
 });
 
+test("during a flood of keys on all nodes, a used key keeps its whole limit and its exact count", async () => {
+  // A full store evicts the fullest buckets first, but cannot tell windows apart.
+  const policies = { api: { limits: [tokenBucket({ capacity: 1_000, refill: "1/d" })] } };
+  const cluster = await createCluster({ policies, maxBytes: 300_000, interval: "100ms" });
+  await take(cluster, 0, 900);
+  await cluster.pass(2 * MINUTE_MS);
+  let admitted = 0;
+  for (let round = 0; round < 50; round += 1) {
+    for (let key = 0; key < 150; key += 1) {
+      await cluster.ask(key % 3, "api", `flood-${round}-${key}`);
+      if (key === 100 && round >= 10) admitted += await cluster.ask(round % 3, "api", "k");
+    }
+    await cluster.pass(100);
+    for (const { status } of cluster.nodes) {
+      assert.ok(status().recentKeys < 600, `${status().recentKeys} keys`);
+      assert.equal(status().lacksCounts, false);
+    }
+  }
+  assert.ok(cluster.nodes.every(({ status }) => status().keysWaiting > 0));
+  await cluster.pass(10_000);
+  assert.equal(admitted, 40);
+  assert.deepEqual(await remaining(cluster), [60, 60, 60]);
+});
+
 test("a key with requests on three nodes takes less than 500 bytes on each", {
   skip: onlyLong,
 }, async () => {

@@ -23,7 +23,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
   const store = countingStore({ clock, random });
   const policy: Policy = createPolicy("api", { ...options, limits });
   const keys = new CountedKeys();
-  const key = keys.activate("api", "k")!;
+  const key = keys.activate("api", "k");
   key.counted.policy = policy;
   const cluster = createClusterView();
   cluster.hasJoined = true;
