@@ -47,6 +47,8 @@ const ROWS: Record<string, Row> = {
   ),
   "but not the default of the estimate": withoutUsage({}, [...spoken(4), ended("length")], [15, 6]),
   "a cut stream keeps the estimate": withoutUsage({}, spoken(4), [10, 4_096]),
+  "also with an empty list of prompts": withoutUsage({ prompt: [] }, spoken(4), [10, 4_096]),
+  "or with a fraction of an answer": withoutUsage({ n: 0.001 }, spoken(4), [10, 4_096]),
   "so does an error after the end": withoutUsage({}, [...PLAIN, { error: {} }], [10, 4_096]),
   "so does a request for reasoning": withoutUsage({ reasoning_effort: "low" }, PLAIN, [15, 4_096]),
   "but not one against it": withoutUsage({ thinking: { type: "disabled" } }, PLAIN, [15, 6]),
@@ -148,6 +150,11 @@ const ROWS: Record<string, Row> = {
     answer: { ...usage(5, 2), choices: [{ text: words(7) }] },
     charged: [5, 2],
   },
+  "nor does the start of the answer that the request has supplied": {
+    body: { max_tokens: 2, messages: [{ role: "assistant", content: words(20) }] },
+    answer: { ...usage(25, 2), choices: [answer({ content: words(22) })] },
+    charged: [25, 2],
+  },
   "nor do the user's messages in a compaction": {
     path: "/v1/responses/compact",
     answer: { ...usage(5, 2), output: [{ role: "user", content: [{ text: words(99) }] }] },
@@ -221,6 +228,36 @@ describe("a call that ends before its response begins", () => {
       const used = await inUse();
       assert.deepEqual([used.input, used.output], [14, 2 * output]);
     });
+});
+
+describe("an error that quotes the model's output keeps the estimate", () => {
+  for (const [server, status, error] of [
+    ["llama.cpp", 500, { message: "Failed to parse input at pos 0: sea" }],
+    ["Ollama", 500, "error parsing tool call: raw='sea', err=EOF"],
+    ["Groq", 400, { code: "tool_use_failed", failed_generation: "sea" }],
+  ] as const)
+    it(server, async (t) => {
+      const { call, inUse } = setUp(t, { unansweredCost: "input" });
+      const response = await call(() => Response.json({ error }, { status }));
+      assert.deepEqual(await response.json(), { error });
+      const { input, output } = await inUse();
+      assert.deepEqual([input, output], [7, 4_096]);
+    });
+});
+
+it("a call that has not reached the model costs no tokens", async (t) => {
+  const { call, inUse } = setUp(t);
+  const fail = (cause: object) =>
+    assert.rejects(call(() => assert.fail(new TypeError("fetch failed", { cause }))));
+  for (const code of ["UND_ERR_CONNECT_TIMEOUT", "CERT_HAS_EXPIRED", "DEPTH_ZERO_SELF_SIGNED_CERT"])
+    await fail({ code });
+  await fail({ code: "EHOSTUNREACH", syscall: "connect" });
+  await call(() => Response.redirect("http://other.test", 307));
+  const message = 'Invalid role: "error parsing tool call", "failed_generation":';
+  await call(() => Response.json({ error: { message } }, { status: 400 }));
+  assert.equal((await inUse()).output, 0);
+  await fail({ code: "EHOSTUNREACH", syscall: "read" });
+  assert.equal((await inUse()).output, 4_096);
 });
 
 describe("a function for the prices", () => {

@@ -49,7 +49,7 @@ export function outputOf(api: Api, body: Json): Pick<Asked, "bound" | "answers" 
   const bound = api.bound(body);
   return {
     bound,
-    answers: (largest(body, ["n", "best_of"]) || 1) * promptsOf(body),
+    answers: Math.max(largest(body, ["n", "best_of"]) ?? 1, 1) * promptsOf(body),
     isStream: (body.stream ?? (api.isOllama && bound !== 0)) === true,
   };
 }

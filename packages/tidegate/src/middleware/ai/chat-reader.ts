@@ -23,20 +23,15 @@ function provenTextOf(message: Json): string {
 
 /** The old Completions API answers each prompt of a list. A list of numbers is one prompt. */
 export function promptsOf({ prompt }: Json): number {
-  return Array.isArray(prompt) && typeof prompt[0] !== "number" ? prompt.length : 1;
+  return Array.isArray(prompt) && typeof prompt[0] !== "number" ? prompt.length || 1 : 1;
 }
 
 export function createChatReader(body: Json): (event: Json) => UsageReport {
   let hasFinished = false;
   let answers = 0;
-  /** The sum of the reports that stand for one answer each. */
-  const sum = { reports: 0, input: 0, cacheRead: 0, output: 0 };
-  const add = ({ input = 0, cacheRead = 0, output = 0 }: Tokens) => {
-    sum.reports += 1;
-    sum.input += input;
-    sum.cacheRead += cacheRead;
-    sum.output += output;
-  };
+  /** The reports that stand for one answer each. */
+  const reports: Tokens[] = [];
+  const sum = (kind: keyof Tokens) => reports.reduce((total, one) => total + (one[kind] ?? 0), 0);
   const readUsage = (event: Json, choices: Json[]): UsageReport => {
     const usage = event.usage ?? event.x_groq?.usage;
     const ofAnswers = reportsOfAnswers(event, choices);
@@ -45,13 +40,16 @@ export function createChatReader(body: Json): (event: Json) => UsageReport {
       const isFinal = hasFinished || choices.every((choice) => !choice.delta);
       return { usage: openAiTokens(usage), isFinal };
     }
-    ofAnswers.forEach(add);
-    const isFinal = sum.reports >= answers;
+    reports.push(...ofAnswers);
+    const isFinal = reports.length >= answers;
     // Answers to the same prompt share its input. A part of a list's reports says nothing about the other prompts.
     const prompts = promptsOf(body);
-    const share = isFinal || prompts === 1 ? prompts / sum.reports : 0;
-    const input = sum.input * share;
-    return { usage: { input, cacheRead: sum.cacheRead * share, output: sum.output }, isFinal };
+    const share = isFinal || prompts === 1 ? prompts / reports.length : 0;
+    const input = sum("input") * share;
+    return {
+      usage: { input, cacheRead: sum("cacheRead") * share, output: sum("output") },
+      isFinal,
+    };
   };
   return (event) => {
     const choices = listOf(event.choices);

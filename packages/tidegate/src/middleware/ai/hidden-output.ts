@@ -8,12 +8,12 @@ const HIDING_MODEL = /\b(?:o\d|gpt-(?![34]|oss)|gemini|grok|claude)/i;
 const HIDING_FIELD = /^(?:reasoning|think|best_of|prediction|audio)/;
 const OFF = [undefined, null, false, "none", "disabled", "provider-default"];
 
-export function hidesReasoning(model: unknown): boolean {
-  return typeof model === "string" && HIDING_MODEL.test(model);
-}
-
-/** @param body a request, or the `params` of the AI SDK. */
-export function asksForHiddenOutput(body: Json): boolean {
+/**
+ * @param body a request, or the `params` of the AI SDK.
+ * @param models the names of the model in the request and in the response.
+ */
+export function mayHideOutput(body: Json, models: unknown[]): boolean {
+  if (models.some((model) => typeof model === "string" && HIDING_MODEL.test(model))) return true;
   const { providerOptions } = body;
   const ofProviders =
     Object(providerOptions) === providerOptions ? Object.values(providerOptions) : [];

@@ -118,7 +118,8 @@ async function sendCounted(
     const response = await send();
     if (!response.ok || response.body === null) {
       const responseHeaders = Object.fromEntries(response.headers);
-      await turn.end(false, { statusCode: response.status, responseHeaders });
+      const responseBody = await response.clone().text().catch(String);
+      await turn.end(false, { statusCode: response.status, responseHeaders, responseBody });
       return response;
     }
     const read = api.reader(body);

@@ -74,19 +74,32 @@ export function denialOf(decision: Decision): RefusedCall {
 export interface Failure {
   readonly statusCode?: number;
   readonly responseHeaders?: Readonly<Record<string, string>>;
+  readonly responseBody?: string;
   readonly code?: string;
+  readonly syscall?: string;
   readonly cause?: Failure;
 }
 
 /** After these statuses, the model may have worked. */
 const TIMEOUTS = [408, 504, 524];
+/** Codes and system calls of failures before the request: DNS, the connection, a certificate. */
+const NOT_SENT = /ENOTFOUND|EAI_AGAIN|ECONNREFUSED|connect$|CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/;
+/** llama.cpp, Ollama and Groq answer with an error if they cannot parse the model's output, and quote that output. */
+const WITH_OUTPUT =
+  /":\s*"(?:Failed to parse input at|error parsing tool call)|"failed_generation":/;
 
-/** Whether the call certainly used no tokens: the provider rejected it, or was not reached. */
+/** Returns the body of an error that has the model's output; otherwise "". */
+export function outputIn(failure: Failure | undefined): string {
+  const body = `${failure?.responseBody}`;
+  return WITH_OUTPUT.test(body) ? body : "";
+}
+
+/** Whether the provider rejected the call, or was not reached. */
 export function isFree(failure: Failure | undefined): boolean {
   const { statusCode = 0, cause } = failure ?? {};
-  if (statusCode >= 400) return !TIMEOUTS.includes(statusCode);
+  if (statusCode >= 300) return !TIMEOUTS.includes(statusCode);
   return [failure, cause, cause?.cause].some((one) =>
-    /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN)$/.test(`${one?.code}`),
+    NOT_SENT.test(`${one?.code} ${one?.syscall}`),
   );
 }
 

@@ -6,10 +6,10 @@ import type { SettleOptions } from "../../limiter.ts";
 import { show } from "../../options/problem.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { MisuseCode } from "../core/misuse.ts";
-import { asksForHiddenOutput, hidesReasoning } from "./hidden-output.ts";
+import { mayHideOutput } from "./hidden-output.ts";
 import type { BudgetOptions, ModelCall } from "./options.ts";
-import { type Failure, isFree } from "./refused-call.ts";
-import { countByCharacters, estimateInput, type Tokens, WordCounter } from "./tokens.ts";
+import { type Failure, isFree, outputIn } from "./refused-call.ts";
+import { countByCharacters, estimateInput, listOf, type Tokens, WordCounter } from "./tokens.ts";
 
 /** A call with the inputs of its estimate. */
 export interface Asked {
@@ -101,7 +101,10 @@ export class TokenMeter {
     if (this.#asked.isStream) this.#firstTextMs ??= (clock.steady() - this.#sentUs) / 1_000;
     this.#counted += this.#count(text);
     this.#pieces += 1;
-    this.#words.add(report.provenText ?? text);
+    // Without a stream, llama.cpp repeats the start of the answer that the request has supplied.
+    const { messages, input, prompt } = this.#asked.call.body;
+    if (this.#asked.isStream || listOf(messages ?? input ?? prompt).at(-1)?.role !== "assistant")
+      this.#words.add(report.provenText ?? text);
   }
 
   /** For adaptive limits. The length of a stream is no sign of load, so its latency is that of its first text. */
@@ -113,19 +116,21 @@ export class TokenMeter {
   }
 
   measure(isComplete: boolean, failure: Failure | undefined): CallTokens {
-    if (isFree(failure)) return { likely: {}, least: {} };
+    const quoted = countByCharacters(outputIn(failure));
+    if (quoted === 0 && isFree(failure)) return { likely: {}, least: {} };
+    const { call, bound, isStream } = this.#asked;
     const usage = this.#usage;
-    const mayHide = asksForHiddenOutput(this.#asked.call.body) || this.#hidesReasoning();
+    const mayHide = mayHideOutput(call.body, [call.model, this.#model]);
     const seen = Math.max(this.#certain, this.#pieces);
     if (this.#isWhole(isComplete)) {
       const input = usage.input || MARGIN * this.estimate.input;
       const output = this.#isOutputReported ? usage.output : this.#withMargin(seen);
       const least = { ...usage, input, output };
-      const usedMaximum = this.#finishReason === "length" && this.#asked.bound !== undefined;
+      const usedMaximum = this.#finishReason === "length" && bound !== undefined;
       const keepsEstimate = !this.#isOutputReported && (mayHide || usedMaximum);
       return { least, likely: keepsEstimate ? this.#withEstimate(least) : least };
     }
-    const output = Math.max(seen, this.#counted);
+    const output = Math.max(seen, this.#counted, quoted);
     // Before the first text, the provider may still reject the input.
     const least = {
       ...usage,
@@ -133,14 +138,11 @@ export class TokenMeter {
       output,
     };
     // A stream shows its output at once, unless reasoning comes first. Another response shows nothing until its end.
-    const { unansweredCost = this.#asked.isStream && !mayHide ? "input" : "estimate" } =
-      this.#options;
-    const isUnanswered = failure !== undefined && failure.statusCode !== 200;
-    const onlyInput = isUnanswered && unansweredCost === "input";
-    return {
-      least,
-      likely: onlyInput ? { input: this.estimate.input } : this.#withEstimate(least),
-    };
+    const { unansweredCost = isStream && !mayHide ? "input" : "estimate" } = this.#options;
+    const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
+    if (isUnanswered && unansweredCost === "input")
+      return { least, likely: { input: this.estimate.input } };
+    return { least, likely: this.#withEstimate(least) };
   }
 
   /** Returns a warning for each difference between the request, the report and the output. */
@@ -173,10 +175,6 @@ export class TokenMeter {
 
   get #isOutputReported(): boolean {
     return this.#isFinal && this.#usage.output === this.#certain;
-  }
-
-  #hidesReasoning(): boolean {
-    return hidesReasoning(this.#asked.call.model) || hidesReasoning(this.#model);
   }
 
   /** The margin ends at the maximum, if the server obeys that. */
