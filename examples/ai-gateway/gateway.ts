@@ -5,7 +5,7 @@ import { pipeline } from "node:stream/promises";
 import type { Limiter } from "tidegate";
 import { limitFetch } from "tidegate/ai";
 import { hideUsage } from "./hide-usage.ts";
-import { bound, CHAT, fieldsOf, MAXIMUMS, problemOf } from "./requests.ts";
+import { bound, CHAT, fieldsOf, MAXIMUMS, problemOf, valuesIn } from "./requests.ts";
 import { type GatewayCaller, type GatewaySettings, hashOf, type Upstream } from "./settings.ts";
 
 const MAX_BODY_BYTES = 8_000_000;
@@ -48,6 +48,8 @@ export function createGateway(limiter: Limiter, settings: GatewaySettings): Serv
   return createServer(TIMEOUTS, (request, response) =>
     route(request, response).catch((error) => {
       if (response.headersSent || response.destroyed) return void response.destroy();
+      if (error instanceof RangeError)
+        return refuse(response, 400, "The JSON is nested too deeply.");
       console.error(`A call failed: ${error.cause?.message || error.cause?.code || error.message}`);
       refuse(response, 502, "The gateway got no answer from the provider.");
     }),
@@ -71,6 +73,13 @@ async function forward(
   const text = await readBody(request);
   if (text === undefined)
     return refuse(response, 413, `The request has more than ${MAX_BODY_BYTES} bytes.`);
+  const parsing = await limiter.check({
+    policy: "parsing",
+    key: caller.user,
+    cost: valuesIn(text),
+  });
+  if (!parsing.allowed)
+    return refuse(response, parsing.retryAfterMs === null ? 413 : 429, "Too many JSON values.");
   const body = fieldsOf(text);
   const problem = problemOf(path, body);
   if (problem !== undefined) return refuse(response, 400, problem);

@@ -14,6 +14,11 @@ export const policies = {
       concurrency({ name: "streams", limit: 4, ttl: "30s" }),
     ],
   },
+  /** For each user, in each process. A body is parsed before the budgets can decide, and all other calls wait. */
+  parsing: {
+    coordination: "local" as const,
+    limits: [tokenBucket({ name: "values", capacity: 500_000, refill: "2000000/m" })],
+  },
   org: {
     ...STRICT,
     limits: [

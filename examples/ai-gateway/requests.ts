@@ -18,17 +18,24 @@ const FIELDS = [
   "temperature top_p top_k seed logit_bias frequency_penalty presence_penalty stop stop_sequences",
   "response_format text output_config verbosity logprobs top_logprobs include encoding_format dimensions",
   "tools tool_choice parallel_tool_calls reasoning reasoning_effort thinking",
-  "user metadata safety_identifier store prompt_cache_key cache_control",
+  "user metadata safety_identifier store prompt_cache_key prompt_cache_options prompt_cache_retention cache_control",
 ].flatMap((names) => names.split(" "));
 /** Fields that are allowed with their default only. */
 const DEFAULTS: Fields = { n: 1, background: false };
 /** The caller runs these tools. The provider's own, such as a web search, have fees. */
 const TOOL_TYPES: unknown[] = [undefined, "function", "custom"];
-/** The estimate cannot count the pages of a file, or an item that the provider has stored. */
-const HIDDEN_TYPES: unknown[] = ["file", "input_file", "document", "item_reference"];
+/** Others hide their tokens (files, sound, stored items), or bring the provider's tools (additional_tools). */
+const PART_TYPES = [
+  "message text input_text output_text refusal image image_url input_image",
+  "function_call function_call_output custom_tool_call custom_tool_call_output tool_use tool_result",
+  "reasoning reasoning_text thinking redacted_thinking",
+].flatMap((names) => names.split(" "));
+/** A message has the result of a tool, and that has a text. */
+const MAX_DEPTH = 3;
 
 /** Returns the fields of a JSON object, without those that are null. */
 export function fieldsOf(text: string): Fields {
+  if (!/^\s*\{/.test(text)) return {};
   try {
     return Object.fromEntries(
       Object.entries(JSON.parse(text)).filter(([, value]) => value !== null),
@@ -50,20 +57,31 @@ export function problemOf(path: string, body: Fields): string | undefined {
   }
   if (!objectsIn(body.tools).every(({ type }) => TOOL_TYPES.includes(type)))
     return "The provider's tools are not allowed; use functions.";
-  // The type of a reference is optional.
-  const isHidden = ({ type, role, id }: Fields) =>
-    HIDDEN_TYPES.includes(type) || (id && !type && !role);
-  if (partsOf([body.messages, body.input]).some(isHidden))
-    return "Files and stored items are not allowed; send their text.";
+  let parts = objectsIn([body.messages, body.input, body.system, body.instructions]);
+  for (let depth = 1; parts.length > 0; depth += 1) {
+    // The type of a message is optional, and so is that of a reference to a stored item.
+    const types = parts.map(({ type, role }) => type ?? (role ? "message" : "item_reference"));
+    if (depth > MAX_DEPTH || !types.every((type) => PART_TYPES.includes(type as string)))
+      return "Only text, images and calls of your own tools are allowed; send the text of a file.";
+    parts = parts.flatMap(({ content, output }) => objectsIn([content, output]));
+  }
   return undefined;
 }
 
+/** Leaves out inner lists: embeddings take lists of tokens. */
 function objectsIn(value: unknown): Fields[] {
-  return [value].flat(2).filter((one) => typeof one === "object" && one !== null) as Fields[];
+  const isObject = (one: unknown) => Object(one) === one && !Array.isArray(one);
+  return [value].flat(2).filter(isObject) as Fields[];
 }
 
-function partsOf(value: unknown): Fields[] {
-  return objectsIn(value).flatMap((part) => [part, ...partsOf([part.content, part.output])]);
+/** Returns about the number of values in a JSON text, without parsing it. A million take a second to parse. */
+export function valuesIn(text: string): number {
+  let values = 1;
+  for (let index = 0; index < text.length; index += 1) {
+    const mark = text[index];
+    if (mark === "," || mark === "{" || mark === "[") values += 1;
+  }
+  return values;
 }
 
 /** Returns the request for the upstream: with a maximum, and for a chat's stream with a request for its usage. */

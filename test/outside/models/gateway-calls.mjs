@@ -10,13 +10,14 @@ const verdict = z.object({ sunny: z.boolean() });
 const weather = tool({
   name: "weather",
   description: "The weather",
-  parameters: verdict,
-  execute: () => "sunny",
+  parameters: z.object({ today: z.boolean() }),
+  execute: () => "cloudless",
 });
 const calls = {
   plain: () => run(agent(), "Hello"),
   stream: async () => Array.fromAsync(await run(agent(), "Hello", { stream: true })),
   tools: () => run(agent({ tools: [weather] }), "Hello"),
+  "two turns": () => run(agent({ model: "gpt-5.6-sol", tools: [weather] }), "Hello"),
   structured: () => run(agent({ outputType: verdict }), "Hello"),
 };
 for (const [name, call] of Object.entries(calls)) {

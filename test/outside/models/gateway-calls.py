@@ -24,7 +24,7 @@ class Verdict(BaseModel):
 
 def weather(today: bool) -> str:
     """Returns the weather."""
-    return "sunny"
+    return "cloudless"
 
 
 async def last(events):
@@ -106,6 +106,34 @@ def agents_calls(model):
     }
 
 
+def two_turns():
+    """The first answer calls the tool, and the second request has its result. These models are in tool-caller.ts."""
+    gpt, claude = "gpt-5.6-sol", "claude-opus-5"
+
+    def langchain(model):
+        bound = model.bind_tools([weather])
+        answer = bound.invoke(MESSAGES)
+        result = {"role": "tool", "tool_call_id": answer.tool_calls[0]["id"], "content": weather(True)}
+        return bound.invoke([*MESSAGES, answer, result])
+
+    def pydantic(model):
+        return pydantic_ai.Agent(model, tools=[weather]).run(PROMPT)
+
+    def agent(model):
+        return agents.Runner.run(agents.Agent(name="Ada", model=model, tools=[agents.function_tool(weather)]), PROMPT)
+
+    return {
+        "LangChain, chat": lambda: langchain(ChatOpenAI(model=gpt, use_responses_api=False)),
+        "LangChain, responses": lambda: langchain(ChatOpenAI(model=gpt, use_responses_api=True)),
+        "LangChain, Anthropic": lambda: langchain(ChatAnthropic(model=claude)),
+        "Pydantic AI, chat": lambda: pydantic("openai-chat:caller"),
+        "Pydantic AI, responses": lambda: pydantic(f"openai-responses:{gpt}"),
+        "Pydantic AI, Anthropic": lambda: pydantic(f"anthropic:{claude}"),
+        "Agents SDK, responses": lambda: agent(gpt),
+        "Agents SDK, chat": lambda: agent(agents.OpenAIChatCompletionsModel(gpt, openai.AsyncOpenAI())),
+    }
+
+
 async def main():
     # By default LangChain downloads a tokenizer, and sends its tokens, as in "embeddings of tokens".
     embeddings = OpenAIEmbeddings(model=MODEL, check_embedding_ctx_length=False)
@@ -121,6 +149,7 @@ async def main():
         "Pydantic AI, Anthropic": pydantic_ai_calls(f"anthropic:{CLAUDE}"),
         "Agents SDK, responses": agents_calls(MODEL),
         "Agents SDK, chat": agents_calls(agents.OpenAIChatCompletionsModel(MODEL, openai.AsyncOpenAI())),
+        "two turns": two_turns(),
     }
     for library, calls in libraries.items():
         for name, call in calls.items():

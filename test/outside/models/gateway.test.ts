@@ -21,11 +21,13 @@ import { followPage } from "../../support/follow-page.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { MODEL, startLlamaCpp, startOllama } from "./model-servers.ts";
+import { createToolCaller, TURN } from "./tool-caller.ts";
 
 const PYTHONPATH = process.env.TIDEGATE_TEST_MODEL_CLIENTS;
 const MOST = 40;
 const PRICE = { input: 1, output: 1 };
 const MODELS = { [MODEL]: PRICE, "gpt-5.6-luna": PRICE, "claude-sonnet-5": PRICE };
+const TOOL_CALLERS = { caller: PRICE, "gpt-5.6-sol": PRICE, "claude-opus-5": PRICE };
 /** The metrics leave out embeddings. "Hello" has a token for each byte, and two before them. */
 const EMBEDDED = [7, 0];
 const USER = { policy: "user", key: "ada" };
@@ -40,7 +42,14 @@ async function startGateway(context: TestContext, origin: string) {
   context.after(() => limiter.close());
   const settings = readSettings({
     ...standInSettings(origin),
-    upstreams: [{ name: "real", url: `${origin}/v1`, models: MODELS }],
+    upstreams: [
+      { name: "real", url: `${origin}/v1`, models: MODELS },
+      {
+        name: "tools",
+        url: `${await listen(context, createToolCaller())}/v1`,
+        models: TOOL_CALLERS,
+      },
+    ],
     maxOutputTokens: MOST,
   });
   const statuses: number[] = [];
@@ -78,10 +87,12 @@ async function holdToCount(context: TestContext, program: string, file: string) 
     if (!name.endsWith("structured")) assert.equal(error, undefined, name);
     await eventually(async () => {
       const now = { charged: await charged(), counted: await counted() };
-      const truth = name.includes("embeddings") ? EMBEDDED : minus(now.counted, before.counted);
+      const hasTwoTurns = name.includes("two turns");
+      let truth = name.includes("embeddings") ? EMBEDDED : minus(now.counted, before.counted);
+      if (hasTwoTurns) truth = [2 * TURN.input, 2 * TURN.output];
       assert.deepEqual(
         [name, statuses, minus(now.charged, before.charged)],
-        [name, [200], truth],
+        [name, hasTwoTurns ? [200, 200] : [200], truth],
         error,
       );
       assert.ok(truth[1]! <= MOST);
@@ -103,6 +114,20 @@ test("so does each call of the Agents SDK for JavaScript", async (context) => {
   await promisify(execFile)("npm", ["install", "--prefix", folder, "--no-audit", ...packages]);
   copyFileSync(join(import.meta.dirname, "gateway-calls.mjs"), join(folder, "calls.mjs"));
   await holdToCount(context, process.execPath, join(folder, "calls.mjs"));
+});
+
+test("llama.cpp's answer is paid for inside an error, and a supplied start of it is no output", async (context) => {
+  const { url, charged } = await startGateway(context, llama.url);
+  const { completions } = new OpenAI({ baseURL: `${url}/v1`, apiKey: "key-of-ada", maxRetries: 0 })
+    .chat;
+  const question = { role: "user" as const, content: "Hello" };
+  const start = { role: "assistant" as const, content: "a b c d e f g h" };
+  await completions.create({ model: MODEL, messages: [question, start], max_tokens: 2 });
+  assert.equal((await charged())[1], 2);
+  // That token is no text in UTF-8.
+  const unreadable = { model: MODEL, messages: [question], logit_bias: { 258: 100 } };
+  await assert.rejects(completions.create(unreadable), /500 Failed to parse/);
+  assert.ok((await charged())[1]! >= 2 + MOST);
 });
 
 test("Ollama keeps to a maximum under either name, and to that of the gateway", async (context) => {

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { type IncomingHttpHeaders, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
-import { createLimiter, type Limiter } from "tidegate";
+import { type Clock, createLimiter, type Limiter, manualClock } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { hideUsage } from "../../../examples/ai-gateway/hide-usage.ts";
@@ -28,8 +28,8 @@ const post = (url: string, path: string, fields: object) =>
     body: JSON.stringify({ model: "small", ...fields }),
   });
 
-async function start(context: TestContext, upstream: object = {}) {
-  const limiter: Limiter = createLimiter<string>({ policies });
+async function start(context: TestContext, upstream: object = {}, clock?: Clock) {
+  const limiter: Limiter = createLimiter<string>({ policies, clock });
   context.after(() => limiter.close());
   const received: { headers: IncomingHttpHeaders; body: object }[] = [];
   const model = createModelServer();
@@ -50,6 +50,8 @@ async function start(context: TestContext, upstream: object = {}) {
 
 test("the gateway forwards no request whose cost it cannot bound", async (context) => {
   const { url } = await start(context);
+  const nested = (depth: number): object[] =>
+    depth === 0 ? [] : [{ role: "user", content: nested(depth - 1) }];
   for (const [fields, status] of [
     [{ tools: [{ type: "function" }] }, 200],
     [{ include: [], background: false, previous_response_id: null }, 200],
@@ -63,6 +65,12 @@ test("the gateway forwards no request whose cost it cannot bound", async (contex
     [{ tools: [{ type: "web_search" }] }, 400],
     [{ input: [{ id: "msg_1" }] }, 400],
     [{ input: [{ role: "user", content: [{ type: "input_file", file_id: "f" }] }] }, 400],
+    [{ input: [{ type: "additional_tools", role: "developer", tools: [] }] }, 400],
+    [{ input: [{ role: "user", content: [{ type: "input_audio" }] }] }, 400],
+    [{ input: [{ type: { toString: 1 } }] }, 400],
+    [{ input: nested(3) }, 200],
+    [{ input: nested(4) }, 400],
+    [{ input: Array(250_000).fill({}) }, 413],
     [{ input: "x".repeat(8_000_000) }, 413],
     [{ model: undefined }, 400],
     [{ model: "constructor" }, 404],
@@ -148,6 +156,18 @@ test("a user cannot hold any number of uploads open", async (context) => {
   assert.equal((await post(url, CHAT, {})).status, 429);
   uploads[0]!.destroy();
   await eventually(async () => assert.equal((await post(url, CHAT, {})).status, 200));
+});
+
+test("JSON that is nested too deeply is the caller's fault", async (context) => {
+  const { url } = await start(context);
+  const body = `{"model":"small","input":${"[".repeat(100_000)}${"]".repeat(100_000)}}`;
+  assert.equal((await fetch(`${url}/v1/responses`, { method: "POST", headers, body })).status, 400);
+});
+
+test("refused requests cannot keep the gateway parsing", async (context) => {
+  const { url } = await start(context, {}, manualClock());
+  const statusOf = async () => (await post(url, CHAT, { unknown: ",".repeat(300_000) })).status;
+  assert.deepEqual([await statusOf(), await statusOf()], [400, 429]);
 });
 
 test("wrong settings are named", () => {
