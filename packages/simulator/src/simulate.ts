@@ -12,6 +12,7 @@ import type { CheckedConfiguration } from "./scenario/configurations.ts";
 import { failoversOf } from "./scenario/faults.ts";
 import type { Scenario } from "./scenario/scenario.ts";
 import { type CheckedScenario, validateScenario } from "./scenario/scenario.ts";
+import { withChurn } from "./world/churn.ts";
 import { planFaults } from "./world/fault-plan.ts";
 import { createSeededRandom } from "./world/seeded-random.ts";
 import { SimulatedBackend } from "./world/simulated-backend.ts";
@@ -38,7 +39,7 @@ export async function simulate(scenario: Scenario): Promise<Report> {
     const { field, message, ...problem } = result.problems[0]!;
     throw invalid(problem);
   }
-  const { checked } = result;
+  const checked = withChurn(result.checked);
   const configurations: ConfigurationReport[] = [];
   for (const configuration of checked.configurations) {
     const subject = { scenario: checked, configuration, startUs: START_US };
@@ -140,7 +141,7 @@ class Run {
   }
 
   async report(): Promise<ConfigurationReport> {
-    const { durationUs } = this.#scenario;
+    const { durationUs, churnUs } = this.#scenario;
     const { messages } = this.#network;
     await this.#time.runUntil(START_US);
     // Only the messages during the traffic count.
@@ -152,7 +153,9 @@ class Run {
     const stores = [...this.#stores.values()];
     const storeCalls = stores.reduce((sum, { calls }) => sum + calls, 0);
     const keyUpdates = stores.reduce((sum, store) => sum + store.keyUpdates, 0);
-    await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, REST_US));
+    // After churn, the last counts must reach all nodes.
+    const restUs = REST_US + (churnUs > 0 ? joiningUs(this.#configuration) : 0);
+    await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, restUs));
     const { name, coordination } = this.#configuration;
     const measured = this.#meter.measured();
     const lostUnits = new Map(this.#undebited);

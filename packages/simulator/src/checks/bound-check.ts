@@ -32,7 +32,7 @@ export class BoundCheck {
   readonly #gossipBound: GossipBound;
   /** The times at which the store comes back empty. */
   readonly #emptiedUs: readonly number[];
-  readonly #admitted: Admitted[] = [];
+  readonly admitted: Admitted[] = [];
   /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
   /** By part, the runs of nodes that got requests for it. Only with gossip. */
@@ -80,11 +80,11 @@ export class BoundCheck {
     }
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
     if (isDegraded) this.#degradedUnits += request.units;
-    else for (const part of parts) this.#admitted.push({ ...part, ...admitted });
+    else for (const part of parts) this.admitted.push({ ...part, ...admitted });
   }
 
   verdict(totals: Totals): CheckResult {
-    this.#admitted.sort((one, other) => one.atUs - other.atUs);
+    this.admitted.sort((one, other) => one.atUs - other.atUs);
     switch (this.#subject.configuration.coordination) {
       case "local":
         return this.#local(totals);
@@ -102,7 +102,7 @@ export class BoundCheck {
     const subject = this.#subject;
     if (subject.configuration.coordination !== "hybrid" || !keepsUnits(subject)) return 0;
     let missing = 0;
-    for (const admissions of Map.groupBy(this.#admitted, nameOfPart).values()) {
+    for (const admissions of Map.groupBy(this.admitted, nameOfPart).values()) {
       const { policy, key } = admissions[0]!;
       missing = Math.max(
         missing,
@@ -121,7 +121,7 @@ export class BoundCheck {
       return { check: "bound", held: false, detail };
     }
     return judge(this.#subject, {
-      histories: [this.#admitted],
+      histories: [this.admitted],
       excessOf: (limit, admissions) => excessOf(limit, admissions, { beyond: 0 }),
       scope: isAlone ? "on the single node, as in the ideal" : "on each node",
     });
@@ -130,7 +130,7 @@ export class BoundCheck {
   /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
   #central(): CheckResult {
     const earlier: Admitted[][] = [];
-    let kept = this.#admitted;
+    let kept = this.admitted;
     for (const { keptUs, atUs: failedUs } of this.#failovers) {
       earlier.push(kept.filter(({ atUs }) => atUs <= failedUs));
       kept = kept.filter(({ atUs }) => atUs <= keptUs || atUs > failedUs);
@@ -140,7 +140,7 @@ export class BoundCheck {
       histories: [kept, ...earlier],
       excessOf: (limit, admissions) =>
         excessOf(limit, admissions, { beyond: roundedUp(this.#subject, limit) }),
-      scope: `on all nodes together${this.#sayExceptions(unitsOf(this.#admitted) - unitsOf(kept))}`,
+      scope: `on all nodes together${this.#sayExceptions(unitsOf(this.admitted) - unitsOf(kept))}`,
     });
   }
 
@@ -148,7 +148,7 @@ export class BoundCheck {
   #hybrid({ lostUnits }: Totals): CheckResult {
     const { policy } = this.#subject.configuration;
     return judge(this.#subject, {
-      histories: [this.#admitted],
+      histories: [this.admitted],
       excessOf: (limit, admissions) => {
         const part = nameOfPart(admissions[0]!);
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
@@ -164,7 +164,7 @@ export class BoundCheck {
   /** The bound of gossip depends on the traffic, so the verdict also has the excess over the limits themselves. */
   #gossip(): CheckResult {
     const largest = new Map<CompiledLimit, number>();
-    for (const admissions of Map.groupBy(this.#admitted, accountOf).values()) {
+    for (const admissions of Map.groupBy(this.admitted, accountOf).values()) {
       for (const limit of admissions[0]!.policy.limits) {
         const { units } = excessOf(limit, admissions, { beyond: roundedUp(this.#subject, limit) });
         largest.set(limit, Math.max(units, largest.get(limit) ?? 0));
@@ -172,7 +172,7 @@ export class BoundCheck {
     }
     const most = sayUnits(Math.floor(Math.max(0, ...largest.values())));
     const verdict = judge(this.#subject, {
-      histories: [this.#admitted],
+      histories: [this.admitted],
       excessOf: (limit, admissions) => {
         const isShared = this.#askedRuns.get(nameOfPart(admissions[0]!))!.size > 1;
         return this.#gossipBound.excessOf(limit, admissions, isShared);

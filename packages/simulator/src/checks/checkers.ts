@@ -10,6 +10,7 @@ import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Remaining, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
+import { checkCounts } from "./counts-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
 import { leaseUs } from "./lease-allowance.ts";
 
@@ -63,6 +64,7 @@ export class Checkers {
     const verdicts = [
       hasBound ? this.#bound.verdict(totals) : undefined,
       this.#convergence.verdict(),
+      checkCounts(this.#subject, this.#bound.admitted, nodes),
       this.#fairness.verdict(),
       this.#memory(up, remaining),
       this.#answers(up),

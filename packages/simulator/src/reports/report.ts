@@ -85,11 +85,12 @@ export interface CheckResult {
   /**
    * - "bound": no key exceeds its limits by more than the coordination allows.
    * - "convergence": soon after a partition, gossip admits as much as the ideal again.
+   * - "counts": after `churn`, all nodes count the admitted units.
    * - "fairness": nodes with equal traffic admit equal shares of it.
    * - "memory": idle nodes release their leases and forget their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
    */
-  readonly check: "bound" | "convergence" | "fairness" | "memory" | "answers";
+  readonly check: "bound" | "convergence" | "counts" | "fairness" | "memory" | "answers";
   readonly held: boolean;
   /** The finding as a sentence. */
   readonly detail: string;

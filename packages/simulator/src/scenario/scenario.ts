@@ -20,7 +20,7 @@ import {
   withUnit,
 } from "tidegate-schema";
 import { backend, completeBackend } from "./backend.ts";
-import { type Findings, nameOf, orElse, toUs } from "./blocks.ts";
+import { DAY_MS, type Findings, nameOf, orElse, toUs } from "./blocks.ts";
 import {
   type CheckedConfiguration,
   completeConfiguration,
@@ -39,14 +39,14 @@ import {
 
 const MAX_CONFIGURATIONS = 8;
 const MAX_FAULTS = 1_000;
-const DURATION = { range: "of at most 1h", leastMs: 1, mostMs: 3_600_000 };
+const DURATION = { range: "of at most 1d", leastMs: 1, mostMs: DAY_MS };
+const CHURN = { range: "from 1m to 1d", leastMs: 60_000, mostMs: DAY_MS };
 
 export const SCENARIO_EXAMPLE =
   "{ name: …, duration: 30s, nodes: { count: 5 }, traffic: […], configurations: {…} }";
 
-const duration = withUnit(
-  asWritten<string | number>((field, value) => validateDuration(field, value, DURATION)),
-);
+const durationIn = (range: typeof DURATION) =>
+  withUnit(asWritten<string | number>((field, value) => validateDuration(field, value, range)));
 
 export function trafficOf(stream: Schema<TrafficOptions>): Schema<readonly TrafficOptions[]> {
   const expected = "a list of 1 to 16 streams of requests";
@@ -58,8 +58,8 @@ export const scenarioEntries = {
   name: orElse(nameOf(120), ""),
   /** Seed of all random numbers, 0 to 2^32 - 1. The same scenario and seed give the same report. Default 1. */
   seed: optional(whole(0, 2 ** 32 - 1)),
-  /** Length of the traffic, at most 1 hour. */
-  duration: orElse(duration, DURATION.mostMs),
+  /** Length of the traffic, at most 1 day. */
+  duration: orElse(durationIn(DURATION), DURATION.mostMs),
   /** The nodes that receive the requests. */
   nodes: orElse(nodes, {}),
   /** Latency and loss between the nodes and the store. */
@@ -70,6 +70,8 @@ export const scenarioEntries = {
   traffic: trafficOf(section(streamEntries, STREAM_EXAMPLE)),
   /** 1 to 8 configurations to compare, by name. */
   configurations: orElse(named(nameOf(60), configuration, "{ central: { limits: […] } }"), {}),
+  /** Instead of `faults`, for gossip: draws joins, stops, crashes and partitions this often. */
+  churn: optional(durationIn(CHURN)),
   /** {@link FaultOptions | Faults} to inject. Default: none. */
   faults: optional(
     list(
@@ -104,9 +106,16 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
       got: `${configurations.length} of them`,
     });
   }
+  const { churn, faults = [] } = scenario;
+  if (
+    churn &&
+    (faults.length > 0 || configurations.some(([, one]) => one?.coordination !== "gossip"))
+  )
+    findings.report({ path: ["churn"], wrong: 'needs the coordination "gossip", and no faults' });
   return {
     name: scenario.name,
     seed: scenario.seed ?? 1,
+    churnUs: toUs(churn ?? 0),
     durationUs,
     /** Number of nodes. */
     nodes: regions?.length ?? 0,
@@ -121,7 +130,7 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
     configurations: configurations.flatMap<CheckedConfiguration>(
       ([name, options]) => completeConfiguration(name, options, { ...frame, traffic }) ?? [],
     ),
-    faults: completeFaults(scenario.faults ?? [], frame),
+    faults: completeFaults(faults, frame),
   };
 }
 

@@ -10,7 +10,8 @@ import type { VirtualTime } from "./virtual-time.ts";
 type FaultyNode = Pick<
   SimulatedNode,
   "crash" | "restart" | "pause" | "resume" | "redeploy" | "reload" | "step"
->;
+> &
+  Partial<Pick<SimulatedNode, "stop">>;
 
 /** The parts of a simulation that faults act on. */
 export interface Victims {
@@ -63,7 +64,8 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
     case "pause":
       return { begin: all((node) => node.pause()), end: all((node) => node.resume()) };
     case "restart":
-      return { begin: all((node) => node.redeploy()) };
+      if (fault.untilUs === fault.atUs) return { begin: all((node) => node.redeploy()) };
+      return { begin: all((node) => node.stop!()), end: all((node) => node.restart()) };
     case "reload":
       return { begin: all((node) => node.reload()) };
     case "clock-step":

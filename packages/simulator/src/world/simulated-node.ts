@@ -54,6 +54,8 @@ export class SimulatedNode {
   isDown = false;
   /** False after a restart with gossip, until the node has the counts of its peers. */
   isReady = true;
+  /** Number of crashes and restarts so far. */
+  life = 0;
   /** Number of times that the clock was set. */
   steps = 0;
   /** The virtual time at which the clock was last set. */
@@ -67,7 +69,6 @@ export class SimulatedNode {
   #transport: SimulatedTransport | undefined;
   #unitsHeld: (() => Iterable<ReadonlyMap<string, number>>) | undefined;
   #status: (() => GossipStatus) | undefined;
-  #life = 0;
   /** Number of the last life that ended in a crash. Later ones may still be closing. */
   #crashedLife = -1;
   /** One connection for each running limiter, including those that are closing. */
@@ -88,11 +89,6 @@ export class SimulatedNode {
     return this.#options.index;
   }
 
-  /** Number of crashes and restarts so far. */
-  get life(): number {
-    return this.#life;
-  }
-
   /** Time on the node's own clock. */
   get clockUs(): number {
     return this.#options.store.time.nowUs + this.#skewUs;
@@ -108,6 +104,11 @@ export class SimulatedNode {
     return sum([...(this.#unitsHeld?.() ?? [])].at(-1)?.values() ?? []);
   }
 
+  /** Units that a key has left, if the node decides in memory. */
+  remaining(key: string): number {
+    return this.#limiter.checkNow({ policy: POLICY, key, cost: 0 })!.remaining;
+  }
+
   /** Number of limiters that are still closing. */
   get closing(): number {
     return this.#connections.size - (this.#connection === undefined || this.isDown ? 0 : 1);
@@ -120,14 +121,14 @@ export class SimulatedNode {
   /** Checks a request. A paused node does so when the pause ends. */
   ask(request: SimulatedRequest): void {
     this.#pending.add(request);
-    const life = this.#life;
+    const life = this.life;
     this.#run(life, () => this.#check(life, request));
   }
 
   /** Stops the node at once. Its memory and its pending requests are lost. */
   crash(): void {
-    this.#crashedLife = this.#life;
-    this.#life += 1;
+    this.#crashedLife = this.life;
+    this.life += 1;
     for (const connection of this.#connections) this.#end(connection);
     this.isDown = true;
     this.#transport?.close();
@@ -136,25 +137,31 @@ export class SimulatedNode {
     this.#pending.clear();
   }
 
+  /** Closes the limiter in order. Then the process ends. */
+  stop(): void {
+    this.isDown = true;
+    void this.#limiter.close().then(() => this.crash());
+  }
+
   /** Starts a new limiter after a crash. With gossip, the node is not ready until it has the counts of its peers. */
   restart(): void {
     this.isDown = false;
     this.#limiter = this.#start();
     if (this.#transport === undefined) return;
-    const life = this.#life;
+    const life = this.life;
     this.isReady = false;
     void this.#limiter.ping().then(() => {
-      if (life === this.#life) this.isReady = true;
+      if (life === this.life) this.isReady = true;
     });
   }
 
   /** Replaces the limiter with a new one and closes the old one gracefully. */
   redeploy(): void {
-    this.#run(this.#life, () => {
+    this.#run(this.life, () => {
       if (this.isDown) return;
       const connection = this.#connection;
       void this.#limiter.close().then(() => this.#end(connection));
-      this.#life += 1;
+      this.life += 1;
       this.restart();
     });
   }
@@ -162,7 +169,7 @@ export class SimulatedNode {
   /** Applies the same policy again, as after a configuration change. */
   reload(): void {
     const { options } = this.#options.configuration;
-    this.#run(this.#life, () => this.#limiter.setPolicy(POLICY, options));
+    this.#run(this.life, () => this.#limiter.setPolicy(POLICY, options));
   }
 
   pause(): void {
@@ -242,7 +249,7 @@ export class SimulatedNode {
     const { index, sharing, region, configuration, store, random } = this.#options;
     const { options: policy, coordination } = configuration;
     const { time } = store;
-    const life = this.#life;
+    const life = this.life;
     const run = (callback: () => void) => this.#run(life, callback);
     const loop = createLoop(time, run);
     const isShared = coordination === "central" || coordination === "hybrid";

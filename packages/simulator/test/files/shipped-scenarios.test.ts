@@ -51,6 +51,7 @@ test("every scenario of the package is valid and has a description", () => {
     "failover",
     "fair-shares",
     "gossip-partition",
+    "gossip-restarts",
     "model-budgets",
     "notifications",
     "redis-killed",

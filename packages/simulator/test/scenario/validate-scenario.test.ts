@@ -17,7 +17,9 @@ const right: Scenario = {
 const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [{ name: 1 }, "name", /^name must be a name of 1 to 120 letters, got 1$/],
   [{ duration: "long" }, "duration", /^duration must be a duration such as/],
-  [{ duration: "2h" }, "duration", /^duration must be a duration of at most 1h, got "2h"/],
+  [{ duration: "2d" }, "duration", /^duration must be a duration of at most 1d, got "2d"/],
+  [{ churn: "1s" }, "churn", /^churn must be a duration from 1m to 1d, got "1s"/],
+  [{ churn: "1m" }, "churn", /^churn needs the coordination "gossip", and no faults/],
   [{ seed: -1 }, "seed", /^seed must be a whole number from 0 to 4294967295, got -1$/],
   [{ sed: 1 }, "sed", /^unknown key "sed"; did you mean "seed"\?$/],
   [{ nodes: { count: 0 } }, "nodes.count", /^nodes.count must be a whole number from 1 to 200/],

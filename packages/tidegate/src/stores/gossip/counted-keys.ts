@@ -19,7 +19,7 @@ export class CountedKeys {
   size = 0;
   bytes = 0;
   /** The keys that get requests on this node, or did lately. */
-  readonly active: ActiveKey[] = [];
+  active: ActiveKey[] = [];
   readonly byPolicy = new Map<string, Map<string, CountedKey>>();
   readonly #maxBytes: number;
   readonly #usage: { bytes: number };
@@ -87,14 +87,7 @@ export class CountedKeys {
 
   /** Keeps only the active keys for which `isNeeded` returns true. */
   filterActive(isNeeded: (key: ActiveKey, index: number) => boolean): void {
-    const { active } = this;
-    let length = 0;
-    for (let index = 0; index < active.length; index += 1) {
-      const key = active[index]!;
-      if (isNeeded(key, index)) active[length++] = key;
-      else this.#release(key);
-    }
-    active.length = length;
+    this.active = this.active.filter((key, index) => isNeeded(key, index) || this.#release(key));
   }
 
   /** Removes the active key at an index. The last one takes its place. */

@@ -166,7 +166,9 @@ export class GossipingStore implements Store {
       if (cost === 0) return 0;
       const counted = this.#findOrAddKey(policy, key);
       counted.requested += cost;
-      return this.#canSpend(counted, policy, cost) ? 0 : this.#estimateWaitUs(counted, cost);
+      return this.#canSpend(counted, policy, cost)
+        ? 0
+        : estimateWaitUs(counted, cost, this.#context);
     });
     return this.#store.run({ ...command, deniedUs });
   }
@@ -213,12 +215,8 @@ export class GossipingStore implements Store {
 
   /** Denies a cost that the limits may admit, but that exceeds this node's allowance. */
   #deny(counted: ActiveKey, policy: Policy, cost: number): Decision {
-    const decision = this.#store.deny(
-      policy,
-      counted.counted,
-      cost,
-      this.#estimateWaitUs(counted, cost),
-    );
+    const waitUs = estimateWaitUs(counted, cost, this.#context);
+    const decision = this.#store.deny(policy, counted.counted, cost, waitUs);
     const own = ownUnits(counted);
     return own < decision.remaining ? { ...decision, remaining: own } : decision;
   }
@@ -250,11 +248,6 @@ export class GossipingStore implements Store {
       this.#shares.setAllowance(key, policy, cost, now);
     }
     return key.allowance >= cost || policy.shadow;
-  }
-
-  /** Estimates how long until this node may spend a cost, in microseconds. */
-  #estimateWaitUs(key: ActiveKey, cost: number): number {
-    return estimateWaitUs(key, cost, this.#context.steady(), this.#context.cluster);
   }
 
   /** Adds units that the store charged outside of `decide`; below 0 for a refund. */

@@ -238,13 +238,8 @@ export function addRefill(key: ActiveKey, now: number): void {
  * Returns how long until the allowance may cover a cost, in microseconds: until the next round at most, which sets a
  * new allowance.
  */
-export function estimateWaitUs(
-  key: ActiveKey,
-  cost: number,
-  now: number,
-  { nextRoundAt }: ClusterView,
-): number {
-  const nextRoundUs = Math.max(nextRoundAt - now, 1_000);
+export function estimateWaitUs(key: ActiveKey, cost: number, context: NodeContext): number {
+  const nextRoundUs = Math.max(context.cluster.nextRoundAt - context.steady(), 1_000);
   const refillUs = (cost - key.allowance) / key.unitsPerUs;
   return refillUs > 0 && refillUs < nextRoundUs ? Math.ceil(refillUs) : nextRoundUs;
 }

@@ -188,9 +188,9 @@ test("refilled units belong to a node as they return, and the wait for them is r
   rig.cluster.nextRoundAt = rig.steady() + 100_000;
   rig.key.allowance = 0;
   rig.key.granted = 0;
-  const wait = estimateWaitUs(rig.key, 1, rig.steady(), rig.cluster);
+  const wait = estimateWaitUs(rig.key, 1, rig.context);
   assert.ok(Math.abs(wait - 20_000) < 1_500, `${wait} us at half of 100/s`);
-  assert.equal(estimateWaitUs(rig.key, 50, rig.steady(), rig.cluster), 100_000);
+  assert.equal(estimateWaitUs(rig.key, 50, rig.context), 100_000);
   rig.clock.advanceMs(40);
   addRefill(rig.key, rig.steady());
   assert.ok(Math.abs(rig.key.allowance - 2) < 0.15);

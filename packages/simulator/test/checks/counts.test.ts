@@ -1,0 +1,56 @@
+// Drawn sequences of joins, stops, crashes and partitions, and the check of the counts after them.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow, fixedWindow, type Limit } from "tidegate";
+import { type Scenario, simulate } from "tidegate-simulator";
+import { SEED } from "../../../../test/support/seed.ts";
+import { sized } from "../../../../test/support/size.ts";
+import { readScenario } from "../../src/files/read-scenario.ts";
+import { loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
+
+const read = readScenario("gossip-restarts", loadShippedScenario("gossip-restarts"));
+assert.ok("scenario" in read);
+const shipped = read.scenario;
+
+for (let number = 0; number < sized(3, 1); number += 1) {
+  test(`sequence ${number + 1}: all nodes end with the exact counts`, async () => {
+    const duration = `${sized(180, 40)}m`;
+    const { faults, configurations } = await simulate({
+      ...shipped,
+      duration,
+      seed: SEED + number,
+    });
+    assert.ok(faults.length >= 8);
+    for (const { verdicts } of configurations) {
+      assert.ok(verdicts.some(({ check }) => check === "counts"));
+      for (const { held, detail } of verdicts) assert.ok(held, detail);
+    }
+  });
+}
+
+/** A single node has no peer to keep its counts. */
+async function countsOfOneNode(limit: Limit) {
+  const scenario: Scenario = {
+    ...shipped,
+    duration: "5m",
+    churn: "1m",
+    nodes: { count: 1 },
+    traffic: [{ rate: 1, keys: ["k"] }],
+    configurations: {
+      one: { limits: [limit], coordination: "gossip", gossip: { interval: "2s" } },
+    },
+  };
+  const { verdicts } = (await simulate(scenario)).configurations[0]!;
+  return verdicts.find(({ check }) => check === "counts");
+}
+
+test("the check fails if restarts hand out units", async () => {
+  const verdict = await countsOfOneNode(calendarWindow({ limit: 1_000, per: "month" }));
+  assert.equal(verdict?.held, false);
+  assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 7\d\d$/);
+});
+
+test("the check does not apply to a window that ends during the run", async () => {
+  assert.equal(await countsOfOneNode(fixedWindow({ limit: 1_000, window: "2m" })), undefined);
+});
