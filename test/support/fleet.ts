@@ -1,4 +1,4 @@
-// A fleet of worker processes, each with its own limiter and connection to one Redis. Workers are controlled over IPC,
+// A fleet of worker processes, each with its own limiter and connection to one store. Workers are controlled over IPC,
 // can be killed in the middle of a call, and are then replaced.
 
 import { type ChildProcess, fork } from "node:child_process";
@@ -76,9 +76,17 @@ export function useFleet(receive: (started: { redis: RedisServer; fleet: Fleet }
   });
 }
 
-/** Starts a fleet on one Redis or a Cluster. */
-export async function startFleet(redis: RedisServer | RedisCluster): Promise<Fleet> {
-  const { url } = redis;
+/** A database for a fleet. Its `url` is that of PostgreSQL, or the path of a file of SQLite. */
+export interface FleetDatabase {
+  readonly url: string;
+  clear(): Promise<unknown>;
+}
+
+/** Starts a fleet on one Redis, a Cluster or a database. */
+export async function startFleet(
+  store: RedisServer | RedisCluster | FleetDatabase,
+): Promise<Fleet> {
+  const { url } = store;
   const workers = Array.from({ length: FLEET_SIZE }, () => startWorker(url));
   let asked = 0;
   const fleet: Fleet = {
@@ -102,7 +110,9 @@ export async function startFleet(redis: RedisServer | RedisCluster): Promise<Fle
     },
     async clear() {
       await Promise.all(workers.map((_worker, place) => fleet.call(place, "renew")));
-      for (const { client } of "nodes" in redis ? redis.nodes : [redis]) await client.flushall();
+      if ("clear" in store) await store.clear();
+      else
+        for (const { client } of "nodes" in store ? store.nodes : [store]) await client.flushall();
     },
     async stop() {
       await Promise.all(

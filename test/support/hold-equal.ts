@@ -1,7 +1,7 @@
-// Runs random histories through the memory store and a real Redis, and compares every result.
+// Runs random histories through the memory store and a real Redis or a database, and compares every result.
 
 import assert from "node:assert/strict";
-import { type Decision, memoryStore, tokenBucket } from "tidegate";
+import { type Decision, memoryStore, type Store, tokenBucket } from "tidegate";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import {
@@ -18,32 +18,49 @@ import type { RedisServer } from "./redis-server.ts";
 /** An operation that runs on both sides. */
 export type Ask = (side: Side) => Promise<unknown>;
 
+/** A store that is compared with the memory store. */
+export interface ComparedStore {
+  open(): Store;
+  /** Passes the time of the clock on, before the calls that follow. */
+  setClock?(): Promise<unknown>;
+  clear(): Promise<unknown>;
+}
+
 /** Runs histories, and returns the number of compared results. */
 export async function holdEqual(
-  server: RedisServer,
+  other: RedisServer | ((clock: ManualClock) => ComparedStore),
   histories: fc.Arbitrary<History>,
   parameters: fc.Parameters<[History]>,
 ): Promise<number> {
   const clock = createServerClock();
   let answers = 0;
-  await loadScripts(server, clock);
+  const store = typeof other === "function" ? other(clock) : await onRedis(other, clock);
   const property = fc.asyncProperty(histories, async (history) => {
-    answers += await compareHistory(server, history, clock);
+    answers += await compareHistory(store, history, clock);
   });
   await fc.assert(property, parameters);
   return answers;
 }
 
-async function compareHistory(server: RedisServer, history: History, clock: ManualClock) {
+async function onRedis(server: RedisServer, clock: ManualClock): Promise<ComparedStore> {
+  await loadScripts(server, clock);
+  return {
+    open: () => openManualRedis(server, clock, "differential"),
+    setClock: () => setRedisClock(server, clock.now()),
+    clear: () => server.client.flushdb(),
+  };
+}
+
+async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
   const kept = memoryStore({ clock, sweepSlots: 0 });
   const memory = new Side(history, clock, () => kept);
-  const redis = new Side(history, clock, () => openManualRedis(server, clock, "differential"));
+  const other = new Side(history, clock, store.open);
   let answers = 0;
   async function compare(asks: readonly Ask[], label: string): Promise<void> {
     // The connection keeps the order, so the script reads this time.
     const [, ...actual] = await Promise.all([
-      setRedisClock(server, clock.now()),
-      ...asks.map((ask) => answerOf(ask, redis)),
+      store.setClock?.(),
+      ...asks.map((ask) => answerOf(ask, other)),
     ]);
     for (const [at, ask] of asks.entries()) {
       const expected = await answerOf(ask, memory);
@@ -52,17 +69,17 @@ async function compareHistory(server: RedisServer, history: History, clock: Manu
     answers += asks.length;
   }
   clock.setUs(START_US);
-  await server.client.flushdb();
+  await store.clear();
   const edges = new EdgeFinder(history, kept, clock);
   for (const [index, drawn] of history.steps.entries()) {
     const step = edges.goTo(drawn);
-    if (step.act === "restart") await Promise.all([redis.restart(), memory.restart()]);
+    if (step.act === "restart") await Promise.all([other.restart(), memory.restart()]);
     else await compare(asksOf(step, index), `step ${index}, ${step.act}`);
     // A wrong write may change no answer of its own step.
     if (step.aims?.looks || index === history.steps.length - 1)
       await compare(looksAfter(step), `the looks after step ${index}`);
   }
-  await Promise.all([redis.close(), memory.close()]);
+  await Promise.all([other.close(), memory.close()]);
   return answers;
 }
 

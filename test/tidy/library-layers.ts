@@ -77,6 +77,18 @@ export const LAYERS: readonly Layer[] = [
     packages: ["node:", "ioredis"],
   },
   {
+    files: ["stores/sql/"],
+    may: [
+      ...DOWN,
+      "runtime/",
+      "stores/rows/row-batch.ts",
+      "stores/share-store.ts",
+      "stores/shared-calls/",
+      "stores/guarded/deadline.ts",
+    ],
+    packages: ["node:"],
+  },
+  {
     files: ["stores/share-store.ts"],
     may: [
       ...DOWN,

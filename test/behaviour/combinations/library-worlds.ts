@@ -3,6 +3,7 @@
 import { type CoordinationName, createLimiter, manualClock, type Store } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
 import { shareStore } from "tidegate/redis";
+import { type RowDatabase, sqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
   createManualTimer,
@@ -74,6 +75,38 @@ export function inRedis(server: () => RedisServer) {
       return Number(/rdb_changes_since_last_save:(\d+)/.exec(info)![1]);
     }
     return { store, idle, countWrites };
+  };
+}
+
+/** The database's own store, which also deletes expired rows. */
+export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
+  return async (clock: ManualClock): Promise<Backend> => {
+    const database = await open(clock);
+    let [inFlight, writes] = [Promise.resolve(), 0];
+    const store = sqlStore({
+      name: database.name,
+      deadlineMs: database.deadlineMs,
+      close: () => database.close?.(),
+      transact(transaction) {
+        const { work } = transaction;
+        transaction.work = (texts, now) => {
+          const done = work(texts, now);
+          writes += done.changes.length;
+          return done;
+        };
+        inFlight = database.transact(transaction);
+        return inFlight;
+      },
+    });
+    async function idle() {
+      for (let last: unknown; last !== inFlight; ) {
+        last = inFlight;
+        await inFlight;
+        await settled();
+        await settled();
+      }
+    }
+    return { store, idle, countWrites: async () => writes };
   };
 }
 

@@ -1,18 +1,22 @@
 // All worlds, by the name that `npm run combinations` takes.
 
+import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
 import type { RedisServer } from "../../support/redis-server.ts";
-import { inMemory, inRedis, inSlots, libraryWorld } from "./library-worlds.ts";
+import { inDatabase, inMemory, inRedis, inSlots, libraryWorld } from "./library-worlds.ts";
 import { serviceWorld } from "./service-world.ts";
 import type { WorldKind } from "./world.ts";
 
 /** @param server is called only by the worlds with "redis" in their name. */
 export function createWorlds(server: () => RedisServer): Record<string, WorldKind> {
+  const inSqlite = inDatabase(async (clock) => new InSqlite(":memory:", clock));
   return {
     local: libraryWorld("local", 1, inMemory),
     "central-slots": libraryWorld("central", 2, inSlots),
     "central-redis": libraryWorld("central", 2, inRedis(server)),
+    "central-sqlite": libraryWorld("central", 2, inSqlite),
     "hybrid-slots": libraryWorld("hybrid", 3, inSlots),
     "hybrid-redis": libraryWorld("hybrid", 2, inRedis(server)),
+    "hybrid-sqlite": libraryWorld("hybrid", 2, inSqlite),
     gossip: libraryWorld("gossip", 3, inMemory),
     "service-local": serviceWorld("local"),
     "service-central": serviceWorld("central"),

@@ -1,9 +1,15 @@
-// One of the racing processes: a limiter with its own connection to the Redis at the URL in its first argument. Its
+// One of the racing processes: a limiter with its own connection to the store at the URL in its first argument. Its
 // parent controls it over IPC and may kill it at any moment. It ends when its parent ends.
 
 import assert from "node:assert/strict";
 import { flushCompileCache } from "node:module";
-import { createLimiter, type Limiter, type ReserveOptions, TidegateError } from "tidegate";
+import {
+  createLimiter,
+  type Limiter,
+  type ReserveOptions,
+  type Store,
+  TidegateError,
+} from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
@@ -16,10 +22,15 @@ let limiter = await connect();
 /** Functions that end the running work, by its name. */
 const endings = new Map<string, () => void>();
 
+async function openStore(url: string): Promise<Store> {
+  if (url.startsWith("redis")) return redisStore({ url });
+  return (await import("tidegate/sqlite")).sqliteStore({ file: url });
+}
+
 /** Returns a limiter that is connected, so that all calls of a race are in flight at once. */
 async function connect(): Promise<Limiter> {
   const opened = createLimiter({
-    store: redisStore({ url: process.argv[2]! }),
+    store: await openStore(process.argv[2]!),
     policies: patient({ ...policies, ...BUDGETS, ...QUOTAS, shared: SHARED }),
   });
   // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the

@@ -2,7 +2,7 @@
 // nor empties a bucket, and notices if this process has paused.
 
 import { nodeModule } from "../platform/node-module.ts";
-import type { SteadyClock } from "../ports/clock.ts";
+import type { Clock, SteadyClock } from "../ports/clock.ts";
 
 const REANCHOR_AFTER_MS = 1_000;
 /** Smaller differences between two clocks are drift. */
@@ -53,6 +53,21 @@ export function createSystemClock(): SteadyClock {
 function uptimeMs(): number {
   const os = nodeModule("os");
   return os === undefined ? 0 : 1_000 * os.uptime();
+}
+
+/**
+ * Creates a clock on which all processes of a machine agree; those of createSystemClock() drift apart. It has the
+ * date's milliseconds, and counts its readings within each, so that two events have an order.
+ */
+export function createWallClock(): Clock {
+  let last = 0;
+  return {
+    now() {
+      const dateUs = 1_000 * Date.now();
+      last = last >= dateUs && last < dateUs + 999 ? last + 1 : dateUs;
+      return last;
+    },
+  };
 }
 
 /** Returns the date after a delay, for libraries that compare it with the wall clock. */

@@ -10,7 +10,7 @@ import { Records, type Remembered, recordName } from "./records.ts";
 const LEAST_YIELD_US = 5_000;
 const MOST_YIELD_US = 100_000;
 
-interface OldestWaiter extends Remembered<OldestWaiter> {
+export interface OldestWaiter extends Remembered<OldestWaiter> {
   readonly id: string;
   /** When it began to wait, in microseconds. */
   readonly since: number;
@@ -18,15 +18,15 @@ interface OldestWaiter extends Remembered<OldestWaiter> {
 }
 
 export class OldestWaiters {
-  readonly #records: Records<OldestWaiter>;
+  readonly records: Records<OldestWaiter>;
 
   constructor(maxBytes: number, sweeps: boolean) {
-    this.#records = new Records(maxBytes, sweeps);
+    this.records = new Records(maxBytes, sweeps);
   }
 
   /** Returns the microseconds for which a part yields to an older waiter of another limiter; 0 if there is none. */
   yieldFor({ id, waitedUs }: TakeWaiter, part: Part, now: number): number {
-    const oldest = part.keepUs === undefined ? undefined : this.#find(nameOf(part), now);
+    const oldest = part.keepUs === undefined ? undefined : this.#find(nameOfWaiter(part), now);
     if (oldest === undefined || oldest.id === id) return 0;
     if (oldest.since + oldest.headStartUs >= now - waitedUs) return 0;
     const backUs = oldest.expiresAt - 1_000 * LATE_MS - now;
@@ -41,23 +41,23 @@ export class OldestWaiters {
     now: number,
   ): void {
     if (part.keepUs === undefined) return;
-    const [name, since] = [nameOf(part), now - waitedUs];
+    const [name, since] = [nameOfWaiter(part), now - waitedUs];
     const oldest = this.#find(name, now);
     const isOldest = oldest === undefined || oldest.id === id || since < oldest.since;
     if (isAdmitted ? oldest?.id !== id : !isOldest || part.keepUs === 0) return;
     const expiresAt = isAdmitted ? now : now + part.keepUs + 1_000 * LATE_MS;
     const bytes = 240 + 2 * (name.length + id.length);
     const waiter = { name, id: ownCopy(id), since, headStartUs, expiresAt, bytes };
-    this.#records.set({ ...waiter, before: undefined, after: undefined }, now);
+    this.records.set({ ...waiter, before: undefined, after: undefined }, now);
   }
 
   #find(name: string, now: number): OldestWaiter | undefined {
-    const oldest = this.#records.find(name, now);
+    const oldest = this.records.find(name, now);
     // It ends later only if the clock was stepped back.
     return oldest && oldest.expiresAt <= now + 1_000 * (MAX_KEEP_MS + LATE_MS) ? oldest : undefined;
   }
 }
 
-function nameOf({ policy, key, priority = "normal" }: Part): string {
+export function nameOfWaiter({ policy, key, priority = "normal" }: Part): string {
   return recordName(policy.name, key, priority);
 }

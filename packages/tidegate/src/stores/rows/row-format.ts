@@ -19,6 +19,7 @@ export type SavedRow =
   | HistoryRow
   | RecordRow
   | CommonRow
+  | WaiterRow
   | StoreRow
   | PieceRow;
 
@@ -102,6 +103,16 @@ export type SavedPart = [
 ];
 
 export type CommonRow = [kind: "c", policy: string, numbers: number[]];
+
+/** The oldest waiter of a key. Files have none: waiters end with their process. */
+export type WaiterRow = [
+  kind: "w",
+  name: string,
+  id: string,
+  since: number,
+  headStartUs: number,
+  expiresAt: number,
+];
 
 /** The numbers that belong to a whole store. They stay null and 0 unless it was full, or the date was changed. */
 export type StoreRow = [kind: "s", hashStart: number | null, noRefundsUs: number];

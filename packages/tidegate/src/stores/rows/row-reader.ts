@@ -25,6 +25,7 @@ import {
   splitRecordName,
   unpackNumbers,
   VERSION,
+  type WaiterRow,
 } from "./row-format.ts";
 
 type Limits = readonly CompiledLimit[];
@@ -32,7 +33,7 @@ type Limits = readonly CompiledLimit[];
 /** Keeps the limits and policies that it has read, so that the rows of all pages share them. */
 export class RowReader {
   readonly #memory: InMemory;
-  readonly #limitsByText = new Map<string, Limits>();
+  readonly #limitsByText: Map<string, Limits>;
   readonly #byIdentity = new Map<string, Policy>();
   /** The limits of the present page. */
   #limits: readonly Limits[] = [];
@@ -43,7 +44,9 @@ export class RowReader {
   /** The keys that may be evictable. Undefined until the random search for one has failed. */
   #spare: { readonly table: KeyTable; readonly key: CountName }[] | undefined;
 
-  constructor(memory: InMemory) {
+  /** @param limitsByText a cache that several readers can share. */
+  constructor(memory: InMemory, limitsByText = new Map<string, Limits>()) {
+    this.#limitsByText = limitsByText;
     this.#memory = memory;
   }
 
@@ -64,6 +67,7 @@ export class RowReader {
         this.#pieces.push(typeof row[1] === "string" ? [...unpackNumbers(row[1])] : row[1]);
       else if (row[0] === "h") this.#history(row);
       else if (row[0] === "r") this.#record(row);
+      else if (row[0] === "w") this.#waiter(row);
       else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
       else [this.#memory.keys.hashStart, histories.noRefundsUs] = [row[1] ?? undefined, row[2]];
     }
@@ -161,6 +165,12 @@ export class RowReader {
     const unstored = { bytes: 0, before: undefined, after: undefined };
     const history = { name, expiresAt, resetAt, rules, refunds, claims, ...unstored };
     histories.remember(history, 0, 0);
+  }
+
+  #waiter([, name, id, since, headStartUs, expiresAt]: WaiterRow): void {
+    const waiter = { name, id, since, headStartUs, expiresAt, bytes: 0 };
+    const { waiters } = this.#memory.commands.keys;
+    waiters?.records.set({ ...waiter, before: undefined, after: undefined }, 0);
   }
 
   #record([, name, saved]: RecordRow): void {

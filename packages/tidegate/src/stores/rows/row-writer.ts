@@ -5,12 +5,14 @@ import { EntryLog } from "../../algorithms/entry-log.ts";
 import { extrasOf, type KeyExtras } from "../../algorithms/extras.ts";
 import type { LinkedPermit, Permits } from "../../algorithms/permits.ts";
 import type { State } from "../../algorithms/state.ts";
+import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Part } from "../../ports/store.ts";
 import type { KeyHistory } from "../memory/key-histories.ts";
 import type { KeyPlace } from "../memory/key-space.ts";
 import type { CountName, KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
+import type { OldestWaiter } from "../memory/oldest-waiters.ts";
 import { nameOfRecord, type Recorded } from "../memory/recorded-answers.ts";
 import { recordName } from "../memory/records.ts";
 import { writePart } from "../part-answer.ts";
@@ -34,6 +36,8 @@ import {
 const PAGE_WEIGHT = 2_000;
 const PIECE_ENTRIES = 1_000;
 
+const textOfLimits = memoize(writeLimits);
+
 /** A record belongs to the first part of the command that made it. */
 export interface RecordPlace {
   readonly first: Part;
@@ -53,6 +57,7 @@ export function recordsOf(command: Command): RecordPlace[] {
 /** Collects rows until pages() is called. Do not use the store in between. */
 export class RowWriter {
   readonly #memory: InMemory;
+  readonly #maxEntries: number;
   readonly #limits = new Map<readonly CompiledLimit[], number>();
   #rows: SavedRow[] = [];
   /** The work for the page so far. A key with one token bucket counts 1. */
@@ -62,8 +67,10 @@ export class RowWriter {
   /** The pages that pages() has yet to return. A later call returns them first, so that no older row comes last. */
   readonly #queue: (() => string)[] = [];
 
-  constructor(memory: InMemory) {
+  /** @param maxEntries of a list within its page. Longer ones are written in pieces. */
+  constructor(memory: InMemory, maxEntries = PIECE_ENTRIES) {
     this.#memory = memory;
+    this.#maxEntries = maxEntries;
   }
 
   get isFull(): boolean {
@@ -74,7 +81,7 @@ export class RowWriter {
   *pages(): Generator<string, void> {
     const page: Page = [
       VERSION,
-      Array.from(this.#limits.keys(), writeLimits),
+      Array.from(this.#limits.keys(), (limits) => textOfLimits(limits)),
       this.#rows,
       this.#pieces.length,
     ];
@@ -175,6 +182,10 @@ export class RowWriter {
     if (numbers !== undefined) this.#add(["c", policy, [...numbers]]);
   }
 
+  waiter({ name, id, since, headStartUs, expiresAt }: OldestWaiter): void {
+    this.#add(["w", name, id, since, headStartUs, expiresAt]);
+  }
+
   store(): void {
     const { keys, commands } = this.#memory;
     this.#add(["s", keys.hashStart ?? null, commands.keys.histories.noRefundsUs]);
@@ -195,8 +206,8 @@ export class RowWriter {
       if (one === undefined) return null;
       const size = one instanceof EntryLog ? one.size : one.held.size;
       this.#weight += 2 * size;
-      if (size <= PIECE_ENTRIES)
-        return one instanceof EntryLog ? writeLog(one, 0) : listPermits(one).map(writePermit);
+      if (size <= this.#maxEntries)
+        return one instanceof EntryLog ? writeLog(one, 0, size) : listPermits(one).map(writePermit);
       const copy = one instanceof EntryLog ? one.copy() : listPermits(one);
       const from = this.#pieces.length;
       for (let at = 0; at < size; at += PIECE_ENTRIES)
@@ -232,9 +243,9 @@ function pushNumbers(into: number[], limits: readonly CompiledLimit[], key: Stat
 }
 
 /** Returns the entries of one piece. */
-function writeLog(log: EntryLog, from: number): number[] {
+function writeLog(log: EntryLog, from: number, count = PIECE_ENTRIES): number[] {
   const numbers = from === 0 ? [log.movedUs] : [];
-  for (let index = from; index < Math.min(from + PIECE_ENTRIES, log.size); index += 1)
+  for (let index = from; index < Math.min(from + count, log.size); index += 1)
     numbers.push(log.timeAt(index), log.unitsAt(index));
   return numbers;
 }

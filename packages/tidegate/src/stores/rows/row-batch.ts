@@ -1,0 +1,218 @@
+// Runs calls on the rows of a database: loads the rows into an empty memory store, runs the calls there, and returns the
+// rows that have changed. It needs no timer and no promise. See docs/decisions/0092-stores-on-rows.md.
+
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import type { Decision } from "../../decision.ts";
+import { messageOf, TidegateError } from "../../errors.ts";
+import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
+import { partsOf } from "../../ports/parts.ts";
+import type { Command, Outcome, Part } from "../../ports/store.ts";
+import { type InMemory, sharedMemory } from "../memory/memory-store.ts";
+import { nameOfWaiter } from "../memory/oldest-waiters.ts";
+import { nameOfRecord } from "../memory/recorded-answers.ts";
+import { recordName } from "../memory/records.ts";
+import { RowReader } from "./row-reader.ts";
+import { type RecordPlace, RowWriter, recordsOf } from "./row-writer.ts";
+
+/** A call of the Store interface, as data. */
+export type RowCall =
+  | Command
+  | { readonly kind: "decide"; readonly part: Part; readonly consume: boolean }
+  | { readonly kind: "announce"; readonly limiter: string; readonly ttlMs: number }
+  | { readonly kind: "ping" };
+
+/** The value is that of the store's method. */
+export type RowResult = { readonly value: unknown } | { readonly error: unknown };
+
+/** A row to write. Names and texts are printable ASCII, so they fit any encoding of a database. */
+export interface RowChange {
+  readonly name: string;
+  /** "" deletes the row. */
+  readonly text: string;
+  /** From this second since 1970 on, the row may be deleted. It changes once a minute at most, to spare an index. */
+  readonly expires: number;
+}
+
+/** Adds the data of a row to `writer`, and returns its end in microseconds. Returns undefined if there is no data. */
+type SaveRow = (memory: InMemory, writer: RowWriter, now: number) => number | undefined;
+
+/** The rows that are no pages: the time of the last ping, and the end of each limiter's registration. */
+const PING = "ping";
+const NODES = "nodes";
+const HOUR_US = 3_600_000_000;
+
+/** Limits by their text, for all batches. Requests may bring their own, so there is a bound. */
+const limitsByText = new Map<string, readonly CompiledLimit[]>();
+const MAX_LIMIT_TEXTS = 1_000;
+
+/** Calls that share a transaction. */
+export class RowBatch {
+  readonly calls: RowCall[] = [];
+  /** All rows that the calls read. */
+  readonly names = new Set<string>();
+  /** The rows that the calls may change, and that must be locked. A look changes none. */
+  readonly #written = new Map<string, SaveRow | undefined>();
+
+  get written(): string[] {
+    return [...this.#written.keys()];
+  }
+
+  add(call: RowCall): void {
+    this.calls.push(call);
+    const isLook =
+      call.kind === "usage" || (call.kind === "decide" && !(call.consume && call.part.cost > 0));
+    for (const [name, save] of rowsOf(call)) {
+      this.names.add(name);
+      if (!isLook) this.#written.set(name, save);
+    }
+  }
+
+  /**
+   * Returns a result for each call, and the changes. It may be repeated if they were not written.
+   * @param texts the rows that exist, by name.
+   * @param now the database's time after the rows were locked, in microseconds.
+   */
+  run(
+    texts: ReadonlyMap<string, string>,
+    now: number,
+  ): { results: RowResult[]; changes: RowChange[] } {
+    const clock = { now: () => now, steady: () => now, steppedUs: 0 };
+    const memory = sharedMemory({ clock, sweepSlots: 0, maxBytes: 2 ** 29 });
+    const damaged = load(memory, texts);
+    const own = new Map<string, string>();
+    const results = this.calls.map((call): RowResult => {
+      try {
+        for (const [name] of damaged.size > 0 ? rowsOf(call) : [])
+          if (damaged.has(name)) throw damaged.get(name);
+        if (call.kind === "ping") return { value: void own.set(PING, `${now}`) };
+        if (call.kind !== "announce") return { value: runCall(memory, call) };
+        const nodes = announce(own.get(NODES) ?? texts.get(NODES), call, now);
+        own.set(NODES, JSON.stringify(nodes));
+        return { value: nodes.length };
+      } catch (error) {
+        return { error };
+      }
+    });
+    const writer = new RowWriter(memory, Number.POSITIVE_INFINITY);
+    const changes: RowChange[] = [];
+    for (const [name, save] of this.#written) {
+      if (damaged.has(name)) continue;
+      const end = save === undefined ? now + HOUR_US : save(memory, writer, now);
+      const page = end === undefined ? "" : (own.get(name) ?? writer.pages().next().value!);
+      const text = page.replace(/[^ -~]/g, escapeUnit);
+      const expires = 60 * Math.ceil(Math.min(end ?? 0, 2 ** 53) / 60_000_000);
+      if (text !== (texts.get(name) ?? "")) changes.push({ name, text, expires });
+    }
+    return { results, changes };
+  }
+}
+
+/** Returns an error for each row that cannot be read. Only the calls that need it fail. */
+function load(memory: InMemory, texts: ReadonlyMap<string, string>): Map<string, TidegateError> {
+  if (limitsByText.size > MAX_LIMIT_TEXTS) limitsByText.clear();
+  const reader = new RowReader(memory, limitsByText);
+  const damaged = new Map<string, TidegateError>();
+  for (const [name, text] of texts) {
+    try {
+      if (name !== PING && name !== NODES) reader.read(text);
+    } catch (cause) {
+      const message = `a row of the store cannot be read (${messageOf(cause)}); run one version of Tidegate on it`;
+      damaged.set(name, new TidegateError("STORE_UNAVAILABLE", message, { cause }));
+    }
+  }
+  return damaged;
+}
+
+function runCall(
+  memory: InMemory,
+  call: Exclude<RowCall, { kind: "announce" | "ping" }>,
+): Decision | Outcome {
+  if (call.kind === "decide") {
+    const { policy, key, cost } = call.part;
+    return fromStore(memory.decide(policy, key, cost, call.consume));
+  }
+  const outcome = memory.run(call);
+  for (const answer of [outcome.decision, ...outcome.decisions, outcome.usage])
+    if (answer !== undefined) fromStore(answer);
+  return outcome;
+}
+
+/** Not a copy: EARLIEST_US has the decision as its key. */
+function fromStore<Answer extends object>(answer: Answer): Answer {
+  return Object.assign(answer, { source: "store" });
+}
+
+/** Returns the registered limiters, each with its end. */
+function announce(
+  text: string | undefined,
+  { limiter, ttlMs }: Extract<RowCall, { kind: "announce" }>,
+  now: number,
+): [limiter: string, end: number][] {
+  const ends = new Map<string, number>(JSON.parse(text ?? "[]"));
+  return [...ends.set(limiter, now + 1_000 * ttlMs)].filter(([, end]) => end > now);
+}
+
+/** Returns the rows that a call may use. They follow from the call alone. */
+function rowsOf(call: RowCall): [name: string, save?: SaveRow][] {
+  if (call.kind === "ping") return [[PING]];
+  if (call.kind === "announce") return [[NODES]];
+  const rows: [string, SaveRow][] = [];
+  const add = (name: string, save: SaveRow) =>
+    rows.push([name.replace(/[^ -[\]-~]/g, escapeUnit), save]);
+  for (const part of call.kind === "decide" ? [call.part] : partsOf(call)) {
+    const { policy, key, keepUs } = part;
+    add(`k:${policy.name}:${key}`, saveKey(part));
+    if (policy.fairShare) add(`c:${policy.name}`, saveCommon(policy));
+    if (keepUs !== undefined) add(`w:${nameOfWaiter(part)}`, saveWaiter(part));
+  }
+  for (const place of call.kind === "decide" ? [] : recordsOf(call))
+    add(`r:${nameOfRecord(place.first, place.id)}`, saveRecord(place));
+  return rows;
+}
+
+/** A key shares its row with its history. */
+function saveKey({ policy, key }: Part): SaveRow {
+  return ({ keys, commands }, writer, now) => {
+    const place = keys.findAnywhere(policy, key);
+    const { records } = commands.keys.histories;
+    const history =
+      records.size > 0 ? records.find(recordName(policy.name, key, ""), 0) : undefined;
+    if (history !== undefined) writer.history(history);
+    if (place === undefined) return history?.expiresAt;
+    // First, because resetAfter() advances the state.
+    writer.key(policy, key);
+    return Math.max(now + place.table.resetAfter(place.slot, now), history?.expiresAt ?? 0);
+  };
+}
+
+/** As in redis/lua/common-buckets.lua, it stays for a day after even a debt has returned. */
+function saveCommon({ name, fairShare }: Policy): SaveRow {
+  return ({ commands }, writer, now) => {
+    const numbers = commands.keys.commons.byName.get(name);
+    if (numbers === undefined) return undefined;
+    writer.common(name);
+    const { limit, periodUs, units } = fairShare!;
+    return Math.max(now + (2 * limit * periodUs) / units + 1_000 * MAX_RECORD_MS, numbers[4]!);
+  };
+}
+
+function saveWaiter(part: Part): SaveRow {
+  return ({ commands }, writer) => {
+    const waiter = commands.keys.waiters!.records.find(nameOfWaiter(part), 0);
+    if (waiter !== undefined) writer.waiter(waiter);
+    return waiter?.expiresAt;
+  };
+}
+
+function saveRecord({ first, id }: RecordPlace): SaveRow {
+  return ({ commands }, writer) => {
+    const record = commands.findRecord(first, id, 0);
+    if (record !== undefined) writer.record(record);
+    return record?.expiresAt;
+  };
+}
+
+/** Writes a code unit as in JSON. */
+function escapeUnit(unit: string): string {
+  return `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}

@@ -1,0 +1,36 @@
+// The entry point "tidegate/sqlite": one limit for all processes of a machine, in a file.
+
+import { resolve } from "node:path";
+import { messageOf } from "../../errors.ts";
+import { optionError, validateOptions } from "../../options/options.ts";
+import type { Store } from "../../ports/store.ts";
+import { createWallClock } from "../../runtime/system-clock.ts";
+import { InSqlite } from "./in-sqlite.ts";
+import { sqlStore } from "./sql-store.ts";
+
+/** Options of the SQLite store. */
+export interface SqliteStoreOptions {
+  /**
+   * Path of the database, on a local disk. It is created if it is missing, but its folder must exist. Use a file that
+   * holds nothing else: checks wait for every other writer of it.
+   */
+  readonly file: string;
+}
+
+/**
+ * Creates a store in a file of SQLite. Limiters with the same file and policies share counts, also across processes
+ * and restarts. The default `deadline` of its policies is 250 ms. The file closes with the last limiter.
+ * @throws TidegateError INVALID_OPTION if the file cannot be opened.
+ */
+export function sqliteStore(options: SqliteStoreOptions): Store {
+  validateOptions("sqliteStore", options, ["file"]);
+  const { file } = options;
+  if (typeof file !== "string" || file === "" || file === ":memory:")
+    throw optionError("file", 'the path of a file, such as "limits.db"', file);
+  try {
+    return sqlStore(new InSqlite(resolve(file), createWallClock()));
+  } catch (error) {
+    const expected = "a file in a folder that exists, and to which this process can write";
+    throw optionError("file", expected, file, messageOf(error));
+  }
+}

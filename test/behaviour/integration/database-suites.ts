@@ -1,0 +1,88 @@
+// The tests that every database of the store on rows passes, besides the contract of all stores.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Clock } from "tidegate";
+import { InRows, type RowDatabase } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { askFor } from "../../support/account.ts";
+import { withEdges, withSomeEdges } from "../../support/edges.ts";
+import { FAIR_SHARES } from "../../support/fair-share-histories.ts";
+import { FLEET_SIZE, type FleetDatabase, insist, startFleet } from "../../support/fleet.ts";
+import {
+  ALGORITHMS,
+  BUSY_LEASES,
+  CHANGING_LIMITS,
+  historyArbitrary,
+} from "../../support/histories.ts";
+import { holdEqual } from "../../support/hold-equal.ts";
+import { Ledger } from "../../support/ledger.ts";
+import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
+import { race, runRounds } from "../../support/race.ts";
+import { LIMITS, type PolicyName } from "../races/policies.ts";
+
+const HISTORIES = {
+  ...Object.fromEntries(
+    ALGORITHMS.map((name) => [name, withEdges(withLists(historyArbitrary(name, true)))]),
+  ),
+  leases: withSomeEdges(withPlainLists(BUSY_LEASES)),
+  "changing limits": withSomeEdges(withLists(CHANGING_LIMITS)),
+  "fair shares": withSomeEdges(withLists(FAIR_SHARES)),
+  waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
+};
+
+/** Returns a database that decides by another clock. It deletes no expired rows, like the store it is compared with. */
+function withoutSweep(database: () => RowDatabase, clock: Clock): RowDatabase {
+  return {
+    name: "the database",
+    deadlineMs: 1_000,
+    transact(transaction) {
+      const { work } = transaction;
+      transaction.work = (texts) => ({ ...work(texts, clock.now()), sweep: 0 });
+      return database().transact(transaction);
+    },
+  };
+}
+
+/** @param openEmpty returns a database without rows. */
+export function equalsMemory(numRuns: number, openEmpty: () => Promise<RowDatabase>): void {
+  for (const [name, histories] of Object.entries(HISTORIES)) {
+    test(`the database decides as memory does, field by field: ${name}`, async () => {
+      let database: RowDatabase | undefined;
+      const other = (clock: Clock) => ({
+        open: () => new InRows(withoutSweep(() => database!, clock)),
+        async clear() {
+          database?.close?.();
+          database = await openEmpty();
+        },
+      });
+      assert.ok((await holdEqual(other, histories, { numRuns })) > numRuns);
+    });
+  }
+}
+
+/** Eight processes send lists in any order, and three are killed. Their lost calls are repeated under the same id. */
+export async function raceWithKills(database: FleetDatabase, calls: number): Promise<void> {
+  const fleet = await startFleet(database);
+  const names: PolicyName[] = ["user", "organisation", "endpoint", "bucket", "counter", "pair"];
+  try {
+    await runRounds(fleet, calls, async (round) => {
+      const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
+      let [sent, denied] = [0, 0];
+      const unanswered = await race(fleet, round, async (random, place) => {
+        const policies = new Set([random.pick(names), random.pick(names), random.pick(names)]);
+        const key = () => `key-${random.below(3)}`;
+        const list = [...policies].map((policy) => ({ policy, key: key(), cost: 1 + (sent % 2) }));
+        const options = { id: `call-${sent++}` };
+        const ask = () => insist(place, (at) => fleet.call(at, "check", list, options));
+        if (!(await askFor(ledger, list, ask)).allowed) denied += 1;
+      });
+      assert.ok(unanswered > 0 && denied > 0, `${unanswered} unanswered, ${denied} denied`);
+      for (const [index, { policy, key, limit, low, high }] of ledger.accounts.entries()) {
+        const { remaining } = await fleet.call(index % FLEET_SIZE, "peek", { policy, key });
+        assert.deepEqual([low, high], [limit - remaining, limit - remaining], `${policy}:${key}`);
+      }
+    });
+  } finally {
+    await fleet.stop();
+  }
+}

@@ -1,0 +1,38 @@
+// The store in SQLite keeps the contract of all stores, decides as memory does, and is exact across processes.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { after, test } from "node:test";
+import { sqliteStore } from "tidegate/sqlite";
+import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
+import { extendDeadlines } from "../../support/patient.ts";
+import { onlyLong, sized } from "../../support/size.ts";
+import { equalsMemory, raceWithKills } from "./database-suites.ts";
+import { storeContract } from "./store-contract.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "tidegate-sqlite-"));
+after(() => rmSync(folder, { recursive: true }));
+extendDeadlines();
+
+storeContract(
+  "SQLite",
+  async () => ({
+    createStore: () => sqliteStore({ file: join(folder, "contract.db") }),
+    close: async () => {},
+  }),
+  { skip: false },
+);
+
+equalsMemory(sized(30, 3), async () => new InSqlite(":memory:", { now: () => 0 }));
+
+test("8 processes count exactly, although some are killed", { skip: onlyLong }, async () => {
+  const url = join(folder, "race.db");
+  async function clear() {
+    const database = new DatabaseSync(url, { timeout: 30_000 });
+    database.exec("DELETE FROM tidegate_counts");
+    database.close();
+  }
+  await raceWithKills({ url, clear }, 4_000);
+});
