@@ -91,7 +91,8 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
         const { work } = transaction;
         transaction.work = (texts, now) => {
           const done = work(texts, now);
-          writes += done.changes.length;
+          // Pings and announcements are no counts.
+          writes += done.changes.filter(({ name }) => name.includes(":")).length;
           return done;
         };
         inFlight = database.transact(transaction);

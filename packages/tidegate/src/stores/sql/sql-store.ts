@@ -39,7 +39,7 @@ export interface RowDatabase {
   close?(): void;
 }
 
-interface QueuedCall {
+interface WaitingRowCall {
   readonly call: RowCall;
   resolve(value: never): void;
   reject(error: unknown): void;
@@ -68,7 +68,7 @@ export function sqlStore(database: RowDatabase): Store {
 
 export class InRows implements Store {
   readonly #database: RowDatabase;
-  readonly #queue: QueuedCall[] = [];
+  readonly #queue: WaitingRowCall[] = [];
   /** Resolves when the queue is empty and nothing is in flight; undefined after that. */
   #busy: Promise<void> | undefined;
   #connecting: Promise<void> | undefined;
