@@ -3,7 +3,7 @@
 
 import { availableParallelism } from "node:os";
 import { delimiter, join } from "node:path";
-import { condaDirectory, installCondaProgram } from "./programs/conda-programs.mjs";
+import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./programs/go-programs.mjs";
 import { downloadJavaLibrary, javaDirectory } from "./programs/java-libraries.mjs";
@@ -26,6 +26,7 @@ const DEBIAN = {
   nginx: "nginx",
   haproxy: "haproxy",
   nutcracker: "nutcracker",
+  pgbouncer: "pgbouncer",
   umoci: "umoci",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
@@ -36,6 +37,7 @@ const CONDA = [
   "selene=0.29.0",
   "caddy=2.11.2",
   "traefik=3.7.1",
+  POSTGRES,
   "etcd=3.4.16",
   "kubernetes-server=1.34.3",
   "kubernetes-client=1.34.3",

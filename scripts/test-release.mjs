@@ -1,5 +1,5 @@
 // `npm run test:release`: the tests that take too long for CI. Run it before a release. It runs Python's hosts with
-// every kind of limit, on the oldest and the newest Python.
+// every kind of limit, on the oldest and the newest Python, and more histories on PostgreSQL.
 
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
@@ -31,10 +31,15 @@ const pythons = PYTHONS.map((name) => {
   if (problem !== undefined) throw new Error(problem);
   return { name, program, directory };
 });
-const env = { ...process.env, TIDEGATE_TEST_PYTHONS: JSON.stringify(pythons) };
+const env = {
+  ...process.env,
+  TIDEGATE_TEST_RELEASE: "1",
+  TIDEGATE_TEST_PYTHONS: JSON.stringify(pythons),
+};
 const command = [
   join(root, "scripts", "test-outside.mjs"),
   "test/outside/hosts/python.test.ts",
+  "test/outside/stores/postgres.test.ts",
   ...process.argv.slice(2),
 ];
 process.exit(

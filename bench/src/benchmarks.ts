@@ -7,6 +7,7 @@ import { batchingBenchmark } from "./batching/benchmark.ts";
 import type { Benchmark } from "./benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
+import { databasesBenchmark } from "./databases/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { fairShareBenchmark } from "./fair-share/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
@@ -50,6 +51,7 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   adaptiveBenchmark,
   rareKeysBenchmark,
   fairShareBenchmark,
+  databasesBenchmark,
   overridesBenchmark,
   gossipBenchmark,
   quotaBenchmark,

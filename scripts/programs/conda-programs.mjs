@@ -3,6 +3,8 @@
 import { join } from "node:path";
 import { cacheDirectory, installOnce } from "./install-once.mjs";
 
+export const POSTGRES = "postgresql=18.6";
+
 /** The directory of a program, for a PATH. `program` is a package, "tool=1.2.3" or "tool=1.2.3=BUILD". */
 export function condaDirectory(program) {
   return cacheDirectory("conda", program.split("=", 2).join("-"), "bin");

@@ -78,7 +78,7 @@ export function inRedis(server: () => RedisServer) {
   };
 }
 
-/** The database's own store, which also deletes expired rows. */
+/** The store on rows, which decides by the manual clock. */
 export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
   return async (clock: ManualClock): Promise<Backend> => {
     const database = await open(clock);
@@ -89,11 +89,12 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
       close: () => database.close?.(),
       transact(transaction) {
         const { work } = transaction;
-        transaction.work = (texts, now) => {
-          const done = work(texts, now);
+        transaction.work = (texts) => {
+          const done = work(texts, clock.now());
           // Pings and announcements are no counts.
           writes += done.changes.filter(({ name }) => name.includes(":")).length;
-          return done;
+          // PostgreSQL would delete rows by its own clock.
+          return database.name === "SQLite" ? done : { ...done, sweep: 0 };
         };
         inFlight = database.transact(transaction);
         return inFlight;

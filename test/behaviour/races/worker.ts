@@ -24,6 +24,10 @@ const endings = new Map<string, () => void>();
 
 async function openStore(url: string): Promise<Store> {
   if (url.startsWith("redis")) return redisStore({ url });
+  if (url.startsWith("postgres")) {
+    const { createPool } = await import("../../support/postgres-server.ts");
+    return (await import("tidegate/postgres")).postgresStore({ pool: createPool(url) });
+  }
   return (await import("tidegate/sqlite")).sqliteStore({ file: url });
 }
 

@@ -6,6 +6,7 @@ import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { followPage } from "../../support/follow-page.ts";
 import { PACKAGES } from "../../support/packed.ts";
+import { startPostgres } from "../../support/postgres-server.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { Terminal } from "../../support/terminal.ts";
 import { read } from "../../tidy/repository-files.ts";
@@ -65,6 +66,19 @@ test("the packed library runs the first program, and all packages install togeth
     await terminal.run(block("tidegate*"));
     assert.match(await terminal.run("npx --no-install tidegate simulate --list"), /redis-killed/);
   }));
+
+test("stores.md counts in PostgreSQL and in SQLite", async (context) => {
+  const postgres = await startPostgres();
+  context.after(() => postgres.stop());
+  await followPage("docs/stores.md", async (terminal, block) => {
+    await terminal.run(pinned(block("npm install")));
+    await terminal.write("postgres.mjs", block("postgresStore"));
+    await terminal.write("sqlite.mjs", block("sqliteStore"));
+    for (const run of [`DATABASE_URL=${postgres.url} node postgres.mjs`, "node sqlite.mjs"])
+      assert.equal(await terminal.run(run), block("store 99"));
+    assert.equal(await terminal.run("node sqlite.mjs"), "store 98\n");
+  });
+});
 
 for (const page of ["express.md", "fastify.md", "fetch.md", "hono.md", "koa.md"]) {
   test(`${page} leads to a 429`, () =>

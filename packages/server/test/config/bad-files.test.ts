@@ -107,13 +107,19 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   ["store empty", `${POLICIES}store:\n`, `2:7: store must be ${STORES}, got nothing`],
   ["store a map", `${POLICIES}store: { redis: x }\n`, `2:8: store must be ${STORES}, got a map`],
+  ...["postgresql://u:secret@h/db", "sqlite:limits.db"].map((url): [string, string, string] => [
+    `store of the library: ${url}`,
+    `${POLICIES}store: ${url}\n`,
+    `2:8: store cannot be a database: only the library has that store, in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
+      "use a Redis, or memory, whose counts the service can keep in files",
+  ]),
   [
     "unsupported store",
-    `${POLICIES}store: postgres://u:secret@h/db\n`,
+    `${POLICIES}store: mysql://u:secret@h/db\n`,
     "2:8: store must be a Redis address such as redis://host:6379, rediss://user:password@host:6379/0, " +
       "unix:///run/redis.sock, " +
       "redis+cluster://host1:7000,host2:7000 or redis+sentinel://host1:26379,host2:26379/master-name, " +
-      'got "postgres://***@h/db"',
+      'got "mysql://***@h/db"',
   ],
   [
     "sentinels without a name",

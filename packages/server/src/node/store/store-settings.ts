@@ -35,6 +35,12 @@ function validateStore(field: string, value: unknown): string {
     const remedy = didYouMean(value, ["memory"]);
     throw invalid({ path: [field], expected: STORES, got: show(value), remedy });
   }
+  const database = /^\s*(postgres|sqlite)/i.exec(value)?.[1]?.toLowerCase();
+  if (database !== undefined) {
+    const wrong = `cannot be a database: only the library has that store, in "tidegate/${database}"`;
+    const remedy = "use a Redis, or memory, whose counts the service can keep in files";
+    throw invalid({ path: [field], wrong, remedy });
+  }
   parseRedisUrl(value);
   return value.trim();
 }

@@ -1,0 +1,75 @@
+// Checks a second in PostgreSQL and SQLite, beside the stores of rate-limiter-flexible.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { startPostgres } from "../../../test/support/postgres-server.ts";
+import type { Benchmark, Effort } from "../benchmark.ts";
+import { measureInTurn } from "../process/contender.ts";
+import type { Section } from "../report/section.ts";
+
+const FILE = new URL("./contender.ts", import.meta.url);
+const [CENTRAL, FLEXIBLE, HYBRID] = [
+  "Tidegate",
+  "rate-limiter-flexible",
+  "Tidegate, hybrid",
+] as const;
+const LOGS = ["100", "1,000"].map((entries) => `Tidegate, a full sliding log of ${entries}`);
+
+/** `goals` has the least ratio of Tidegate to the other. */
+const LOADS = [
+  { title: "one at a time, one key", inFlight: 1, keys: 1, goals: { PostgreSQL: 0.55, SQLite: 1 } },
+  { title: "64 in flight, one key", inFlight: 64, keys: 1, goals: { PostgreSQL: 20, SQLite: 20 } },
+  {
+    title: "64 in flight, 10,000 keys",
+    inFlight: 64,
+    keys: 10_000,
+    goals: { PostgreSQL: 5, SQLite: 3 },
+  },
+];
+
+const HOW = {
+  PostgreSQL:
+    "One process with a pool of 10. The server is on the same machine, and commits wait for the disk.",
+  SQLite: "One process. Both use `node:sqlite` with a write-ahead log and `synchronous = NORMAL`.",
+};
+
+export const databasesBenchmark: Benchmark = {
+  name: "databases",
+  page: "databases.md",
+  async *run(effort) {
+    const server = await startPostgres();
+    const folder = mkdtempSync(join(tmpdir(), "tidegate-bench-"));
+    try {
+      yield* measure("PostgreSQL", server.url, effort);
+      yield* measure("SQLite", folder, effort);
+    } finally {
+      await server.stop();
+      rmSync(folder, { recursive: true });
+    }
+  },
+};
+
+async function* measure(
+  database: keyof typeof HOW,
+  address: string,
+  { rounds, sliceMs }: Effort,
+): AsyncIterable<Section> {
+  for (const { title, inFlight, keys, goals } of LOADS) {
+    const names = [CENTRAL, FLEXIBLE, ...(inFlight === 1 ? [HYBRID, ...LOGS] : [])];
+    const request = { sliceMs, concurrency: inFlight };
+    const args = [`${keys}`, address];
+    const results = await measureInTurn({ file: FILE, names, args, rounds, request });
+    const goal = { contender: CENTRAL, against: FLEXIBLE, atLeast: goals[database] };
+    yield {
+      title: `${database}, ${title}`,
+      how: HOW[database],
+      measurements: names.map((contender, index) => {
+        const values = results[index]!.map(({ perSecond }) => perSecond!);
+        return { contender, unit: "per second", values };
+      }),
+      comparator: FLEXIBLE,
+      goals: [{ title: `${database}, ${title}: Tidegate ÷ ${FLEXIBLE}`, ...goal }],
+    };
+  }
+}

@@ -1,0 +1,81 @@
+// One way to decide in a database, in its own process. Arguments: its name, the number of keys, and the URL of
+// PostgreSQL or a folder for SQLite.
+
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import pg from "pg";
+import { RateLimiterPostgres, RateLimiterSQLite } from "rate-limiter-flexible";
+import { createLimiter, type Limit, slidingLog, tokenBucket } from "tidegate";
+import { postgresStore } from "tidegate/postgres";
+import { sqliteStore } from "tidegate/sqlite";
+import { extendDeadlines, patient } from "../../../test/support/patient.ts";
+import { answerMeasurements } from "../process/answer.ts";
+import { closedLoop, type Send } from "../process/load.ts";
+
+const [name, keyCount, address] = process.argv.slice(2) as [string, string, string];
+const pool = address.startsWith("postgres:") && new pg.Pool({ connectionString: address });
+const policy = `p${process.pid}`;
+const file = join(address, `${policy}.db`);
+const keyOf = (index: number) => `user:${1_000_000 + (index % Number(keyCount))}`;
+/** Large enough that nothing is denied. */
+const LIMIT = 1_000_000_000;
+extendDeadlines();
+
+function withTidegate(limit: Limit): Send {
+  const limiter = createLimiter({
+    store: pool ? postgresStore({ pool }) : sqliteStore({ file }),
+    coordination: name.includes("hybrid") ? "hybrid" : "central",
+    policies: patient({ [policy]: { limits: [limit] } }),
+  });
+  return async (index) => {
+    const decision = await limiter.check({ policy, key: keyOf(index) });
+    if (!decision.allowed) throw new Error(`denied: ${JSON.stringify(decision)}`);
+  };
+}
+
+/** A soft log stays full, and each check changes it. */
+async function withLog(entries: number): Promise<Send> {
+  const send = withTidegate(slidingLog({ limit: entries, window: "1h", soft: true }));
+  for (let count = 0; count < entries; count += 1) await send(0);
+  return send;
+}
+
+/** Gives node:sqlite the interface of better-sqlite3, with the settings of Tidegate's store. */
+function openSqlite() {
+  const database = new DatabaseSync(file);
+  database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL");
+  const transaction = (work: () => unknown) => () => {
+    database.exec("BEGIN");
+    const result = work();
+    database.exec("COMMIT");
+    return result;
+  };
+  return Object.assign(database, { transaction });
+}
+
+async function withFlexible(): Promise<Send> {
+  const options = { tableName: policy, points: LIMIT, duration: 3_600 };
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const ready = (error?: Error) => (error ? reject(error) : resolve());
+  const limiter = pool
+    ? new RateLimiterPostgres({ ...options, storeClient: pool }, ready)
+    : new RateLimiterSQLite(
+        { ...options, storeClient: openSqlite(), storeType: "better-sqlite3" },
+        ready,
+      );
+  await promise;
+  return (index) => limiter.consume(keyOf(index));
+}
+
+async function open(): Promise<Send> {
+  if (!name.startsWith("Tidegate")) return withFlexible();
+  const entries = Number(name.replace(/\D/g, ""));
+  return entries
+    ? withLog(entries)
+    : withTidegate(tokenBucket({ capacity: LIMIT, refill: "10/s" }));
+}
+
+const opened = open();
+answerMeasurements(async ({ sliceMs, concurrency }) => {
+  return { perSecond: await closedLoop(await opened, concurrency as number, sliceMs as number) };
+});

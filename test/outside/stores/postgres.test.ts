@@ -1,0 +1,59 @@
+// The store in a real PostgreSQL keeps the contract of all stores, decides as memory does, and is exact across
+// processes; also behind PgBouncer. `npm run test:release` runs more histories.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { postgresSchema, postgresStore } from "tidegate/postgres";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
+import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
+import { findFault } from "../../behaviour/combinations/run-history.ts";
+import { equalsMemory, raceWithKills } from "../../behaviour/integration/database-suites.ts";
+import { storeContract } from "../../behaviour/integration/store-contract.ts";
+import { extendDeadlines } from "../../support/patient.ts";
+import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
+import { SEED } from "../../support/seed.ts";
+
+const HISTORIES = process.env.TIDEGATE_TEST_RELEASE ? 100 : 5;
+
+extendDeadlines();
+// The store must not depend on these defaults.
+const server = await startPostgres([
+  "fsync=off",
+  "default_transaction_isolation=serializable",
+  "standard_conforming_strings=off",
+]);
+const bouncer = await startPgBouncer(server);
+await server.query(`CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0`);
+await server.query(postgresSchema());
+const [direct, pooled] = [createPool(server.url), createPool(bouncer.url)];
+const latin = createPool(server.url.replace(/postgres$/, "latin"));
+after(async () => {
+  await Promise.all([direct, pooled, latin].map((pool) => pool.end()));
+  await bouncer.stop();
+  await server.stop();
+});
+const clear = () => direct.query("DELETE FROM tidegate_counts");
+
+for (const [name, pool] of Object.entries({ "in Latin-1": latin, "behind PgBouncer": pooled })) {
+  const createStore = () => postgresStore({ pool, table: "public.order" });
+  const open = async () => ({ createStore, close: async () => {} });
+  storeContract(`PostgreSQL ${name}`, open, { skip: false });
+}
+
+async function openEmpty() {
+  await clear();
+  return new InPostgres(direct, "tidegate_counts");
+}
+
+equalsMemory(HISTORIES, openEmpty);
+
+for (const coordination of ["central", "hybrid"] as const) {
+  test(`random histories match the model: ${coordination}`, async () => {
+    const world = libraryWorld(coordination, 2, inDatabase(openEmpty));
+    for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
+      assert.equal(await findFault(`${coordination}-postgres`, world, seed), undefined);
+  });
+}
+
+test("8 processes behind PgBouncer count exactly, although some are killed", () =>
+  raceWithKills({ url: bouncer.url, clear }, 3_000));

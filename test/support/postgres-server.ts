@@ -1,0 +1,117 @@
+// Starts a real PostgreSQL, or a PgBouncer in front of it, on a free port. The programs must be on the PATH.
+
+import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import pg from "pg";
+import { eventually } from "./eventually.ts";
+import { freePort } from "./free-port.ts";
+
+export interface PostgresServer {
+  readonly url: string;
+  readonly port: number;
+  /** Runs SQL as the superuser, on a connection of its own. */
+  query(sql: string): Promise<Record<string, unknown>[]>;
+  /** Sends a signal to the server and all its processes. */
+  signal(name: "SIGSTOP" | "SIGCONT"): void;
+  /** Ends the server as in a crash. `start` recovers its data. */
+  crash(): Promise<void>;
+  start(): Promise<void>;
+  stop(): Promise<void>;
+}
+
+/** Neither program runs as root. */
+const USER = process.getuid!() === 0 ? { uid: 65_534, gid: 65_534, cwd: tmpdir() } : {};
+
+function createFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "tidegate-postgres-"));
+  chmodSync(folder, 0o777);
+  return folder;
+}
+
+/** @param settings such as "fsync=off". */
+export async function startPostgres(settings: readonly string[] = []): Promise<PostgresServer> {
+  const [folder, port] = [createFolder(), await freePort()];
+  const data = ["-D", join(folder, "data")];
+  const options = "--no-sync --auth trust --username postgres --encoding UTF8 --locale C";
+  await promisify(execFile)("initdb", [...data, ...options.split(" ")], USER);
+  const all = [
+    `port=${port}`,
+    "listen_addresses=127.0.0.1",
+    "unix_socket_directories=",
+    ...settings,
+  ];
+  return serve("postgres", [...data, ...all.flatMap((one) => ["-c", one])], { folder, port });
+}
+
+/** It passes each transaction to any of three connections. */
+export async function startPgBouncer(server: PostgresServer): Promise<PostgresServer> {
+  const [folder, port] = [createFolder(), await freePort()];
+  const file = join(folder, "pgbouncer.ini");
+  const lines = [
+    "[databases]",
+    `postgres = host=127.0.0.1 port=${server.port} user=postgres`,
+    "[pgbouncer]",
+    "listen_addr = 127.0.0.1",
+    `listen_port = ${port}`,
+    "unix_socket_dir =",
+    "auth_type = any",
+    "pool_mode = transaction",
+    "default_pool_size = 3",
+    "server_round_robin = 1",
+  ];
+  writeFileSync(file, lines.join("\n"));
+  return serve("pgbouncer", [file], { folder, port });
+}
+
+async function serve(program: string, args: string[], place: { folder: string; port: number }) {
+  const url = `postgres://postgres@127.0.0.1:${place.port}/postgres`;
+  let child: ChildProcess;
+  const end = () => {
+    server.signal("SIGCONT");
+    child.kill("SIGQUIT");
+  };
+  const isRunning = () => child.exitCode === null && child.signalCode === null;
+  const server: PostgresServer = {
+    url,
+    port: place.port,
+    async query(sql) {
+      const client = new pg.Client(url).on("error", () => {});
+      await client.connect();
+      return [await client.query(sql).finally(() => client.end())].flat().at(-1)!.rows;
+    },
+    signal(name) {
+      if (!isRunning()) return;
+      child.kill(name);
+      // Each process of PostgreSQL has a process group of its own.
+      const children = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
+      for (const pid of children.match(/\d+/g) ?? []) process.kill(Number(pid), name);
+    },
+    async crash() {
+      process.off("exit", end);
+      if (!isRunning()) return;
+      end();
+      await once(child, "exit");
+    },
+    async start() {
+      child = spawn(program, args, { ...USER, stdio: "ignore" });
+      await once(child, "spawn");
+      process.on("exit", end);
+      await eventually(() => server.query("SELECT 1"));
+    },
+    async stop() {
+      await server.crash();
+      rmSync(place.folder, { recursive: true });
+    },
+  };
+  await server.start();
+  return server;
+}
+
+/** Returns a pool that outlasts the loss of its connections, as that of an application must. */
+export function createPool(connectionString: string, options: pg.PoolConfig = {}): pg.Pool {
+  return new pg.Pool({ connectionString, ...options }).on("error", () => {});
+}
