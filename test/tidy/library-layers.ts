@@ -82,6 +82,7 @@ export const LAYERS: readonly Layer[] = [
       ...DOWN,
       "runtime/",
       "stores/rows/row-batch.ts",
+      "stores/rows/limit-text.ts",
       "stores/share-store.ts",
       "stores/shared-calls/",
       "stores/guarded/deadline.ts",

@@ -14,7 +14,7 @@ import {
   CHANGING_LIMITS,
   historyArbitrary,
 } from "../../support/histories.ts";
-import { holdEqual } from "../../support/hold-equal.ts";
+import { type ComparedStore, holdEqual } from "../../support/hold-equal.ts";
 import { Ledger } from "../../support/ledger.ts";
 import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
 import { race, runRounds } from "../../support/race.ts";
@@ -44,17 +44,22 @@ function withoutSweep(database: () => RowDatabase, clock: Clock): RowDatabase {
 }
 
 /** @param openEmpty returns a database without rows. */
-export function equalsMemory(numRuns: number, openEmpty: () => Promise<RowDatabase>): void {
+export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
+  return (clock: Clock): ComparedStore => {
+    let database: RowDatabase | undefined;
+    return {
+      open: () => new InRows(withoutSweep(() => database!, clock)),
+      async clear() {
+        database?.close?.();
+        database = await openEmpty();
+      },
+    };
+  };
+}
+
+export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedStore): void {
   for (const [name, histories] of Object.entries(HISTORIES)) {
     test(`the database decides as memory does, field by field: ${name}`, async () => {
-      let database: RowDatabase | undefined;
-      const other = (clock: Clock) => ({
-        open: () => new InRows(withoutSweep(() => database!, clock)),
-        async clear() {
-          database?.close?.();
-          database = await openEmpty();
-        },
-      });
       assert.ok((await holdEqual(other, histories, { numRuns })) > numRuns);
     });
   }

@@ -9,7 +9,7 @@ import { sqliteStore } from "tidegate/sqlite";
 import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
 import { extendDeadlines } from "../../support/patient.ts";
 import { onlyLong, sized } from "../../support/size.ts";
-import { equalsMemory, raceWithKills } from "./database-suites.ts";
+import { equalsMemory, onDatabase, raceWithKills } from "./database-suites.ts";
 import { storeContract } from "./store-contract.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "tidegate-sqlite-"));
@@ -25,7 +25,10 @@ storeContract(
   { skip: false },
 );
 
-equalsMemory(sized(30, 3), async () => new InSqlite(":memory:", { now: () => 0 }));
+equalsMemory(
+  sized(30, 3),
+  onDatabase(async () => new InSqlite(":memory:", { now: () => 0 })),
+);
 
 test("8 processes count exactly, although some are killed", { skip: onlyLong }, async () => {
   const url = join(folder, "race.db");

@@ -7,7 +7,11 @@ import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
-import { equalsMemory, raceWithKills } from "../../behaviour/integration/database-suites.ts";
+import {
+  equalsMemory,
+  onDatabase,
+  raceWithKills,
+} from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { extendDeadlines } from "../../support/patient.ts";
 import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
@@ -45,7 +49,7 @@ async function openEmpty() {
   return new InPostgres(direct, "tidegate_counts");
 }
 
-equalsMemory(HISTORIES, openEmpty);
+equalsMemory(HISTORIES, onDatabase(openEmpty));
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`random histories match the model: ${coordination}`, async () => {

@@ -41,6 +41,8 @@ export interface Store {
    * circuit breaker and no leases, does not count the nodes, and does not repeat settlements.
    */
   readonly isServerless?: boolean;
+  /** A serverless store with this method has leases after all: it keeps timers alive. Returns a new node's id. */
+  nextLeaseHolder?(): string;
   /** Prepares the store for a policy. Called before the first request for it. */
   use?(policy: Policy): void;
   /**

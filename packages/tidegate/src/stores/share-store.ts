@@ -48,11 +48,12 @@ function openStore(store: Store, context: StoreContext): ReturnType<Required<Sto
   const guarded = new GuardedStore({ ...context, store, memory, id });
   return (coordination) => {
     if (coordination === "central") return guarded;
-    if (store.isServerless) {
+    if (store.isServerless && store.nextLeaseHolder === undefined) {
       const wrong =
         '"hybrid" needs timers between requests, so it works neither with Upstash nor in a Worker';
       throw invalid({ path: ["coordination"], wrong, remedy: 'set it to "central"' });
     }
-    return new LeasingStore({ ...context, store: guarded, id: createSystemId() });
+    const holder = store.nextLeaseHolder?.() ?? createSystemId();
+    return new LeasingStore({ ...context, store: guarded, id: holder });
   };
 }

@@ -5,15 +5,20 @@ import { DatabaseSync } from "node:sqlite";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import type { RowDatabase, RowTransaction } from "./sql-store.ts";
+import {
+  READ_ROW,
+  REMOVE_ROW,
+  REPLACE_ROW,
+  SQLITE_TABLE,
+  SWEEP_ROWS,
+  UPDATE_ROW,
+} from "./sqlite-statements.ts";
 
 /** With NORMAL, a commit outlasts a crash of the process. A loss of power may undo the last ones. */
 const SET_UP = `
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = NORMAL;
-  CREATE TABLE IF NOT EXISTS tidegate_counts (
-    name TEXT PRIMARY KEY, state TEXT NOT NULL, expires INTEGER NOT NULL
-  ) WITHOUT ROWID;
-  CREATE INDEX IF NOT EXISTS tidegate_counts_expires ON tidegate_counts (expires)`;
+  ${SQLITE_TABLE}`;
 
 const SQLITE_BUSY = 5;
 
@@ -76,13 +81,10 @@ function prepare(database: DatabaseSync) {
     beginWriting: database.prepare("BEGIN IMMEDIATE"),
     beginReading: database.prepare("BEGIN"),
     commit: database.prepare("COMMIT"),
-    read: database.prepare("SELECT state FROM tidegate_counts WHERE name = ?"),
-    // It leaves the index alone.
-    update: database.prepare("UPDATE tidegate_counts SET state = ? WHERE name = ? AND expires = ?"),
-    replace: database.prepare("REPLACE INTO tidegate_counts VALUES (?, ?, ?)"),
-    remove: database.prepare("DELETE FROM tidegate_counts WHERE name = ?"),
-    sweep: database.prepare(
-      "DELETE FROM tidegate_counts WHERE name IN (SELECT name FROM tidegate_counts WHERE expires < ? LIMIT ?)",
-    ),
+    read: database.prepare(READ_ROW),
+    update: database.prepare(UPDATE_ROW),
+    replace: database.prepare(REPLACE_ROW),
+    remove: database.prepare(REMOVE_ROW),
+    sweep: database.prepare(SWEEP_ROWS),
   };
 }

@@ -57,13 +57,18 @@ const SWEEP_AFTER_US = 1_000_000;
 
 /** Returns a store for the option `store` of createLimiter(). */
 export function sqlStore(database: RowDatabase): Store {
+  const sharedCalls = sharedCallsWith(database.deadlineMs);
+  return Object.assign(shareStore(new InRows(database)), { sharedCalls });
+}
+
+/** Returns the calls of a store whose policies have another default `deadline`. */
+export function sharedCallsWith(deadlineMs: number): SharedCalls {
   const compile: SharedCalls["compile"] = (name, options, node) => {
     const usesStore = node.coordination === "central" || node.coordination === "hybrid";
-    const { deadline = database.deadlineMs } = options;
+    const { deadline = deadlineMs } = options;
     return SHARED_CALLS.compile(name, usesStore ? { ...options, deadline } : options, node);
   };
-  const sharedCalls = { ...SHARED_CALLS, compile };
-  return Object.assign(shareStore(new InRows(database)), { sharedCalls });
+  return { ...SHARED_CALLS, compile };
 }
 
 export class InRows implements Store {

@@ -1,0 +1,90 @@
+// The entry point "tidegate/cloudflare": one limit for all isolates of a Worker, in Durable Objects.
+
+import { optionError, positiveInteger, validateOptions } from "../../options/options.ts";
+import { invalid } from "../../options/problem.ts";
+import type { SharedCalls, Store, StoreContext } from "../../ports/store.ts";
+import { microtaskScheduler } from "../../runtime/system.ts";
+import { shareStore } from "../share-store.ts";
+import { type ObjectStorage, TidegateCounts } from "./counts-object.ts";
+import { InObjects } from "./in-objects.ts";
+import { sharedCallsWith } from "./sql-store.ts";
+import { WorkerTimer } from "./worker-timer.ts";
+
+export { type ObjectStorage, TidegateCounts };
+
+/** The part of a Durable Object namespace that the store uses. */
+export interface ObjectBinding {
+  /** Returns a stub of the object with this name. */
+  getByName(name: string): {
+    /** Sends it a request. */
+    fetch(url: string, init: RequestInit): Promise<Response>;
+  };
+}
+
+/** Options of the store in Durable Objects. */
+export interface DurableObjectStoreOptions {
+  /** The binding of the class TidegateCounts, such as `env.COUNTS`. */
+  readonly binding: ObjectBinding;
+  /** `waitUntil` of "cloudflare:workers". It lets calls and leases finish after the response. */
+  readonly waitUntil: (work: Promise<unknown>) => void;
+  /**
+   * Number of objects over which the keys are spread, 1 to 10,000; default 16. An object answers about 1,000 calls a
+   * second. If you change the number, most counts start again at 0.
+   */
+  readonly objects?: number | undefined;
+}
+
+/** The object may be on another continent. */
+const DEADLINE_MS = 500;
+
+/**
+ * Creates a store in Durable Objects. Limiters with the same class, number of objects and policies share counts. The
+ * default `deadline` of its policies is 500 ms.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function durableObjectStore(options: DurableObjectStoreOptions): Store {
+  validateOptions("durableObjectStore", options, ["binding", "waitUntil", "objects"]);
+  const { binding, waitUntil, objects = 16 } = options;
+  if (typeof binding?.getByName !== "function") {
+    const remedy = "add the class TidegateCounts to durable_objects.bindings in the wrangler file";
+    throw invalid({ path: ["binding"], expected: "a Durable Object namespace", remedy });
+  }
+  if (typeof waitUntil !== "function")
+    throw optionError("waitUntil", 'the function of "cloudflare:workers"', waitUntil);
+  positiveInteger("objects", objects, 10_000);
+  const store = shareStore(
+    new InObjects(objects, (object, body) => {
+      const text = post(binding, `tidegate-${object}`, body);
+      waitUntil(text.catch(() => undefined));
+      return text;
+    }),
+  );
+  const { open: openShared } = store;
+  function open(context: StoreContext) {
+    const timer = new WorkerTimer(context.timer, context.clock, waitUntil);
+    const storeOf = openShared({ ...context, timer, scheduler: microtaskScheduler });
+    return (name: "central" | "hybrid") => timer.drive(storeOf(name), name === "hybrid");
+  }
+  return Object.assign(store, { open, sharedCalls: refuseOvershoot(sharedCallsWith(DEADLINE_MS)) });
+}
+
+async function post(binding: ObjectBinding, name: string, body: string): Promise<string> {
+  const response = await binding
+    .getByName(name)
+    .fetch("http://tidegate/", { method: "POST", body });
+  const text = await response.text();
+  if (response.ok) return text;
+  throw new Error(
+    `its status is ${response.status}; the binding must be for the class TidegateCounts`,
+  );
+}
+
+function refuseOvershoot(calls: SharedCalls): SharedCalls {
+  const compile: SharedCalls["compile"] = (name, options, node) => {
+    if (!options.maxOvershoot) return calls.compile(name, options, node);
+    const expected =
+      "left out in a Worker: it needs the number of nodes, and isolates are not counted";
+    throw optionError(["policies", name, "maxOvershoot"], expected, options.maxOvershoot);
+  };
+  return { ...calls, compile };
+}

@@ -1,0 +1,77 @@
+// Calls and results as texts between a Worker and its Durable Objects. JSON alone lacks undefined, Infinity, typed
+// arrays, errors and shared objects, so each value that is not plain becomes an array with a tag.
+
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { type Decision, EARLIEST_US } from "../../decision.ts";
+import { messageOf, TidegateError } from "../../errors.ts";
+import type { Part } from "../../ports/store.ts";
+import { readLimits, writeLimits } from "../rows/limit-text.ts";
+
+type Tagged = [tag: string, content: never, extra: never];
+
+/** A calendar has functions, and is slow to create. By the text of its limit. */
+const calendars = new Map<string, unknown>();
+const MAX_CALENDARS = 1_000;
+
+export function writeWire(root: unknown): string {
+  const seen = new Map<object, number>();
+  function write(value: unknown): unknown {
+    if (value === undefined || typeof value === "function") return ["undefined"];
+    if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
+    if (typeof value !== "object" || value === null) return value;
+    if (value instanceof Float64Array) return ["floats", Array.from(value, write)];
+    if (value instanceof Error) {
+      const { code, problem } = value instanceof TidegateError ? value : UNAVAILABLE;
+      return ["error", messageOf(value), { code, problem }];
+    }
+    if (seen.has(value)) return ["same", seen.get(value)];
+    seen.set(value, seen.size);
+    if (Array.isArray(value)) return ["list", Array.from(value, write)];
+    const fields = Object.entries(withoutCaller(value)).map(([name, field]) => {
+      const isCalendar = name === "calendar";
+      return [
+        name,
+        isCalendar ? ["calendar", writeLimits([value as CompiledLimit])] : write(field),
+      ];
+    });
+    return ["object", fields, EARLIEST_US.get(value as Decision)];
+  }
+  return JSON.stringify(write(root));
+}
+
+const UNAVAILABLE = { code: "STORE_UNAVAILABLE", problem: undefined };
+
+/** The part of a call also has its store and its decision. */
+function withoutCaller(value: object): object {
+  if (!("store" in value)) return value;
+  const { policy, key, cost, priority, used, keepUs } = value as unknown as Part;
+  return { policy, key, cost, priority, used, keepUs };
+}
+
+export function readWire(text: string): unknown {
+  const seen: object[] = [];
+  function read(value: unknown): unknown {
+    if (!Array.isArray(value)) return value;
+    const [tag, content, extra] = value as Tagged;
+    if (tag === "undefined") return undefined;
+    if (tag === "number") return Number(content);
+    if (tag === "floats") return Float64Array.from(content, (one) => read(one) as number);
+    if (tag === "error") return new TidegateError((extra as TidegateError).code, content, extra);
+    if (tag === "same") return seen[content];
+    if (tag === "calendar") return calendarOf(content);
+    const own = tag === "list" ? [] : {};
+    seen.push(own);
+    if (Array.isArray(own)) for (const one of content as unknown[]) own.push(read(one));
+    else
+      for (const [name, one] of content as [string, unknown][]) Reflect.set(own, name, read(one));
+    if (typeof extra === "number") EARLIEST_US.set(own as Decision, extra);
+    return own;
+  }
+  return read(JSON.parse(text));
+}
+
+function calendarOf(text: string): unknown {
+  if (calendars.size >= MAX_CALENDARS) calendars.clear();
+  if (!calendars.has(text)) calendars.set(text, Reflect.get(readLimits(text)[0]!, "calendar"));
+  return calendars.get(text);
+}

@@ -1,0 +1,55 @@
+// Timers that outlast the response of a Worker, for leases. See docs/decisions/0093-durable-objects.md.
+
+import type { SteadyClock } from "../../ports/clock.ts";
+import type { Store } from "../../ports/store.ts";
+import type { Timer } from "../../ports/timer.ts";
+import { systemTimer } from "../../runtime/system.ts";
+
+/** A timer that is this late has ended with its request. */
+const OVERDUE_US = 100_000;
+/** Longer than any call with its retries. */
+const AWAKE_MS = 5_000;
+
+export class WorkerTimer implements Timer {
+  readonly #timer: Timer;
+  readonly #clock: SteadyClock;
+  readonly #waitUntil: (work: Promise<unknown>) => void;
+  readonly #pending = new Set<{ readonly dueAt: number; readonly work: () => void }>();
+
+  constructor(timer: Timer, clock: SteadyClock, waitUntil: (work: Promise<unknown>) => void) {
+    this.#timer = timer;
+    this.#clock = clock;
+    this.#waitUntil = waitUntil;
+  }
+
+  after(delayMs: number, work: () => void): () => void {
+    const one = { dueAt: this.#clock.steady() + 1_000 * delayMs, work };
+    this.#pending.add(one);
+    const due = new Promise<void>((resolve) => this.#timer.after(delayMs, resolve));
+    this.#waitUntil(due.then(() => this.#pending.delete(one) && work()));
+    // The real timer stays: another request cannot clear it.
+    return () => void this.#pending.delete(one);
+  }
+
+  /** Makes each call of a store run the overdue timers first. */
+  drive(store: Store, waitsForOthers: boolean): Store {
+    for (const name of ["decide", "decideNow", "takeNow", "run"] as const) {
+      const method = store[name]?.bind(store) as ((...args: unknown[]) => unknown) | undefined;
+      if (method === undefined) continue;
+      Reflect.set(store, name, (...args: unknown[]) => {
+        this.#runOverdue();
+        const answer = method(...args);
+        if (!(waitsForOthers && answer instanceof Promise)) return answer;
+        // A request that waits for the lease of another has no I/O. Without a timer, it would be ended as hung.
+        const cancel = systemTimer.after(AWAKE_MS, () => undefined);
+        return new Promise((resolve, reject) => answer.then(resolve, reject)).finally(cancel);
+      });
+    }
+    return store;
+  }
+
+  #runOverdue(): void {
+    const limit = this.#clock.steady() - OVERDUE_US;
+    for (const one of this.#pending) if (one.dueAt < limit && this.#pending.delete(one)) one.work();
+  }
+}

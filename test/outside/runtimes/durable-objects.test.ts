@@ -1,0 +1,156 @@
+// The store in Durable Objects, in the real workerd: the example, the contract of all stores, several isolates, and
+// evictions.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import type { Decision } from "tidegate";
+import { durableObjectStore } from "tidegate/cloudflare";
+import { storeContract } from "../../behaviour/integration/store-contract.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { extendDeadlines } from "../../support/patient.ts";
+import { ROOT, read } from "../../tidy/repository-files.ts";
+import { bin, install, project, run, WORKERD } from "./project.ts";
+
+const wrangler = JSON.parse(read("examples/cloudflare/wrangler.json"));
+const [{ name: BINDING, class_name: CLASS }] = wrangler.durable_objects.bindings;
+const ends: (() => void)[] = [];
+
+/** Serves a Worker in several isolates, as the example's wrangler file says. Returns the URL of each. */
+async function serveIsolates(file: string, count: number, flags = ""): Promise<string[]> {
+  const name = file.replace(/\W/g, "-");
+  const options = ["--bundle", "--format=esm", "--external:cloudflare:*", `--outfile=${name}.js`];
+  await run(bin("esbuild"), file, ...options);
+  mkdirSync(join(project, name));
+  const hasSql = wrangler.migrations[0].new_sqlite_classes.includes(CLASS);
+  const objects = `durableObjectNamespaces = [(className = "${CLASS}", uniqueKey = "a", enableSql = ${hasSql})],
+    durableObjectStorage = (localDisk = "disk"),`;
+  const ports = await Promise.all(Array.from({ length: count }, freePort));
+  const workers = ports.map(
+    (_, at) => `(name = "w${at}", worker = (${at === 0 ? objects : ""}
+      modules = [(name = "main", esModule = embed "${name}.js")], compatibilityFlags = [${flags}],
+      compatibilityDate = "${wrangler.compatibility_date}",
+      bindings = [(name = "${BINDING}", durableObjectNamespace = (className = "${CLASS}", serviceName = "w0"))]))`,
+  );
+  const sockets = ports.map(
+    (port, at) => `(name = "s${at}", address = "127.0.0.1:${port}", http = (), service = "w${at}")`,
+  );
+  writeFileSync(
+    join(project, `${name}.capnp`),
+    `using Workerd = import "/workerd/workerd.capnp";
+    const config :Workerd.Config = (sockets = [${sockets}],
+      services = [${workers}, (name = "disk", disk = (path = "${name}", writable = true))]);`,
+  );
+  const child = spawn(bin("workerd"), ["serve", `${name}.capnp`], {
+    cwd: project,
+    stdio: ["ignore", "ignore", "inherit"],
+  });
+  ends.push(() => child.kill("SIGKILL"));
+  const urls = ports.map((port) => `http://127.0.0.1:${port}`);
+  await eventually(() => fetch(urls[0]!, { headers: { "cf-connecting-ip": "192.0.2.0" } }), 20_000);
+  return urls;
+}
+
+process.on("exit", () => {
+  for (const end of ends) end();
+  rmSync(project, { recursive: true, force: true, maxRetries: 3 });
+});
+await install(WORKERD, []);
+const urls = await serveIsolates("objects.mjs", 4, '"no_nodejs_compat", "no_nodejs_compat_v2"');
+after(() => {
+  for (const end of ends) end();
+});
+extendDeadlines();
+
+async function call<Answer = Decision>(isolate: number, name: string, ...args: unknown[]) {
+  const init = { method: "POST", body: JSON.stringify(args) };
+  return (await fetch(`${urls[isolate % urls.length]}/call/${name}`, init)).json() as Answer;
+}
+
+async function countFetches(): Promise<number> {
+  const counts = await Promise.all(urls.map(async (url) => (await fetch(url)).text()));
+  return counts.reduce((sum, count) => sum + Number(count), 0);
+}
+
+/** Sends checks to all isolates, 16 at a time. Returns how many were admitted, and how many had no answer in time. */
+async function flood(policy: string, key: string, count: number) {
+  let [sent, admitted, failed] = [0, 0, 0];
+  const lane = async () => {
+    while (sent < count) {
+      const { allowed, source } = await call(sent++, "check", { policy, key });
+      if (allowed) admitted += 1;
+      if (source === "fail-closed" || source === "overload") failed += 1;
+    }
+  };
+  await Promise.all(Array.from({ length: 16 }, lane));
+  return { admitted, failed };
+}
+
+test("the example admits three requests, over two isolates", async () => {
+  cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
+  const own = await serveIsolates(`example/${wrangler.main}`, 2);
+  let addresses = 0;
+  // On a busy machine, a check may miss its deadline.
+  await eventually(async () => {
+    const headers = { "cf-connecting-ip": `198.51.100.${++addresses}` };
+    const statuses = [];
+    for (const at of [0, 1, 0, 1]) statuses.push((await fetch(own[at]!, { headers })).status);
+    assert.deepEqual(statuses, [200, 200, 200, 429]);
+  }, 20_000);
+});
+
+test("central: four isolates admit exactly the limit", async () => {
+  const { admitted, failed } = await flood("central", "k", 900);
+  assert.ok(admitted <= 600 && admitted >= 600 - failed, `${admitted} admitted, ${failed} failed`);
+  assert.ok(failed < 100, `${failed} failed`);
+});
+
+test("hybrid: few calls reach the object, the limit holds, and unspent units return", async (t) => {
+  const before = await countFetches();
+  const { admitted, failed } = await flood("hybrid", "k", 1_200);
+  const fetches = (await countFetches()) - before;
+  t.diagnostic(`${admitted} admitted, ${failed} failed, ${fetches} calls`);
+  assert.ok(admitted > 500 && admitted <= 600 && failed < 100, `${admitted}, ${failed} failed`);
+  assert.ok(fetches < 600, `${fetches} calls`);
+  const some = await flood("hybrid", "some", 200);
+  await eventually(async () => {
+    const { remaining } = await call(0, "peek", { policy: "hybrid", key: "some" });
+    assert.ok(some.failed > 0 || remaining === 600 - some.admitted, `${remaining} remain`);
+  }, 20_000);
+});
+
+test("a reservation and its permit outlast an eviction", async () => {
+  const evict = (at: number) => fetch(`${urls[0]}/object/tidegate-${at}`, { method: "DELETE" });
+  const request = { policy: "jobs", key: "k" };
+  const reservation = await eventually(async () => {
+    const own = await call(0, "reserve", request, { id: "first" });
+    assert.equal(own.allowed, true);
+    return own;
+  });
+  for (const { status } of await Promise.all([0, 1].map(evict))) assert.equal(status, 500);
+  await eventually(async () => {
+    const { allowed, source } = await call(1, "peek", request);
+    assert.deepEqual([allowed, source], [false, "store"]);
+    assert.ok((await call<{ settled: boolean }>(2, "settle", reservation)).settled);
+  });
+  await eventually(async () => assert.equal((await call(3, "peek", request)).allowed, true));
+});
+
+// The limiters run in this process. A stub keeps the order of its requests.
+const sent = new Map<string, Promise<unknown>>();
+const getByName = (name: string) => ({
+  fetch(_url: string, init: RequestInit) {
+    const send = () => fetch(`${urls[0]}/object/contract-${name}`, init);
+    const response = (sent.get(name) ?? Promise.resolve()).then(send, send);
+    sent.set(name, response);
+    return response;
+  },
+});
+const createStore = () =>
+  durableObjectStore({ binding: { getByName }, waitUntil() {}, objects: 4 });
+storeContract("Durable Objects", async () => ({ createStore, close: async () => {} }), {
+  skip: false,
+});

@@ -1,0 +1,44 @@
+// A Worker that passes calls to a limiter in Durable Objects, and requests to the objects themselves.
+
+import { env, waitUntil } from "cloudflare:workers";
+import { concurrency, createLimiter, fixedWindow } from "tidegate";
+import { TidegateCounts as Counts, durableObjectStore } from "tidegate/cloudflare";
+
+export class TidegateCounts extends Counts {
+  constructor(state) {
+    super(state);
+    this.state = state;
+  }
+
+  fetch(request) {
+    return request.method === "DELETE" ? this.state.abort() : super.fetch(request);
+  }
+}
+
+let fetches = 0;
+const binding = {
+  getByName(name) {
+    fetches += 1;
+    return env.COUNTS.getByName(name);
+  },
+};
+const limits = [fixedWindow({ limit: 600, window: "36500d" })];
+const patient = { deadline: "1s", onStoreFailure: "deny" };
+const limiter = createLimiter({
+  store: durableObjectStore({ binding, waitUntil, objects: 2 }),
+  policies: {
+    central: { ...patient, limits },
+    hybrid: { ...patient, limits, coordination: "hybrid" },
+    jobs: { ...patient, limits: [concurrency({ limit: 1, ttl: "1h" }), ...limits] },
+  },
+});
+
+// biome-ignore lint/style/noDefaultExport: a Worker needs one
+export default {
+  async fetch(request) {
+    const [, route, name] = new URL(request.url).pathname.split("/");
+    if (route === "object") return env.COUNTS.getByName(name).fetch(request);
+    if (route === "call") return Response.json(await limiter[name](...(await request.json())));
+    return Response.json(fetches);
+  },
+};

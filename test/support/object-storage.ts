@@ -1,0 +1,19 @@
+// The storage of a Durable Object in node:sqlite, for tests on a manual clock. test/outside has the real one.
+
+import { DatabaseSync } from "node:sqlite";
+import type { ObjectStorage } from "tidegate/cloudflare";
+import { SQLITE_TABLE } from "../../packages/tidegate/src/stores/sql/sqlite-statements.ts";
+
+/** @param sweeps whether expired rows are deleted. */
+export function createObjectStorage(sweeps = true): ObjectStorage {
+  const database = new DatabaseSync(":memory:");
+  database.exec(SQLITE_TABLE);
+  function exec(query: string, ...values: (string | number)[]) {
+    const statement = database.prepare(query);
+    const reads = query.startsWith("SELECT");
+    const isSkipped = reads || (!sweeps && query.includes("expires <"));
+    const rowsWritten = isSkipped ? 0 : Number(statement.run(...values).changes);
+    return { rowsWritten, toArray: () => statement.all(...values) };
+  }
+  return { sql: { exec }, transactionSync: (work) => work() };
+}
