@@ -9,6 +9,9 @@ import { replaceLinks } from "./markdown-links.mjs";
 const LIBRARY = "packages/tidegate";
 const COPY = `${LIBRARY}/dist`;
 
+/** The decisions are for contributors, and would be a fifth of the package's files. */
+const isCopied = (path) => path.startsWith("docs/") && !path.startsWith("docs/decisions");
+
 const read = (path) => readFileSync(join(root, path), "utf8");
 
 /** @param directory the package, such as "packages/server". */
@@ -34,6 +37,7 @@ function releaseAddress(repository, { GITHUB_SERVER_URL, GITHUB_REPOSITORY, GITH
 function copyDocs() {
   for (const name of readdirSync(join(root, "docs"), { recursive: true })) {
     const path = `docs/${name.replaceAll(sep, "/")}`;
+    if (!isCopied(path)) continue;
     const copy = `${COPY}/${path}`;
     if (path.endsWith(".md")) writePage(path, copy, inCopy(copy));
     else if (/\.(svg|png)$/.test(path)) cpSync(join(root, path), join(root, copy));
@@ -43,7 +47,7 @@ function copyDocs() {
 /** Returns a function that gives the way from a page to the copy of a file, if there is a copy. */
 function inCopy(page) {
   return (path) =>
-    path.startsWith("docs/") && /^[^.]*(\.(md|svg|png))?$/.test(path)
+    isCopied(path) && /^[^.]*(\.(md|svg|png))?$/.test(path)
       ? posix.relative(posix.dirname(page), `${COPY}/${path}`)
       : undefined;
 }
