@@ -32,8 +32,8 @@ const SHORTEST_PART = 13;
 
 /**
  * Returns a copy of a key, to store it for long. V8 stores a part of a text, such as one cookie of a header, as a
- * reference to the whole text.
+ * reference to the whole text. join() makes one flat text, which is 32 bytes smaller than a part of a copy.
  */
 export function ownCopy(key: string): string {
-  return key.length < SHORTEST_PART ? key : ` ${key}`.slice(1);
+  return key.length < SHORTEST_PART ? key : [key[0], key.slice(1)].join("");
 }

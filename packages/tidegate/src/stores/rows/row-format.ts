@@ -42,6 +42,8 @@ export type PlainKeysRow = [
   keys: CountName[],
   limits: number,
   numbers: string,
+  /** From each key's slot to the next, beginning at 0. Only a hint: it spares the reader the search for a known key. */
+  slotSteps?: number[],
 ];
 
 /** Returns the bytes of numbers in Base64. With btoa(), that took 4 % of the service's time under load. */

@@ -35,6 +35,8 @@ export class RowReader {
   readonly #memory: InMemory;
   readonly #limitsByText: Map<string, Limits>;
   readonly #byIdentity = new Map<string, Policy>();
+  /** By a slot of the writer, the slot here. Without it, the search for keys takes half of a start after a kill. */
+  readonly #slots = new Map<KeyTable, number[]>();
   /** The limits of the present page. */
   #limits: readonly Limits[] = [];
   /** The pieces just before the present page. */
@@ -84,17 +86,19 @@ export class RowReader {
     this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole);
   }
 
-  #plainKeys([, name, names, index, packed]: PlainKeysRow, now: number): void {
+  #plainKeys([, name, names, index, packed, steps = []]: PlainKeysRow, now: number): void {
     const { keys } = this.#memory;
     const policy = storedPolicy(name, this.#limits[index]!);
     const numbers = unpackNumbers(packed);
     const table = keys.tableOf(policy);
-    for (let count = 0, last = 0; count < names.length; count += 1) {
-      const [key, at] = [names[count]!, count * policy.width];
-      // A second snapshot has the keys in the order of their slots. The search for them took a seventh of a start.
-      const slot = table.findAt(key, last + 1);
-      last = slot ?? 0;
+    const slots = cached(this.#slots, table, () => []);
+    for (let count = 0, saved = 0; count < names.length; count += 1) {
+      const key = names[count]!;
+      const at = count * policy.width;
+      saved += steps[count] ?? 0;
+      const slot = table.findAt(key, slots[saved] ?? 0);
       if (slot !== undefined && !table.mixed) {
+        slots[saved] = slot;
         // Half of a file may be later rows of the same keys. To remove and insert them takes three times as long.
         const own = table.stateOf(slot, now);
         for (let next = 0; next < policy.width; next += 1)
@@ -103,8 +107,9 @@ export class RowReader {
       }
       const before = (slot !== undefined || keys.hasWidths) && keys.findAnywhere(policy, key);
       if (before) before.table.remove(before.slot);
+      const state = { numbers, at, now, entries: undefined, index: 0 };
       if (before || this.#makeRoom(policy, key, now))
-        keys.insert(policy, key, { numbers, at, now, entries: undefined, index: 0 });
+        slots[saved] = keys.insert(policy, key, state).slot;
     }
   }
 
@@ -201,6 +206,6 @@ function remove<Value extends Remembered<Value>>(records: Records<Value>, name: 
   if (record !== undefined) records.set(Object.assign(record, { expiresAt: 0 }), 0);
 }
 
-function cached<Value>(values: Map<string, Value>, name: string, create: (name: string) => Value) {
+function cached<Name, Value>(values: Map<Name, Value>, name: Name, create: (name: Name) => Value) {
   return values.get(name) ?? values.set(name, create(name)).get(name)!;
 }

@@ -44,6 +44,9 @@ export interface RecordPlace {
   readonly id: string;
 }
 
+/** The lists of a PlainKeysRow, and the slot of its last key. */
+type PlainKeys = { keys: CountName[]; numbers: number[]; steps: number[]; slot: number };
+
 /** Returns the records that a command may use. Its other rows are those of its parts. */
 export function recordsOf(command: Command): RecordPlace[] {
   if ("id" in command)
@@ -109,7 +112,7 @@ export class RowWriter {
 
   /** Adds the keys in some slots of a table, from `slots[from]` on, until the page is full. Returns the next index. */
   slots(policy: string, table: KeyTable, slots: readonly number[], from: number): number {
-    const plain = new Map<readonly CompiledLimit[], { keys: CountName[]; numbers: number[] }>();
+    const plain = new Map<readonly CompiledLimit[], PlainKeys>();
     let next = from;
     for (; next < slots.length && !this.isFull; next += 1) {
       const slot = slots[next]!;
@@ -121,12 +124,15 @@ export class RowWriter {
         continue;
       }
       const limits = table.limitsOf(slot);
-      const own = plain.get(limits) ?? plain.set(limits, { keys: [], numbers: [] }).get(limits)!;
+      if (!plain.has(limits)) plain.set(limits, { keys: [], numbers: [], steps: [], slot: 0 });
+      const own = plain.get(limits)!;
       own.keys.push(key);
+      own.steps.push(slot - own.slot);
+      own.slot = slot;
       this.#weight += pushNumbers(own.numbers, limits, state) / 2;
     }
-    for (const [limits, { keys, numbers }] of plain)
-      this.#add(["p", policy, keys, this.#indexOf(limits), packNumbers(numbers)]);
+    for (const [limits, { keys, numbers, steps }] of plain)
+      this.#add(["p", policy, keys, this.#indexOf(limits), packNumbers(numbers), steps]);
     return next;
   }
 

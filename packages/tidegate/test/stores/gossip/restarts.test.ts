@@ -247,7 +247,7 @@ test("during a flood of keys on all nodes, a used key keeps its whole limit and 
   assert.deepEqual(await remaining(cluster), [60, 60, 60]);
 });
 
-test("a key with requests on three nodes takes less than 500 bytes on each", {
+test("keys with one request on each of three nodes take less than 500 bytes on average", {
   skip: onlyLong,
 }, async () => {
   setFlagsFromString("--expose-gc");
