@@ -26,6 +26,7 @@ import { savedCountsBenchmark } from "./saved-counts/benchmark.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { latencyBenchmark } from "./service/latency.ts";
 import { startBenchmark } from "./start/benchmark.ts";
+import { turnsBenchmark } from "./turns/benchmark.ts";
 
 /** The benchmarks of the run that writes docs/benchmarks.md, in the order of that page. */
 export const WHOLE_RUN: readonly Benchmark[] = [
@@ -59,4 +60,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   quotaReportBenchmark,
   savedCountsBenchmark,
   restartsBenchmark,
+  turnsBenchmark,
 ];

@@ -77,6 +77,18 @@ for (const [limit, workMs] of [
   });
 }
 
+for (const workMs of [10, 11]) {
+  test(`a permit for jobs of ${workMs} ms is idle only briefly when it goes to another process`, async () => {
+    const { timer, starts, keepBusy } = create([slots(1)], workMs);
+    for (const node of [0, 1, 2, 3]) {
+      keepBusy(node, 1);
+      await timer.advanceMs(7);
+    }
+    await timer.advanceMs(5_000);
+    assert.ok(starts.length >= (0.98 * 5_028) / workMs, `${starts.length} jobs`);
+  });
+}
+
 test("the next job asks right behind a settlement, without waiting for its answer", async () => {
   const { timer, store, starts, run } = create([slots(1)], 10);
   const send = store.run;

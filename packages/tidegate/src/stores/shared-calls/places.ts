@@ -110,8 +110,9 @@ class Pace {
     isWoken: boolean,
   ): number {
     const aheadMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
-    let pauseMs = aheadMs < 0 ? FIRST_POLL_MS : Math.max(Math.sqrt(aheadMs) / 2, LEAST_POLL_MS);
-    if (isWoken) pauseMs = deniedMs + FIRST_POLL_MS;
+    // A longer pause must end when the others begin to yield.
+    const dueMs = aheadMs < 0 ? Math.min(-aheadMs, FIRST_POLL_MS) : Math.sqrt(aheadMs) / 2;
+    const pauseMs = isWoken ? deniedMs + FIRST_POLL_MS : Math.max(dueMs, LEAST_POLL_MS);
     this.keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
     return this.keepMs;
   }

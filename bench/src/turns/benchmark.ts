@@ -1,0 +1,85 @@
+// Four processes run jobs through schedule() on one Redis. Measures how much of the time the permits are in use, and
+// the longest wait for a turn.
+
+import { startRedis } from "../../../test/support/redis-server.ts";
+import type { Benchmark } from "../benchmark.ts";
+import { type Contender, startContender } from "../process/contender.ts";
+import type { Goal } from "../report/section.ts";
+import type { JobOrders } from "./worker.ts";
+
+type Workload = Omit<JobOrders, "fromMs" | "untilMs">;
+
+const PROCESSES = 4;
+const WAIT = "longest wait";
+const CONTROL = "control: a PING, then 10 ms";
+const WORKLOADS: Readonly<Record<string, Workload>> = {
+  [CONTROL]: { permits: 0, jobMs: 10, callers: 1 },
+  "1 permit, 10 ms, 2 callers": { permits: 1, jobMs: 10, callers: 2 },
+  "1 permit, 10 ms, 1 caller": { permits: 1, jobMs: 10, callers: 1 },
+  "1 permit, 20 ms, 2 callers": { permits: 1, jobMs: 20, callers: 2 },
+  "1 permit, 100 ms, 2 callers": { permits: 1, jobMs: 100, callers: 2 },
+  "5 permits, 10 ms, 10 callers": { permits: 5, jobMs: 10, callers: 10 },
+};
+
+export const turnsBenchmark: Benchmark = {
+  name: "turns",
+  page: "turns.md",
+  async *run({ rounds, sliceMs }) {
+    const redis = await startRedis();
+    const workers: Contender[] = [];
+    const rows = Object.entries(WORKLOADS).map(([contender, workload]) => {
+      return { contender, workload, values: [] as number[], waitsMs: [] as number[] };
+    });
+    try {
+      for (let count = 0; count < PROCESSES; count += 1)
+        workers.push(
+          await startContender("worker", new URL("./worker.ts", import.meta.url), [redis.url]),
+        );
+      // Lets V8 compile the code.
+      await measure(workers, { permits: 5, jobMs: 0, callers: 10 }, 15 * sliceMs);
+      for (let round = 0; round < rounds; round += 1) {
+        for (const { workload, values, waitsMs } of rows) {
+          const { used, waitMs } = await measure(workers, workload, 5 * sliceMs);
+          values.push(used);
+          waitsMs.push(waitMs);
+        }
+      }
+    } finally {
+      await Promise.all(workers.map((worker) => worker.stop()));
+      await redis.stop();
+    }
+    yield {
+      title: "Four busy processes",
+      how: "A row names the permits, the length of a job, and the callers in each process.",
+      valuesTitle: "permits in use",
+      measurements: rows.map(({ contender, values, waitsMs }) => ({
+        contender,
+        unit: "of ideal",
+        values,
+        columns: [{ title: WAIT, unit: "ms", value: Math.max(...waitsMs) }],
+      })),
+      goals: rows.slice(1).flatMap(({ contender, workload }) => goalsOf(contender, workload)),
+    };
+  },
+};
+
+async function measure(workers: readonly Contender[], workload: Workload, forMs: number) {
+  const fromMs = Date.now() + 300;
+  const orders = { ...workload, fromMs, untilMs: fromMs + forMs };
+  const chosen = workload.permits === 0 ? workers.slice(0, 1) : workers;
+  const results = await Promise.all(chosen.map((worker) => worker.measure(orders)));
+  const busyMs = results.reduce((sum, one) => sum + one.busyMs!, 0);
+  return {
+    used: busyMs / forMs / Math.max(workload.permits, 1),
+    waitMs: Math.max(...results.map((one) => one.longestWaitMs!)),
+  };
+}
+
+function goalsOf(contender: string, { permits, jobMs, callers }: Workload): Goal[] {
+  const commonQueueMs = ((PROCESSES * callers) / permits - 1) * jobMs;
+  const atMost = Math.max(3 * commonQueueMs, 500);
+  return [
+    { title: `${contender}: permits in use`, contender, atLeast: 0.9 },
+    { title: `${contender}: ${WAIT}`, contender, column: WAIT, atMost },
+  ];
+}
