@@ -34,6 +34,7 @@ func TestRunSettlesWithTheOutcomeOfItsError(t *testing.T) {
 		&apiError{400}:                        tidegate.Other,
 		fmt.Errorf("ask: %w", &apiError{529}): tidegate.Overload,
 		context.DeadlineExceeded:              tidegate.Overload,
+		errors.Join(io.EOF, timeout):          tidegate.Overload,
 		timeout:                               tidegate.Overload,
 	} {
 		turn, _ := service.Client.Schedule(ctx, time.Minute, tidegate.Request{Policy: "jobs", Key: t.Name()})
@@ -63,7 +64,7 @@ func TestAJobThatLeavesItsLineHoldsUpNobody(t *testing.T) {
 	service.BeforeNextAnswer(cancel)
 	_, err := service.Client.Schedule(short, tidegate.Never, request)
 	testservice.Equal(t, err, context.Canceled)
-	first.Settle(ctx, tidegate.Settlement{})
+	first.Settle(tidegate.Settlement{})
 	next, _ := service.Client.Schedule(ctx, time.Minute, request)
 	testservice.Equal(t, next.Allowed, true)
 }
@@ -73,11 +74,11 @@ func TestALateOrLostSettlementIsLogged(t *testing.T) {
 	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
 	late, _ := service.Client.Reserve(ctx, request)
 	testservice.Equal(t, service.Client.Reset(ctx, request), nil)
-	late.Settle(ctx, tidegate.Settlement{})
+	late.Settle(tidegate.Settlement{})
 	testservice.Equal(t, strings.Contains(service.Log.String(), "no longer has a reservation"), true)
 	lost, _ := service.Client.Reserve(ctx, request)
 	service.Close()
-	receipt, _ := lost.Settle(ctx, tidegate.Settlement{})
+	receipt, _ := lost.Settle(tidegate.Settlement{})
 	testservice.Equal(t, receipt.Pending, true)
 	service.Client.Close()
 	testservice.Equal(t, strings.Contains(service.Log.String(), "A settlement was lost"), true)
@@ -117,4 +118,32 @@ func TestWithoutTheService(t *testing.T) {
 	testservice.Equal(t, status(t.Context(), client.Middleware(tidegate.MiddlewareOptions{Policy: "api"}), "/"), 404)
 	client, _ = tidegate.New(tidegate.Options{URLs: []string{"http://127.0.0.1:1"}, OnServiceFailure: tidegate.Deny})
 	testservice.Equal(t, status(t.Context(), client.Middleware(tidegate.MiddlewareOptions{Policy: "api"}), "/"), 503)
+}
+
+func TestTheSettlementOfACallerWhoHasLeftIsCharged(t *testing.T) {
+	client := testservice.Start(t).Client
+	request := tidegate.Request{Policy: "llm", Key: rand.Text(), Cost: tidegate.ByUnit{"tokens": 1}}
+	for range 20 {
+		ctx, leave := context.WithCancel(t.Context())
+		turn, _ := client.Reserve(ctx, request)
+		turn.Run(ctx, func() error {
+			leave()
+			_, err := turn.Settle(tidegate.Settlement{Used: tidegate.ByUnit{"tokens": 30}})
+			return err
+		})
+	}
+	usages, _ := client.Usage(t.Context(), request)
+	testservice.Equal(t, usages[0].Limits[0].Used, 600)
+}
+
+func TestAWrongSettlementThatIsSentAgainStillReleasesItsPermit(t *testing.T) {
+	service, ctx := testservice.Start(t), t.Context()
+	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
+	reservation, _ := service.Client.Reserve(ctx, request)
+	service.BeforeNextAnswer(func() { panic(http.ErrAbortHandler) })
+	receipt, _ := reservation.Settle(tidegate.Settlement{Outcome: "misspelt"})
+	testservice.Equal(t, receipt.Pending, true)
+	service.Client.Close()
+	decision, _ := service.Client.Check(ctx, request)
+	testservice.Equal(t, decision.Allowed, true)
 }

@@ -31,7 +31,7 @@ func TestPlainCalls(t *testing.T) {
 			return err
 		}
 		return turn.Run(ctx, func() error {
-			_, err := turn.Settle(ctx, tidegate.Settlement{Used: tidegate.ByUnit{"tokens": callModel()}})
+			_, err := turn.Settle(tidegate.Settlement{Used: tidegate.ByUnit{"tokens": callModel()}})
 			return err
 		})
 	}()
@@ -55,7 +55,7 @@ func TestBinaryKeysStayDifferent(t *testing.T) {
 		reservation, err := client.Reserve(t.Context(), tidegate.Request{Policy: "jobs", Key: key})
 		testservice.Equal(t, err == nil && reservation.Allowed && reservation.Source == "local", true)
 		defer func() {
-			receipt, _ := reservation.Settle(t.Context(), tidegate.Settlement{})
+			receipt, _ := reservation.Settle(tidegate.Settlement{})
 			testservice.Equal(t, receipt.Settled, true)
 		}()
 	}
@@ -116,15 +116,6 @@ func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
 	}
 	decision, _ := service.Client.Check(t.Context(), request)
 	testservice.Equal(t, fmt.Sprint(decision.Allowed, " ", decision.Source), "true local")
-}
-
-func TestASettlementOutlivesItsContext(t *testing.T) {
-	service := testservice.Start(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	reservation, _ := service.Client.Reserve(ctx, tidegate.Request{Policy: "jobs", Key: rand.Text()})
-	cancel()
-	reservation.Settle(ctx, tidegate.Settlement{Outcome: tidegate.Overload})
-	testservice.Equal(t, service.NextOutcome(), tidegate.Overload)
 }
 
 func TestATimeoutInABusyProcessIsADenial(t *testing.T) {

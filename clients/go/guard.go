@@ -76,7 +76,7 @@ func (g Guard[R]) Serve(
 		if isDenied.Load() {
 			end.Outcome = Other
 		}
-		if _, err := reservation.Settle(context.WithoutCancel(ctx), end); err != nil {
+		if _, err := reservation.Settle(end); err != nil {
 			client.remote.Logger.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
 		}
 	}()

@@ -114,6 +114,10 @@ func (p *pendingSettlements) send(isLast bool) {
 		if err != nil {
 			h.remote.warn(givenUp)
 		}
+		if _, isMistake := errors.AsType[*Problem](err); isMistake {
+			// Nobody can correct it any more, so at least release the permits.
+			_, _ = h.remote.call(call{"settle", h.hold}, h.granter, new(Receipt))
+		}
 		p.all.Delete(h)
 		p.bytes.Add(-h.size)
 	}

@@ -58,6 +58,7 @@ type remote struct {
 	catalog   atomic.Pointer[catalog]
 	rejection atomic.Pointer[Problem]   // the last status 401
 	failedAt  atomic.Pointer[time.Time] // of the last failure, other than that of a probe
+	crowdedAt atomic.Pointer[time.Time] // of the last call that has waited for its turn
 	lag       lagMeter
 	pending   pendingSettlements
 	warnedAt  sync.Map // by message
@@ -66,6 +67,7 @@ type remote struct {
 func newRemote(options Options) *remote {
 	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight)}
 	r.failedAt.Store(&time.Time{})
+	r.crowdedAt.Store(&time.Time{})
 	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
 	// written none of it, unless there is an Idempotency-Key header: never add one.
 	r.transport = &http.Transport{
@@ -172,10 +174,11 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 	longest := max(r.Deadline, time.Second)
 	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
 	lag := r.lag.read(longest)
-	started, isQueued, hasFailed := time.Now(), false, false
-	// A late call shows no outage if others were answered while it waited, or if this process was too busy.
+	started, hasFailed := time.Now(), false
+	// A late call shows no outage if others of its burst were answered meanwhile, or if this process was too busy.
 	isOverloaded := func(a *address) bool {
-		return isQueued && a.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
+		isInBurst := r.crowdedAt.Load().After(started)
+		return isInBurst && a.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
 	}
 	addresses := r.addresses
 	if granter != nil {
@@ -183,7 +186,7 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		at := slices.Index(addresses, granter)
 		addresses = slices.Concat(addresses[at:at+1], addresses[:at], addresses[at+1:])
 	} else {
-		isQueued = r.takeTurn()
+		r.takeTurn()
 		defer func() { <-r.turns }()
 	}
 	for _, a := range addresses {
@@ -206,7 +209,7 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 		wasSent := false
 		result, err := a.breaker.Execute(func() (reply, error) {
 			result, err := r.post(a, deadline, body, len(calls))
-			if err != nil && time.Now().After(deadline) && isOverloaded(a) {
+			if err != nil && time.Until(deadline) <= 0 && isOverloaded(a) {
 				return result, errOverload
 			}
 			a.last.Store(&err)
@@ -226,14 +229,13 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 	return reply{}, r.outage()
 }
 
-// takeTurn returns whether it had to wait. The calls ahead end by their own deadlines.
-func (r *remote) takeTurn() bool {
+// takeTurn needs no timeout: the calls ahead end by their own deadlines.
+func (r *remote) takeTurn() {
 	select {
 	case r.turns <- struct{}{}:
-		return false
 	default:
 		r.turns <- struct{}{}
-		return true
+		r.crowdedAt.Store(new(time.Now()))
 	}
 }
 

@@ -54,3 +54,20 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 		expectSource(t, client, "fail-open")
 	})
 }
+
+// A busy service accepts new connections late, so the first calls of a burst may wait longest.
+func TestATimeoutInABurstIsADenialIfOthersAreAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := silentClient(t)
+		time.AfterFunc(time.Millisecond, func() {
+			for range maxInFlight {
+				client.remote.takeTurn()
+			}
+		})
+		time.AfterFunc(2*time.Millisecond, func() {
+			<-client.remote.turns
+			client.remote.addresses[0].answeredAt.Store(new(time.Now()))
+		})
+		expectSource(t, client, "overload")
+	})
+}

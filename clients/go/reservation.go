@@ -29,19 +29,27 @@ func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Success
 	}
-	for ; err != nil; err = errors.Unwrap(err) {
-		if timeout, ok := err.(interface{ Timeout() bool }); ok && timeout.Timeout() {
-			return Overload
-		}
-		if value := reflect.Indirect(reflect.ValueOf(err)); value.Kind() == reflect.Struct {
-			field, _ := value.Type().FieldByName("StatusCode")
-			status, err := value.FieldByIndexErr(field.Index)
-			if err == nil && status.CanInt() && slices.Contains(overloadStatuses, int(status.Int())) {
-				return Overload
-			}
-		}
+	if isOverload(err) {
+		return Overload
 	}
 	return Other
+}
+
+func isOverload(err error) bool {
+	if timeout, ok := err.(interface{ Timeout() bool }); ok && timeout.Timeout() {
+		return true
+	}
+	if value := reflect.Indirect(reflect.ValueOf(err)); value.Kind() == reflect.Struct {
+		field, _ := value.Type().FieldByName("StatusCode")
+		status, err := value.FieldByIndexErr(field.Index)
+		if err == nil && status.CanInt() && slices.Contains(overloadStatuses, int(status.Int())) {
+			return true
+		}
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return slices.ContainsFunc(joined.Unwrap(), isOverload)
+	}
+	return err != nil && isOverload(errors.Unwrap(err))
 }
 
 // A Settlement ends a reservation. All fields are optional.
@@ -85,7 +93,7 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 		return err
 	}
 	end := Settlement{Outcome: Other}
-	defer func() { _, _ = r.Settle(context.WithoutCancel(ctx), end) }()
+	defer func() { _, _ = r.Settle(end) }()
 	defer r.keep()()
 	err := work()
 	// A remote caller may have chosen the deadline of ctx, so its end must not lower an adaptive limit.
@@ -95,9 +103,10 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 	return err
 }
 
-// Settle corrects the cost and releases the permits. A second call is harmless. The settlement is sent even if ctx has
-// ended: ctx ends only the wait. If it is late or lost, the client logs a warning.
-func (r *Reservation) Settle(ctx context.Context, settlement Settlement) (Receipt, error) {
+// Settle corrects the cost and releases the permits. A second call is harmless. It has no context, because the work of
+// a caller who has left must be charged too: the Deadline of the client bounds it. If the settlement is late or lost,
+// the client logs a warning.
+func (r *Reservation) Settle(settlement Settlement) (Receipt, error) {
 	settlement.Used, settlement.UsedEach = copyOf(settlement.Used), slices.Clone(settlement.UsedEach)
 	err := validateCost("used", settlement.Used)
 	for at, used := range settlement.UsedEach {
@@ -106,19 +115,17 @@ func (r *Reservation) Settle(ctx context.Context, settlement Settlement) (Receip
 	if err != nil {
 		return Receipt{}, err
 	}
-	return detach(ctx, func() (Receipt, error) {
-		r.mutex.Lock()
-		defer r.mutex.Unlock()
-		if r.holder == nil {
-			return Receipt{}, nil
-		}
-		receipt, err := r.holder.settle(settlement)
-		if err == nil {
-			r.holder = nil
-			r.settled()
-		}
-		return receipt, err
-	}, nil)
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	if r.holder == nil {
+		return Receipt{}, nil
+	}
+	receipt, err := r.holder.settle(settlement)
+	if err == nil {
+		r.holder = nil
+		r.settled()
+	}
+	return receipt, err
 }
 
 // Extend restarts the ttl. It returns false if the reservation is not held any more. [Reservation.Run] and the
@@ -168,7 +175,7 @@ func (r *Reservation) awaitStart(ctx context.Context) error {
 
 // abandon returns the cost and the permits of a request whose work has not begun.
 func (r *Reservation) abandon() {
-	_, _ = r.Settle(context.Background(), Settlement{Used: Units(0), Outcome: Other})
+	_, _ = r.Settle(Settlement{Used: Units(0), Outcome: Other})
 }
 
 func sleep(ctx context.Context, pause time.Duration, wake <-chan struct{}) error {

@@ -38,7 +38,7 @@ def describe(value):
         return [describe(one) for one in value]
     if not is_dataclass(value):
         return value.isoformat() if isinstance(value, datetime) else value
-    own = {name: one for name, one in vars(value).items() if name != "_held"}
+    own = {name: one for name, one in vars(value).items() if not name.startswith("_")}
     fields = {re.sub("_(.)", lambda match: match[1].upper(), name): describe(one) for name, one in own.items()}
     wait = own.get("retry_after")
     return fields | {"retryAfterMs": None if wait is None else round(wait * 1000)}

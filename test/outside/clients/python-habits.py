@@ -13,7 +13,6 @@ from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
 from tidegate_client import _connections, _guard, _keeper
-from tidegate_client._client import outcome_of
 from tidegate_client._remote import OverloadError, queued
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 from tidegate_client.flask import limit_requests
@@ -146,13 +145,6 @@ class Calls(unittest.TestCase):
         for thread in threads:
             thread.join()
         self.assertTrue(turn)
-
-    def test_the_timeouts_of_other_libraries_are_overload(self):
-        wrapped = RuntimeError()
-        wrapped.__cause__ = type("APITimeoutError", (Exception,), {})()
-        busy = type("OverloadedError", (Exception,), {"status_code": 529})()
-        errors = wrapped, wrapped.__cause__, busy, TimeoutError(), ValueError()
-        self.assertEqual([outcome_of(one) for one in errors], ["overload"] * 4 + ["other"])
 
     def test_wrong_options_are_rejected_at_once(self):
         wrong = {"url": "localhost:80", "token": "a\n", "deadline": 250, "on_service_failure": 1, "expected_clients": 0}

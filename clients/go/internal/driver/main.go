@@ -110,7 +110,7 @@ func take(ctx context.Context, s step) (result any, err error) {
 		}
 		return fieldsOf(reservation.Decision), nil
 	case "settle":
-		receipt, err := reservation.Settle(ctx, settlementOf(s.Used))
+		receipt, err := reservation.Settle(settlementOf(s.Used))
 		return plain(receipt), err
 	case "extend":
 		extended, err := reservation.Extend(ctx)

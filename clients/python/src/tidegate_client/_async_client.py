@@ -4,14 +4,14 @@ import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import wraps
 from ssl import SSLContext
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
 from ._client import UNUSED, Client, Requests, advance, duration, outcome_of
-from ._decision import Decision, Fields, OnFailure, body_of, present
+from ._decision import Cost, Decision, Fields, OnFailure, Outcome, Settlement, body_of, present
 from ._remote import queued
 
 P = ParamSpec("P")
@@ -49,8 +49,7 @@ def awaitable(
 ) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
     @wraps(method)
     async def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        result = asyncio.wrap_future(submit(self._sync, lambda: method(self._sync, *args, **kwargs), is_urgent))
-        return await (asyncio.shield(result) if is_urgent else result)
+        return await asyncio.wrap_future(submit(self._sync, lambda: method(self._sync, *args, **kwargs), is_urgent))
 
     return call
 
@@ -80,7 +79,6 @@ class AsyncClient:
 
     check = awaitable(Client.check)
     peek = awaitable(Client.peek)
-    settle = awaitable(Client.settle, is_urgent=True)
     extend = awaitable(Client.extend, is_urgent=True)
     usage = awaitable(Client.usage)
     usage_all = awaitable(Client.usage_all)
@@ -88,6 +86,25 @@ class AsyncClient:
     reset = awaitable(Client.reset)
     block = awaitable(Client.block)
     ping = awaitable(Client.ping)
+
+    async def settle(
+        self,
+        reservation: Decision,
+        used: Cost | list[Cost | None] | None = None,
+        *,
+        outcome: Outcome | None = None,
+        latency: float | None = None,
+    ) -> Settlement:
+        """See Client.settle()."""
+        earlier = reservation._settling.copy()
+
+        def settle() -> Settlement:
+            # The end of a block must not overtake the settlement of a task that was cancelled.
+            wait(earlier)
+            return self._sync.settle(reservation, used, outcome=outcome, latency=latency)
+
+        reservation._settling.append(future := submit(self._sync, settle, is_urgent=True))
+        return await asyncio.shield(asyncio.wrap_future(future))
 
     def close(self) -> None:
         """See Client.close()."""
@@ -112,7 +129,7 @@ class AsyncClient:
         """See Client.schedule()."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))
 
-        async def wait() -> Decision:
+        async def find_turn() -> Decision:
             woken, loop = asyncio.Event(), asyncio.get_running_loop()
 
             def wake() -> None:
@@ -135,7 +152,7 @@ class AsyncClient:
                 woken.clear()
             return step
 
-        return self._holding(wait)
+        return self._holding(find_turn)
 
     @asynccontextmanager
     async def _holding(self, take: Callable[[], Awaitable[Decision]]) -> AsyncIterator[Decision]:

@@ -1,6 +1,5 @@
 """The synchronous client. It has no event loop."""
 
-import atexit
 import math
 import os
 import re
@@ -84,7 +83,6 @@ class Client:
             Remote(urls, token, ssl, deadline), Fallback(on_service_failure, expected_clients)
         )
         self._processes: dict[int, Process] = {}
-        atexit.register(self.close)
 
     def check(
         self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
@@ -186,7 +184,6 @@ class Client:
 
     def close(self) -> None:
         """Sends pending settlements a last time, and closes the connections. The end of the process does that too."""
-        atexit.unregister(self.close)
         if own := self._processes.get(os.getpid()):
             own.keeper.close()
             own.remote.close()

@@ -51,8 +51,11 @@ class Connections:
         return response.status, body
 
     def close(self) -> None:
-        while connection := self._find_idle():
-            connection.close()
+        with suppress(IndexError):
+            while True:
+                self._idle.pop()[0].close()
+
+    __del__ = close
 
     def _keep(self, connection: HTTPConnection) -> None:
         if connection.sock and len(self._idle) < MAX_IDLE:

@@ -125,6 +125,8 @@ class Decision:
     """For a peek: every limit."""
     _held: list[Any] = field(default_factory=list, repr=False)
     """Until it is settled: the Held of the service, or the function that settles it in memory."""
+    _settling: list[Any] = field(default_factory=list, repr=False)
+    """The futures of AsyncClient.settle()."""
 
     def __bool__(self) -> bool:
         return self.allowed

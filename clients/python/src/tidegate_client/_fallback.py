@@ -4,6 +4,7 @@ import math
 import threading
 import time
 from dataclasses import dataclass, replace
+from itertools import chain, repeat
 
 from ._decision import MAX_UNITS, Cost, Decision, Json, OnFailure, TidegateError, requests_in
 
@@ -37,7 +38,8 @@ class Fallback:
 
         def settle(used: Cost | list[Cost | None] | None) -> None:
             with self._lock:
-                for part, own in zip(parts, used if isinstance(used, list) else [used] * len(parts), strict=False):
+                each = chain(used, repeat(None)) if isinstance(used, list) else repeat(used)
+                for part, own in zip(parts, each, strict=False):
                     while part._held:
                         part._held.pop()(own)
 

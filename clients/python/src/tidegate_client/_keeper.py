@@ -1,12 +1,15 @@
 """Settles reservations. In the background, it extends the open ones, and sends settlements again."""
 
+import atexit
 import logging
+import os
 import queue
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from weakref import WeakSet
 
 from ._decision import Json, Settlement, TidegateError, UnavailableError, read_crossed
 from ._remote import Remote
@@ -44,12 +47,14 @@ class Keeper:
     def __init__(self, remote: Remote, settled: Callable[[], None]) -> None:
         self._remote, self._settled = remote, settled
         self._held: set[Held] = set()
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._wake_at = 0.0
         self._is_running = False
         self._pending_bytes = 0
         self._warned: dict[str, float] = {}
+        self.pid = os.getpid()
+        keepers.add(self)
 
     def keep(self, url: str, result: Json) -> Held:
         ttl = result["ttlMs"] / 1000
@@ -70,18 +75,13 @@ class Keeper:
         try:
             return self._send(held, fields)
         except UnavailableError:
-            size = 2_000 + 4 * len(repr((held.body, fields)))
-            with self._lock:
-                if has_room := self._pending_bytes + size <= MAX_PENDING_BYTES:
-                    self._pending_bytes += size
-            if has_room:
-                held.settlement, held.size = fields, size
-                self._plan(held, RESEND_SECONDS)
-            else:
-                self.warn(GIVEN_UP)
-            return Settlement(settled=False, pending=has_room)
+            return Settlement(settled=False, pending=self._send_again(held, fields))
         except TidegateError:
             self._plan(held, 0)
+            raise
+        except BaseException:
+            # A timeout of gevent, or a signal.
+            self._send_again(held, fields)
             raise
 
     def hand_over(self, held: Held, fields: Json) -> None:
@@ -108,6 +108,19 @@ class Keeper:
             self.warn(GONE)
         return Settlement(settled=result["settled"], pending=bool(result.get("pending")), crossed=read_crossed(result))
 
+    def _send_again(self, held: Held, fields: Json) -> bool:
+        """Returns False if there is no room."""
+        size = 2_000 + 4 * len(repr((held.body, fields)))
+        with self._lock:
+            if has_room := self._pending_bytes + size <= MAX_PENDING_BYTES:
+                self._pending_bytes += size
+        if has_room:
+            held.settlement, held.size = fields, size
+            self._plan(held, RESEND_SECONDS)
+        else:
+            self.warn(GIVEN_UP)
+        return has_room
+
     def _plan(self, held: Held, pause: float) -> None:
         held.due = time.monotonic() + pause
         with self._lock:
@@ -133,8 +146,9 @@ class Keeper:
                     self._visit(held)
 
     def _visit(self, held: Held) -> None:
+        # In this order, because hand_over() may run between the two lines.
+        held.due = time.monotonic() + held.pause
         fields, problem = held.settlement, ""
-        held.due = time.monotonic() + (held.pause if fields is None else RESEND_SECONDS)
         try:
             if fields is not None:
                 self._send(held, fields)
@@ -147,6 +161,10 @@ class Keeper:
                 held.due = min(held.due, time.monotonic() + RESEND_SECONDS)
                 return
             problem = GONE if fields is None else GIVEN_UP
+            if fields and not isinstance(error, UnavailableError):
+                # Nobody can correct the mistake any more, so at least release the permits.
+                with suppress(TidegateError):
+                    self._send(held, {})
         with self._lock:
             # A settlement may have overtaken the extension.
             if held not in self._held or held.settlement is not fields:
@@ -155,3 +173,14 @@ class Keeper:
             self._pending_bytes -= held.size
         if problem:
             self.warn(problem)
+
+
+keepers: WeakSet[Keeper] = WeakSet()
+"""Weak, so that a client that nobody uses any more closes its connections."""
+
+
+@atexit.register
+def close_keepers() -> None:
+    for keeper in list(keepers):
+        if keeper.pid == os.getpid():
+            keeper.close()

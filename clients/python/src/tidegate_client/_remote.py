@@ -80,7 +80,7 @@ class Remote:
         headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._addresses = [Address(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
         self._turns = threading.Semaphore(MAX_IN_FLIGHT)
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._deadline = deadline
         self._answered_at = self._failed_at = self._crowded_at = 0.0
         self._rejection = ""
@@ -96,9 +96,12 @@ class Remote:
         """`first` is for a settlement or an extension: the address that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
         version = self.catalog["version"] if self.catalog else ""
-        data = json.dumps(
-            {"ready": True, "deadlineMs": round(self._deadline * 1000), "catalogVersion": version, "calls": calls}
-        )
+        batch = {"ready": True, "deadlineMs": round(self._deadline * 1000), "catalogVersion": version, "calls": calls}
+        try:
+            # The service would reject the whole batch for an infinite number, and that would open the circuit.
+            data = json.dumps(batch, allow_nan=False)
+        except (TypeError, ValueError) as error:
+            raise TidegateError(f"a call must have only plain values and finite numbers: {error}") from None
         if len(data) > MAX_BYTES:
             raise TidegateError(f"a call must have at most {MAX_BYTES} bytes in JSON, got {len(data)}")
         # The wait needs no timeout: the calls ahead end by their own deadlines. A settlement does not wait, because a

@@ -28,13 +28,14 @@ class Lines:
 
     def __init__(self) -> None:
         self._lines: dict[object, Line] = {}
-        self._lock = threading.Lock()
+        # The garbage collector may end a generator, whose block then settles, while this thread has the lock.
+        self._lock = threading.RLock()
 
     def wake(self) -> None:
         """Call it after a settlement: a job may need its permits."""
         with self._lock:
             lines = [line for line in self._lines.values() if not line.denial or line.denial.only_held]
-            firsts = [next(iter(line.wakes)) for line in lines]
+            firsts = [next(iter(line.wakes)) for line in lines if line.wakes]
         for wake in firsts:
             wake()
 

@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable
+from contextlib import ExitStack
 from functools import wraps
 from typing import Any, TypeVar, Unpack, cast
 
@@ -65,9 +66,13 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
 
 
 def note(request: HttpRequest, decision: Decision) -> Decision:
-    # Django REST framework wraps the request that a middleware has.
-    request.rate_limit = getattr(request, "_request", request).rate_limit = decision
+    request.rate_limit = unwrapped(request).rate_limit = decision
     return decision
+
+
+def unwrapped(request: HttpRequest) -> HttpRequest:
+    """Django REST framework wraps the request that a middleware has."""
+    return getattr(request, "_request", request)
 
 
 def denial(decision: Decision) -> HttpResponse:
@@ -80,7 +85,11 @@ def finish(visit: Visit, request: HttpRequest, response: HttpResponse) -> HttpRe
         response[name] = f"{response[name]}, {value}" if name in response else value
     if visit.decision._held:
         visit.respond(response.status_code, request.rate_limit)
-        response._resource_closers.append(visit.end)
+        # Django closes the request with the last response. This response may be replaced, or pickled by a cache.
+        closers = ExitStack()
+        closers.callback(visit.end)
+        closers.callback(unwrapped(request).close)
+        unwrapped(request).close = closers.close
         visit.end_with(response)
         if getattr(response, "is_async", False):
             response.streaming_content = ending(response.streaming_content, visit)

@@ -1,13 +1,14 @@
 """Limits requests inside Flask. So functions see the session, and a denial gets the headers of Flask-CORS."""
 
 import time
-from typing import Unpack
+from collections.abc import Iterable
+from typing import Unpack, cast
 
 from flask import Blueprint, Flask, Request, Response, after_this_request, g, request
 
 from ._client import Client
 from ._guard import Guard, Options, Visit, denial_of, validate_client
-from .wsgi import addresses_of
+from .wsgi import addresses_of, ending
 
 __all__ = ["limit_requests"]
 
@@ -24,6 +25,9 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
 
     @app.before_request
     def limit() -> Response | None:
+        # Flask answers this preflight without a view. If it were denied, a browser could not read the real 429.
+        if request.method == "OPTIONS" and getattr(request.url_rule, "provide_automatic_options", False):
+            return None
         if not (call := guard.body(request, *addresses_of(request.environ))):
             return None
         decision = g.rate_limit = client._admit(call)
@@ -37,9 +41,12 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
             g.tidegate_visits = [one for one in g.tidegate_visits if one is not visit]
             response.headers.extend(decision.headers)
             visit.respond(response.status_code, g.rate_limit)
-            response.call_on_close(visit.end)
-            # Flask does not close a response that sends a file.
-            visit.end_with(response)
+            if response.direct_passthrough:
+                # Flask gives a file to the server, and drops its response.
+                response.response = ending(cast(Iterable[bytes], response.response), visit, request.environ)
+            else:
+                response.call_on_close(visit.end)
+                visit.end_with(response)
             return response
 
         after_this_request(finish)

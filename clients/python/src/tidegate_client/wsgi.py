@@ -37,22 +37,28 @@ class RateLimitMiddleware:
             visit.respond(int(line[:3]), environ.get("tidegate.rate_limit"))
             return start_response(line, [*headers, *decision.headers.items()], exc_info)
 
-        with ExitStack() as ending:
-            ending.callback(visit.end)
+        try:
             time.sleep(decision.delay)
-            body = self._app(environ, start)
-            if not decision._held:
-                return body
-            ending.callback(getattr(body, "close", lambda: None))
-            close = ending.pop_all().close
-        # The server sends a file faster if it finds its own wrapper.
-        if type(body) is environ.get("wsgi.file_wrapper"):
-            with suppress(AttributeError):
-                body.close = close  # type: ignore[attr-defined]
-                return body
-        closing = (SizedClosing if isinstance(body, Sized) else Closing)(body, close)
-        visit.end_with(closing)
-        return closing
+            return ending(self._app(environ, start), visit, environ)
+        except BaseException:
+            visit.end()
+            raise
+
+
+def ending(body: Iterable[bytes], visit: Visit, environ: WSGIEnvironment) -> Iterable[bytes]:
+    """Returns a body that ends the visit when the server closes it."""
+    if not visit.decision._held:
+        return body
+    closers = ExitStack()
+    closers.callback(visit.end)
+    closers.callback(getattr(body, "close", lambda: None))
+    closing: Iterable[bytes] = (SizedClosing if isinstance(body, Sized) else Closing)(body, closers.close)
+    # The server sends a file faster if it finds its own wrapper.
+    if type(body) is environ.get("wsgi.file_wrapper"):
+        with suppress(AttributeError):
+            body.close, closing = closers.close, body  # type: ignore[attr-defined]
+    visit.end_with(closing)
+    return closing
 
 
 def addresses_of(environ: WSGIEnvironment) -> tuple[str, str]:

@@ -12,7 +12,7 @@ CORS(app, expose_headers=["Retry-After"])
 if MOUNT == "wsgi":
     app.wsgi_app = RateLimitMiddleware(app.wsgi_app, client=Client(**CLIENT), **OPTIONS)
 if MOUNT == "hook":
-    limit_requests(app, Client(**CLIENT), skip=lambda request: request.method == "OPTIONS", **OPTIONS)
+    limit_requests(app, Client(**CLIENT), **OPTIONS)
 app.before_request(lambda: setattr(g, "user", "ada"))
 
 for rule, view in {

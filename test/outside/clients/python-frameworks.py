@@ -1,0 +1,76 @@
+"""Features of Flask and Django that keep, replace or drop a response. python.test.ts starts the service."""
+
+import gc
+import os
+import time
+import unittest
+from wsgiref.util import FileWrapper
+
+from django.conf import settings
+from django.core.wsgi import get_wsgi_application
+from django.http import HttpResponse
+from django.urls import path
+from django.views.decorators.cache import cache_page
+from flask import Flask, send_file
+from tidegate_client import Client
+from tidegate_client.django import rate_limit
+from tidegate_client.flask import limit_requests
+from werkzeug.test import EnvironBuilder
+
+settings.configure(
+    ALLOWED_HOSTS=["*"],
+    ROOT_URLCONF=__name__,
+    INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"],
+    MIDDLEWARE=["django.middleware.http.ConditionalGetMiddleware"],
+)
+django_app = get_wsgi_application()
+
+from rest_framework.decorators import api_view
+from rest_framework.response import Response
+
+client = Client(os.environ["URL"], deadline=20)
+limit = rate_limit(client, policy="jobs", key=lambda request: request.path)
+urlpatterns = [
+    path("cached", cache_page(60)(limit(lambda _: HttpResponse("tide")))),
+    path("unchanged", api_view()(limit(lambda _: Response("tide")))),
+]
+# An idle worker collects no cycles.
+gc.disable()
+
+
+def begin(app, route, **options):
+    """Returns the status and the body of a response, which is not closed yet."""
+    statuses = []
+    body = app(EnvironBuilder(route, **options).get_environ(), lambda status, _: statuses.append(status))
+    return int(statuses[0][:3]), body
+
+
+class Frameworks(unittest.TestCase):
+    def test_django_caches_or_replaces_a_response(self):
+        for route, headers, expected in ("/cached", {}, 200), ("/unchanged", {"If-None-Match": "*"}, 304):
+            status, body = begin(django_app, route, headers=headers)
+            body.close()
+            self.assertEqual(status, expected)
+            self.assertTrue(client.check("jobs", route))
+
+    def test_flask_holds_the_permit_while_it_sends_a_file(self):
+        limit_requests(app := Flask(__name__), client, policy="jobs", key=lambda _: "file")
+        app.get("/")(lambda: send_file(__file__))
+        for server in {}, {"wsgi.file_wrapper": FileWrapper}:
+            _, body = begin(app, "/", environ_base=server)
+            self.assertEqual(type(body) is FileWrapper, bool(server))
+            # A release that is too early would come from the client's thread.
+            time.sleep(0.2)
+            self.assertFalse(client.check("jobs", "file"))
+            body.close()
+            self.assertTrue(client.check("jobs", "file"))
+
+    def test_flask_counts_options_only_if_a_view_answers(self):
+        limit_requests(app := Flask(__name__), client, policy="api", key=lambda _: "options", cost=3)
+        app.add_url_rule("/automatic", "automatic", lambda: "tide")
+        app.add_url_rule("/own", "own", lambda: "tide", methods=["OPTIONS"])
+        statuses = [app.test_client().options(route).status_code for route in ("/own", "/own", "/automatic")]
+        self.assertEqual(statuses, [200, 429, 200])
+
+
+unittest.main()

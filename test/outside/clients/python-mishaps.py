@@ -1,0 +1,114 @@
+"""Calls of clients/python that are wrong, interrupted or abandoned. python.test.ts starts the service."""
+
+import asyncio
+import decimal
+import gc
+import math
+import os
+import subprocess
+import sys
+import threading
+import time
+import unittest
+from unittest import mock
+
+from tidegate_client import AsyncClient, Client, TidegateError
+
+URL = os.environ["URL"]
+client = Client(URL, deadline=20)
+
+
+def wait_for_permit(key):
+    with client.schedule("jobs", key, max_wait=30) as turn:
+        assert turn, "the permit is still held"
+
+
+class Mishaps(unittest.TestCase):
+    def test_a_value_that_json_lacks_is_a_mistake_and_opens_no_circuit(self):
+        for value in [math.inf, math.nan, decimal.Decimal(5)] * 3:
+            limits = [{"algorithm": "fixed-window", "limit": value, "window": "1m"}]
+            self.assertRaisesRegex(TidegateError, "finite numbers", client.check, "api", "json", limits=limits)
+        with client.reserve("jobs", "json") as reservation:
+            self.assertRaises(TidegateError, client.settle, reservation, latency=math.nan)
+        decision = client.check("jobs", "json")
+        self.assertEqual((decision.allowed, decision.source), (True, "local"))
+
+    def test_a_settlement_that_is_interrupted_is_sent_again(self):
+        own = Client(URL, deadline=20)
+        with (
+            own.reserve("jobs", "interrupted") as reservation,
+            mock.patch.object(own._own.remote, "_post", side_effect=KeyboardInterrupt),
+            mock.patch("tidegate_client._keeper.RESEND_SECONDS", 3600),
+        ):
+            self.assertRaises(KeyboardInterrupt, own.settle, reservation)
+        own.close()
+        self.assertTrue(client.check("jobs", "interrupted"))
+
+    def test_a_wrong_settlement_that_is_sent_again_still_releases_its_permit(self):
+        own = Client(URL, deadline=20)
+        with own.reserve("jobs", "wrong") as reservation:
+            with mock.patch.object(own._own.remote, "_post", side_effect=OSError("cut")):
+                self.assertTrue(own.settle(reservation, outcome="misspelt").pending)
+        wait_for_permit("wrong")
+
+    def test_the_end_of_the_process_sends_a_pending_settlement(self):
+        program = """if True:
+            import os, tidegate_client
+            tidegate_client._keeper.RESEND_SECONDS = 3600
+            client = tidegate_client.Client(os.environ["URL"], deadline=20)
+            with client.reserve("jobs", "exit") as reservation:
+                client._own.remote._post = lambda *_: os.stat("")
+                assert client.settle(reservation).pending
+                del client._own.remote._post
+        """
+        subprocess.run([sys.executable, "-c", program], check=True)
+        self.assertTrue(client.check("jobs", "exit"))
+
+    def test_a_generator_may_be_collected_while_the_client_has_a_lock(self):
+        def stream():
+            with client.reserve("jobs", "collected"):
+                yield
+
+        def collect():
+            next(chunks := stream())
+            with client._own.lines._lock, client._own.remote._lock:
+                del chunks
+
+        (thread := threading.Thread(target=collect, daemon=True)).start()
+        thread.join(30)
+        self.assertFalse(thread.is_alive())
+        wait_for_permit("collected")
+
+    def test_a_short_list_of_costs_releases_all_permits_in_an_outage(self):
+        own = Client(URL, deadline=20, on_service_failure="local")
+        own.ping()
+        own._own.remote._post = mock.Mock(side_effect=OSError("cut"))
+        with own.reserve([{"policy": "api", "key": "short"}, {"policy": "jobs", "key": "short"}]) as reservation:
+            own.settle(reservation, [1])
+        self.assertTrue(own.check("jobs", "short"))
+
+    def test_a_client_that_is_dropped_closes_its_connections(self):
+        (own := Client(URL, deadline=20)).ping()
+        ((connection, _),) = own._own.remote._addresses[0].connections._idle
+        del own
+        gc.collect()
+        self.assertIsNone(connection.sock)
+
+    def test_the_settlement_of_a_cancelled_task_is_charged(self):
+        own = AsyncClient(URL, deadline=20)
+
+        def slowly(reservation, used, **options):
+            time.sleep(0.2 if used else 0)
+            return Client.settle(own._sync, reservation, used, **options)
+
+        async def work():
+            async with own.reserve("llm", "cancelled", cost={"tokens": 1}) as reservation:
+                asyncio.current_task().cancel()
+                await own.settle(reservation, {"tokens": 30})
+
+        own._sync.settle = slowly
+        self.assertRaises(asyncio.CancelledError, asyncio.run, work())
+        self.assertEqual(client.usage("llm", "cancelled").limits[0].used, 30)
+
+
+unittest.main()
