@@ -39,6 +39,7 @@ const env = {
 const command = [
   join(root, "scripts", "test-outside.mjs"),
   "test/outside/hosts/python.test.ts",
+  "test/outside/hosts/javascript.test.ts",
   "test/outside/stores/postgres.test.ts",
   ...process.argv.slice(2),
 ];

@@ -13,7 +13,7 @@ const PERMITS = 3;
 /** For a feature that hangs. */
 const TIMEOUT_MS = Number(process.env.TIDEGATE_TEST_TIMEOUT_MS ?? 30_000);
 
-/** For a service; javascript/limiters.mjs has the same. Only `permits` is ever reached. */
+/** For a service; javascript/common.mjs has the same. Only `permits` is ever reached. */
 export const POLICIES = `
 policies:
   rate: { limits: [{ algorithm: token-bucket, capacity: 100000, refill: 1000/s }] }

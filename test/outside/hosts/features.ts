@@ -151,6 +151,18 @@ export const FEATURES = {
       return { ...seen, body: "" };
     },
   },
+  "the caller leaves before the response": {
+    status: 200,
+    async run(url, upstream) {
+      const id = randomUUID();
+      const sent = request(`${url}/timeout/${id}`, { agent: false }).on("error", () => {});
+      sent.end();
+      await upstream.arrived(`gate/${id}`);
+      sent.destroy();
+      upstream.open(id);
+      return send(`${url}/plain`);
+    },
+  },
   WebSocket: {
     status: 101,
     async run(url) {

@@ -97,7 +97,8 @@ for (const { name, program, directory } of PYTHONS)
       return `http://127.0.0.1:${port}`;
     };
     test(`${name}, ${host}, ${server}`, async (t) => {
-      const lacks: FeatureName[] = host === "fastapi" ? [] : ["timeout", "WebSocket"];
+      const lacks: FeatureName[] =
+        host === "fastapi" ? [] : ["timeout", "the caller leaves before the response", "WebSocket"];
       const plain = await serve(t, {});
       for (const mount of release ? Object.keys(mounts) : inCi)
         for (const policy of release ? ["rate", "queue", "permits"] : ["permits"])

@@ -40,6 +40,7 @@ socket: ${socket}
 policies:
   api: { limits: [{ algorithm: token-bucket, capacity: 2, refill: 1/1d }] }
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
+  short: { coordination: local, onStoreFailure: deny, limits: [{ algorithm: concurrency, limit: 1, ttl: 2s }] }
 `);
   serviceUrl = `http://127.0.0.1:${service.httpPort}`;
 });
@@ -123,6 +124,14 @@ test("workerd without the modules of Node", async (t) => {
       await eventually(async () => assert.equal(await text(path), "hello"));
     }
   });
+  for (const limiter of ["memory", "client"])
+    await t.test(`requests wait for each other in schedule (${limiter})`, async () => {
+      const sixAtOnce = () =>
+        Promise.all(Array.from({ length: 6 }, () => text(`/schedule/${limiter}?key=line`)));
+      assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
+      assert.equal(await text(`/schedule/${limiter}?key=line&abandon`), "done");
+      assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
+    });
   await t.test("falls back during an outage, and returns to the service", async () => {
     await proxy.turn({ kind: "refuse" });
     for (let times = 0; times < 10; times += 1) assert.equal(await text("/source"), "fail-open");

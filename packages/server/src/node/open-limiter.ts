@@ -21,6 +21,7 @@ import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
 import { StoreCircuits } from "./store/store-circuits.ts";
+import { needsStore } from "./store/store-settings.ts";
 import { type StoreWatch, watchStore } from "./store/store-watch.ts";
 import { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 import { createMemoryLog } from "./traffic/memory-log.ts";
@@ -154,7 +155,12 @@ async function createOrClose(
   // The overrides follow before a door opens, and are compiled only then. But peers may send counts at once.
   const policies = Object.entries(configuration.policies).map(([name, one]) => [
     name,
-    parts.gossip ? one : { ...one, overrides: [] },
+    {
+      ...one,
+      overrides: parts.gossip ? one.overrides : [],
+      // Without a store, it is only for the clients.
+      onStoreFailure: needsStore(one.coordination ?? coordination) ? one.onStoreFailure : undefined,
+    },
   ]);
   // A limiter needs a policy at its start, and those of xDS come later.
   const isEmpty = policies.length === 0;

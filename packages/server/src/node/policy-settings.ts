@@ -134,7 +134,7 @@ export const policyFeature = {
         checkPolicy(
           name,
           { ...options, overrides },
-          { coordination, region: settings.region ?? "" },
+          { coordination, region: settings.region ?? "", hasClients: true },
           ({ path, ...problem }) => loading.report(path, problem),
         );
       warnAboutPolicy(name, options, coordination, loading);

@@ -58,9 +58,9 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     '1:34: policies.api.coordination must be local, central, hybrid or gossip, got "hibrid"; did you mean hybrid?',
   ],
   [
-    "onStoreFailure without a store",
-    policy(`{ coordination: local, onStoreFailure: deny, limits: [${LIMIT}] }`),
-    '1:57: policies.api.onStoreFailure must be left out for coordination "local", which uses no store, got "deny"',
+    "deadline without a store",
+    policy(`{ coordination: local, deadline: 20ms, limits: [${LIMIT}] }`),
+    '1:51: policies.api.deadline must be left out for coordination "local", which uses no store, got "20ms"',
   ],
   [
     "unsupported option",

@@ -128,6 +128,7 @@ for (const [text, environment, warning] of [
   [REDIS + policy("deadline: 20ms"), {}, /^$/],
   // Clients follow it while the service is unavailable.
   [policy("onStoreFailure: deny"), {}, /^$/],
+  [policy("coordination: local, onStoreFailure: deny"), {}, /^$/],
   [POLICIES + grant("[apj]"), {}, /^access: "apj" .* matches no policy.*did you mean api/],
   [POLICIES + grant("[api, a*]"), {}, /^$/],
   [POLICIES + gate("path, trustedHops: 1"), {}, /^gates.web.trustedHops has no effect/],

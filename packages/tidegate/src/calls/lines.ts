@@ -34,7 +34,8 @@ export class Waiter {
     this.arrival = arrival;
   }
 
-  readonly wake = (): void => {
+  /** Its places in other lines share this function. In a Worker, `aliveUs` is the time of its last heartbeat. */
+  readonly wake: { (): void; aliveUs?: number } = () => {
     this.isWoken = true;
     this.#resume?.();
   };
@@ -62,19 +63,13 @@ export class WaitingLines {
   /** Number of waiters in all lines. */
   size = 0;
 
-  /** Returns the line of one of the waiter's keys, if it has a waiter that came earlier. */
-  ahead({ names, arrival }: Waiter): Line | undefined {
-    const lines = names.map((name) => this.#lines.get(name));
-    return lines.find((line) => line !== undefined && line.waiters.first!.arrival < arrival);
+  /** Returns the first of one of the waiter's lines, if that came earlier. */
+  ahead({ names, arrival }: Waiter): Waiter | undefined {
+    return names.map((name) => this.first(name)).find((one) => one && one.arrival < arrival);
   }
 
-  /** By key of the first of a line: how much of `ms` it keeps its place there. */
-  keptMs({ names, arrival, line, waitedMs }: Waiter, ms: number): number[] {
-    return names.map((name) => {
-      if (name === line!.name) return ms;
-      const hasPlace = this.#lines.get(name)?.waiters.first?.arrival === arrival;
-      return hasPlace ? Math.min(ms, waitedMs?.get(name) ?? 0) : 0;
-    });
+  first(name: string): Waiter | undefined {
+    return this.#lines.get(name)?.waiters.first;
   }
 
   /** Moves a waiter to its place in a line. */
@@ -122,6 +117,6 @@ export class WaitingLines {
 
   /** Lets the first of each line ask again; without names, of all lines. */
   wake(names: Iterable<string> = this.#lines.keys()): void {
-    for (const name of names) this.#lines.get(name)?.waiters.first?.wake();
+    for (const name of names) this.first(name)?.wake();
   }
 }

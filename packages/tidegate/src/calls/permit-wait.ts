@@ -4,6 +4,7 @@
 import type { Decision } from "../decision.ts";
 import { indexOf } from "../decisions/combine.ts";
 import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../limiter.ts";
+import { IS_WORKER } from "../platform/node-module.ts";
 import { memoize } from "../policy/memoize.ts";
 import { listOf, type ReserveHints } from "../policy/request.ts";
 import { systemTimer } from "../runtime/system.ts";
@@ -15,7 +16,8 @@ const PAUSES_MS = [3, 12, 30];
 type MaybeProvisional = Decision & { readonly provisional?: true };
 
 /** By key: the number of its requests that wait, and its limit. */
-const waitingOf = memoize((_: Limiter) => new Map<string, { count: number; limit: number }>());
+const createWaiting = () => new Map<string, { count: number; limit: number }>();
+const waitingOf = memoize((_: Limiter) => createWaiting());
 
 const nameOf = ({ policy, key }: CheckRequest) => `${policy}:${key}`;
 
@@ -28,7 +30,8 @@ export async function awaitPermit<Result extends MaybeProvisional>(
   requests: Requests,
   ask: (hints?: ReserveHints, leave?: () => void) => Promise<Result>,
 ): Promise<Result> {
-  const waiting = waitingOf(limiter);
+  // In a Worker, a request that is cancelled would stay counted.
+  const waiting = IS_WORKER ? createWaiting() : waitingOf(limiter);
   // A caller who keeps the limit has no more requests in flight than that. So a flood is denied at once.
   const isFull = (request: CheckRequest) => {
     const line = waiting.get(nameOf(request));

@@ -16,6 +16,7 @@ import type {
   ScheduleOptions,
   Work,
 } from "../limiter.ts";
+import { IS_WORKER } from "../platform/node-module.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import {
   listOf,
@@ -45,6 +46,10 @@ export interface ScheduleTime {
 
 /** Requests that wait in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;
+
+/** In a Worker: the interval of a waiter's heartbeat, and the silence after which its request counts as cancelled. */
+const HEARTBEAT_MS = 1_000;
+const CANCELLED_US = 3_000_000;
 
 /** One call of schedule(). */
 interface Job {
@@ -108,7 +113,20 @@ export class Turns {
       lost: new AbortController(),
     };
     const forget = signal && onAbort(signal, waiter.wake);
+    let stopBeat: (() => void) | undefined;
+    // A Worker ends a request that has no timer of its own as "hung", and cancels a request without telling its code.
+    const beat = () => {
+      waiter.wake.aliveUs = this.#clock.now();
+      for (;;) {
+        const ahead = this.#lines.ahead(waiter);
+        if (!ahead || waiter.wake.aliveUs - ahead.wake.aliveUs! < CANCELLED_US) break;
+        this.#lines.leave(ahead);
+      }
+      stopBeat = this.#timer.after(HEARTBEAT_MS, beat);
+    };
+    if (IS_WORKER) beat();
     const decision = await this.#findTurn(job, hints).finally(() => {
+      stopBeat?.();
       forget?.();
       this.#lines.leave(waiter);
       this.#lines.releasePlaces(waiter);
@@ -168,7 +186,7 @@ export class Turns {
     const isFull = lines.size >= MAX_WAITERS;
     if (isFull && options.retry !== false && lines.ahead(waiter)) return overloaded(job.requests);
     if (isFull || options.retry === false) return this.#ask(job, hints);
-    const place = this.#places?.begin(listOf(job.requests), (ms) => lines.keptMs(waiter, ms));
+    const place = this.#places?.begin(listOf(job.requests), waiter, lines);
     let deniedUs: number | undefined;
     for (let lastName = ""; ; ) {
       if (!(await this.#comeFirst(job))) {
@@ -214,7 +232,7 @@ export class Turns {
     for (;;) {
       options.signal?.throwIfAborted();
       const ahead = this.#lines.ahead(waiter);
-      this.#lines.join(waiter, ahead?.name ?? waiter.line?.name ?? waiter.names[0]!);
+      this.#lines.join(waiter, (ahead ?? waiter).line?.name ?? waiter.names[0]!);
       if (ahead === undefined) return true;
       const leftMs = this.#leftMs(job);
       if (leftMs <= 0) return false;

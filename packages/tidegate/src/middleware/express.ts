@@ -55,7 +55,13 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const guard = new Guard(EXPRESS, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
   return function rateLimited(req, res, next) {
-    follow(guard.decide(req, res), next, (decision) => onDenied(req, res, decision, next));
+    let verdict = guard.decide(req, res);
+    // express-ws has accepted the WebSocket already. A message that arrives before the route listens would be lost.
+    if (verdict instanceof Promise && "ws" in req) {
+      req.socket.pause();
+      verdict = verdict.finally(() => req.socket.resume());
+    }
+    follow(verdict, next, (decision) => onDenied(req, res, decision, next));
   };
 }
 

@@ -73,7 +73,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
         const denial = answer ?? denialResponse(verdict);
         if (!c.finalized) c.res = answer ?? c.newResponse(denial.body, denial);
       }
-      const response = exchange.until(withHeaders(c.res, headersOf(c)));
+      const response = await exchange.until(withHeaders(c.res, headersOf(c)));
       if (response !== c.res) c.res = response;
     } catch (error) {
       exchange.end({ status: 500, sent: true }, outcomeOfError(error));

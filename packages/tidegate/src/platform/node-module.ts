@@ -17,12 +17,7 @@ export const IS_NODE = globalThis.navigator?.userAgent?.startsWith("Node.js") ==
  * Whether this is a Cloudflare Worker. Its timers, sockets and fetches end with the request that began them, so no
  * request may wait for those of another.
  */
-export const IS_WORKER = /* @__PURE__ */ isWorker();
-
-/** A function, so that a bundler can drop the unused constant. */
-function isWorker(): boolean {
-  return globalThis.navigator?.userAgent === "Cloudflare-Workers";
-}
+export const IS_WORKER = globalThis.navigator?.userAgent === "Cloudflare-Workers";
 
 /** Returns a module of Node, or undefined in another runtime. */
 export function nodeModule<Name extends keyof NodeModules>(

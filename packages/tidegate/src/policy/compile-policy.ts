@@ -33,6 +33,8 @@ export interface CompiledPolicy {
 export interface PolicyNode {
   readonly coordination: CoordinationName;
   readonly region: string;
+  /** True in the service. Its clients follow `onStoreFailure` while it is unavailable, under every coordination. */
+  readonly hasClients?: boolean;
 }
 
 /**
@@ -100,30 +102,20 @@ export function refuseIgnored(
   options: PolicyOptions,
   coordination: CoordinationName,
 ): void {
-  refuseUnused(name, options);
-  if (coordination === "local" && options.regions !== undefined) {
-    const expected = 'left out for coordination "local", which gives each node the whole limit';
-    throw optionError(["policies", name, "regions"], expected, options.regions);
-  }
+  const refuse = (option: keyof PolicyOptions, expected: string) => {
+    if (options[option] !== undefined)
+      throw optionError(["policies", name, option], expected, options[option]);
+  };
+  const which = `left out for coordination "${coordination}", which`;
+  // If the policy inherits its coordination, store options are accepted, so that it can be tried in memory.
+  if (options.coordination === "local" || options.coordination === "gossip")
+    for (const option of ["deadline", "onStoreFailure"] as const)
+      refuse(option, `${which} uses no store`);
+  if (coordination === "local") refuse("regions", `${which} gives each node the whole limit`);
   for (const [option, owners] of Object.entries(POLICY_OPTIONS)) {
-    const value = options[option as keyof PolicyOptions];
-    if (value === undefined || owners.includes(coordination)) continue;
+    if (owners.includes(coordination)) continue;
     const names = owners.map((owner) => `"${owner}"`).join(" and ");
     const expected = `left out: it applies to coordination ${names}, not to "${coordination}"`;
-    throw optionError(["policies", name, option], expected, value);
-  }
-}
-
-/**
- * Rejects store options if the policy itself sets a coordination without a store. If it inherits the coordination from
- * the limiter, they are accepted, so that the same policies can be tried in memory.
- */
-function refuseUnused(name: string, options: PolicyOptions): void {
-  const { coordination } = options;
-  if (coordination !== "local" && coordination !== "gossip") return;
-  for (const option of ["deadline", "onStoreFailure"] as const) {
-    if (options[option] === undefined) continue;
-    const expected = `left out for coordination "${coordination}", which uses no store`;
-    throw optionError(["policies", name, option], expected, options[option]);
+    refuse(option as keyof PolicyOptions, expected);
   }
 }

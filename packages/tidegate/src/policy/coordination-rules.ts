@@ -48,13 +48,14 @@ export function readPolicy(
 export function compilePolicy(
   name: string,
   options: PolicyOptions,
-  { coordination, region }: PolicyNode,
+  { coordination, region, hasClients }: PolicyNode,
 ): CompiledPolicy {
   const path = (...inner: FieldPath) => ["policies", name, ...inner];
   validateWord(path("coordination"), coordination, COORDINATIONS);
   const compiled = readPolicy(name, options, region, coordination);
   const { limits, plans, candidate } = compiled;
-  refuseIgnored(name, options, coordination);
+  const { onStoreFailure: _, ...others } = options;
+  refuseIgnored(name, hasClients ? others : options, coordination);
   if (coordination === "hybrid" || coordination === "gossip") {
     requireLeasable(limits, coordination, path("limits"));
     if (candidate) requireLeasable(candidate, coordination, path("candidate"));

@@ -7,8 +7,21 @@ import type { CheckRequest, WaiterHint } from "../policy/request.ts";
 export interface Places {
   /** Counts a reservation with permits as running in these lines, or with -1 as ended. */
   count(names: readonly string[], step: number): void;
-  /** @param spread returns, by request, how much of a time the waiter keeps its place at that key. */
-  begin(requests: readonly CheckRequest[], spread: (ms: number) => number[]): WaiterPlace;
+  begin(
+    requests: readonly CheckRequest[],
+    waiter: PlacedWaiter,
+    lines: { first(name: string): PlacedWaiter | undefined },
+  ): WaiterPlace;
+}
+
+export interface PlacedWaiter {
+  readonly arrival: number;
+  /** The names of its lines, by request. */
+  readonly names: readonly string[];
+  /** The line that it stands in. */
+  readonly line: { readonly name: string } | undefined;
+  /** For a list: the milliseconds for which each line's key has denied it. */
+  readonly waitedMs: ReadonlyMap<string, number> | undefined;
 }
 
 /** All times are in milliseconds. */

@@ -35,7 +35,7 @@ export class LivePolicy {
     this.definition = definition;
     this.change = change;
     this.coordination = coordination;
-    this.compiled = compilePolicy(name, definition, { coordination, region });
+    this.compiled = compilePolicy(name, definition, { coordination, region, hasClients: true });
     this.overrides = this.compiled.overrides;
   }
 

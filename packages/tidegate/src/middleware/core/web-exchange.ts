@@ -22,6 +22,9 @@ export const CLIENT_GONE = 499;
 /** A body without a reader after this time was discarded, for example by an outer middleware. */
 const UNREAD_MS = 1_000;
 
+/** The copy of a body is read at once, so the original waits in memory for a slow client. */
+const COPIED_BYTES = 4 * 2 ** 20;
+
 /** Time for a client of the service to release a permit or to refund, after the response. */
 const LINGER_MS = 2_000;
 
@@ -47,11 +50,8 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     outcome: WebOutcome,
     work = outcome.sent ? outcomeOfStatus(outcome.status) : "other",
   ): void {
-    // Without this, a Worker cancels all calls of a request with its response.
-    if (this.isWatched) {
-      const context = this.#context() as WorkerContext | undefined;
-      context?.waitUntil?.(new Promise((resolve) => systemTimer.after(LINGER_MS, resolve)));
-    }
+    if (this.isWatched)
+      this.#waitUntil(() => new Promise((resolve) => systemTimer.after(LINGER_MS, resolve)));
     super.end(outcome, work);
   }
 
@@ -64,7 +64,7 @@ export class WebExchange extends ManualExchange<WebOutcome> {
   }
 
   /** Returns the response to send: the same one, unless a permit or a refund waits for its end. */
-  until(response: Response): Response {
+  until(response: Response): Response | Promise<Response> {
     if (!this.isWatched) return response;
     // Headers first: Bun derives Content-Type from the body only until `body` is read.
     const { status, statusText, headers, body } = response;
@@ -74,19 +74,66 @@ export class WebExchange extends ManualExchange<WebOutcome> {
       this.#finish(true);
       return response;
     }
+    return IS_WORKER
+      ? this.#copyOrPipe(response)
+      : this.#pipe(body, { status, statusText, headers });
+  }
+
+  #pipe(body: ReadableStream, head: ResponseInit): Response {
     // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
     const { readable, writable } = new TransformStream({}, undefined, { highWaterMark: 2 });
-    body.pipeTo(writable).then(
+    this.#finishAfter(body.pipeTo(writable));
+    this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
+    return new Response(readable, head);
+  }
+
+  /** A Worker sends a piped body without Content-Length. So a body that has a length is watched through a copy. */
+  async #copyOrPipe(response: Response): Promise<Response> {
+    const copy = response.clone().body!.getReader();
+    const ended = readToEnd(copy);
+    // A body in memory has no such header yet, and ends before the next turn of the event loop.
+    const hasLength =
+      Number(response.headers.get("content-length") ?? Number.NaN) <= COPIED_BYTES ||
+      (await new Promise((resolve) => {
+        ended.then(resolve, () => resolve(false));
+        systemTimer.after(0, () => resolve(false));
+      }));
+    if (hasLength) {
+      const over = this.#finishAfter(ended);
+      this.#waitUntil(() => over);
+      return response;
+    }
+    copy.cancel().catch(() => {});
+    // As its own head, the response passes on `encodeBody`.
+    return this.#pipe(response.body!, response);
+  }
+
+  #finishAfter(sent: Promise<unknown>): Promise<void> {
+    return sent.then(
       () => this.#finish(true),
       () => this.#finish(false),
     );
-    this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
-    return new Response(readable, { status, statusText, headers });
+  }
+
+  /** Without this, a Worker cancels all calls of a request with its response. */
+  #waitUntil(work: () => Promise<void>): void {
+    (this.#context() as WorkerContext | undefined)?.waitUntil?.(work());
   }
 
   #finish(sent: boolean): void {
     this.end({ status: this.#status, sent });
   }
+}
+
+/** Returns false if the body is longer than a copy may be. */
+async function readToEnd(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<boolean> {
+  for (let bytes = 0; bytes <= COPIED_BYTES; ) {
+    const { value } = await reader.read();
+    if (value === undefined) return true;
+    bytes += value.byteLength;
+  }
+  reader.cancel().catch(() => {});
+  return false;
 }
 
 /** The part of a `Framework` that these entry points share. */

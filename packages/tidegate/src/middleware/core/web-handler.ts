@@ -69,7 +69,8 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
         verdict === "proceed"
           ? await next()
           : ((await onDenied?.(request, verdict, next)) ?? denialResponse(verdict));
-      if (response !== undefined) return exchange.until(withHeaders(response, headersOf(request)));
+      if (response !== undefined)
+        return await exchange.until(withHeaders(response, headersOf(request)));
       // After an upgrade to WebSocket, a handler of Bun returns nothing.
       exchange.end({ status: 101, sent: true });
       return response;

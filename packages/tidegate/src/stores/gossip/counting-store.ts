@@ -8,7 +8,12 @@ import { extrasOf } from "../../algorithms/extras.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
 import { createHinted, type Decision } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
-import { type InMemory, type MemoryStoreOptions, sharedMemory } from "../memory/memory-store.ts";
+import {
+  findAt,
+  type InMemory,
+  type MemoryStoreOptions,
+  sharedMemory,
+} from "../memory/memory-store.ts";
 import { storedPolicy } from "../rows/limit-text.ts";
 import {
   type Availability,
@@ -42,7 +47,7 @@ export function countingStore(options: MemoryStoreOptions = {}) {
 
   function find(policy: Policy, key: KeySlot, now: number): State | undefined {
     const table = keys.tableOf(policy);
-    const slot = table.findAt(key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
+    const slot = findAt(table, key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
     if (slot === undefined) return undefined;
     key.slot = slot;
     if (table.mixed) table.adopt(slot, policy.limits, now);

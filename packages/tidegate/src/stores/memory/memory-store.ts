@@ -31,6 +31,8 @@ import { MemoryCommands } from "./memory-commands.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
 import { undoTake } from "./undo-take.ts";
 
+export { findAt } from "./key-table.ts";
+
 /** Options of the memory store. */
 export interface MemoryStoreOptions {
   /**

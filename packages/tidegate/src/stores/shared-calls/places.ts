@@ -34,7 +34,14 @@ export function createPlaces(): Places {
         else running.delete(name);
       }
     },
-    begin(requests, spread): WaiterPlace {
+    begin(requests, waiter, lines): WaiterPlace {
+      /** By request: how much of `ms` the waiter keeps its place at that key. */
+      const spread = (ms: number) =>
+        waiter.names.map((name) => {
+          if (name === waiter.line!.name) return ms;
+          const hasPlace = lines.first(name)?.arrival === waiter.arrival;
+          return hasPlace ? Math.min(ms, waiter.waitedMs?.get(name) ?? 0) : 0;
+        });
       const [{ cost = 1 }, ...others] = requests as [CheckRequest];
       const pace = new Pace(cost !== 1 || others.length > 0);
       return {

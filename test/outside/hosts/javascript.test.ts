@@ -1,0 +1,67 @@
+// Express, Fastify, and Hono in workerd, from the packed packages.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { cpSync, rmSync } from "node:fs";
+import { after, type TestContext, test } from "node:test";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { install, project, run, serve, serveWorker, WORKERD } from "../runtimes/project.ts";
+import { compare, type Limited, POLICIES } from "./compare.ts";
+import { startUpstream } from "./upstream.ts";
+
+const LIBRARIES = [
+  "express@5.3.0 express-ws@5.0.2 cors@2.8.6 compression@1.8.2 multer@2.5.0 connect-timeout@1.9.1",
+  "http-proxy-middleware@4.2.2 supertest@7.3.2 hono@5.0.6 fastify@5.12.10 @fastify/cors@11.4.3",
+  "@fastify/compress@9.2.1 @fastify/multipart@10.1.10 @fastify/websocket@11.3.8 @fastify/reply-from@12.9.2",
+].flatMap((line) => line.split(" "));
+
+/** A limiter in memory decides at once, and a client of the service later. `npm run test:release` runs all. */
+const KINDS = ["memory refund", "client permits"];
+if (process.env.TIDEGATE_TEST_RELEASE) KINDS.push("memory rate", "memory permits", "client queue");
+
+/** By host: the ways to mount the middleware. */
+const HOSTS: Record<string, Record<string, Omit<Limited, "url" | "holdsPermits">>> = {
+  express: { middleware: { notLimited: ["preflight", "WebSocket"] } },
+  fastify: {
+    plugin: { notLimited: ["preflight", "WebSocket"] },
+    hook: { notLimited: ["preflight", "WebSocket", "wrong JSON"] },
+  },
+  hono: { middleware: { notLimited: ["preflight"] }, wrapper: { isOutsideCors: true } },
+};
+
+const [upstream, service] = await Promise.all([
+  startUpstream(),
+  startTidegate(POLICIES),
+  install(WORKERD, LIBRARIES),
+]);
+after(() => Promise.all([upstream.stop(), service.stop(), rmSync(project, { recursive: true })]));
+cpSync(new URL("javascript", import.meta.url), project, { recursive: true });
+
+for (const [host, mounts] of Object.entries(HOSTS)) {
+  const file = `${host}-app.mjs`;
+  const settingsOf = (own: Record<string, string>) => {
+    const query = new URLSearchParams({ upstream: upstream.url, key: randomUUID(), ...own });
+    return `http://127.0.0.1:${service.httpPort}?${query}`;
+  };
+  const start = async (t: TestContext, settings: string) => {
+    if (host === "hono") return (await serveWorker(t, file, settings)).url;
+    return (await serve(t, process.execPath, (port) => [file, `${port}`, settings])).url;
+  };
+  test(host, async (t) => {
+    const plain = await start(t, settingsOf({}));
+    for (const [mount, expected] of Object.entries(mounts))
+      for (const name of KINDS)
+        await t.test(`${mount}: ${name}`, async (t) => {
+          const [limiter, kind] = name.split(" ") as [string, string];
+          const settings = settingsOf({ mount, limiter, kind });
+          const url = await start(t, settings);
+          const holdsPermits = kind === "permits";
+          await compare(t, { upstream, plain }, { url, holdsPermits, ...expected });
+          if (!holdsPermits) return;
+          await t.test("the test client", async () => {
+            if (host === "hono") assert.equal(await (await fetch(`${url}/test`)).text(), "passed");
+            else await run(process.execPath, file, "test", settings);
+          });
+        });
+  });
+}
