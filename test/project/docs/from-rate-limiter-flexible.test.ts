@@ -20,7 +20,8 @@ import {
 const { RateLimiterMemory, RateLimiterRedis, RateLimiterRes } = flexible;
 const row = rowsOf("docs/coming-from/rate-limiter-flexible.md", [
   "`RateLimiterCluster`",
-  "SQL, MongoDB, DynamoDB, Memcached, etcd",
+  "`RateLimiterPostgres`, `RateLimiterSQLite`",
+  "MySQL, MongoDB, DynamoDB, Memcached, etcd",
   "`set`, `dump`, `restore`",
 ]);
 
