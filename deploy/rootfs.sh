@@ -32,7 +32,7 @@ node --input-type=module --eval '
   import { existsSync } from "node:fs";
   import { readLock } from "./scripts/setup/packages.mjs";
   import { serviceEntries } from "./scripts/setup/service-packages.mjs";
-  for (const path of Object.keys(serviceEntries(readLock("."))))
+  for (const path of Object.keys(serviceEntries(readLock("."), true)))
     if (path.includes("node_modules/") && existsSync(path)) console.log(path);' |
   tar -c --exclude=.bin --files-from=- | tar -x -C "$service" --no-same-owner
 

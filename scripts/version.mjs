@@ -4,16 +4,16 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { listPackages } from "./packing/workspaces.mjs";
+import { listWorkspaces } from "./packing/workspaces.mjs";
 import { root } from "./setup/packages.mjs";
 
-const names = listPackages()
+const names = listWorkspaces()
   .map(({ manifest }) => manifest.name)
   .join("|");
 
 /** The text before a version of Tidegate. Other software may have the same number. */
 const BEFORE = [
-  // The star is in a pattern for the files of all packages.
+  // The star is in a pattern for the packed files.
   new RegExp(`(Tidegate|${names})\\*?[-:/ ]`),
   new RegExp(`"(${names})": "`),
   new RegExp(`"name": "(${names})",\\s+"version": "`),

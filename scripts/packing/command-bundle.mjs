@@ -58,3 +58,19 @@ export const listLicences = {
     this.emitFile({ type: "asset", fileName: "LICENSES.txt", source: texts.sort().join("\n") });
   },
 };
+
+/** The simulator is in the bundle, so its scenarios and their JSON Schema go to dist/, where it then finds them. */
+export const shipScenarios = {
+  name: "ship-scenarios",
+  transform(code, id) {
+    if (!id.endsWith("shipped-scenarios.ts")) return undefined;
+    return code
+      .replace('"tidegate-simulator/package.json"', '"tidegate-server/package.json"')
+      .replace('"../scenarios"', '"../dist/scenarios"');
+  },
+  generateBundle() {
+    const scenarios = readdirSync("../simulator/scenarios").map((name) => `scenarios/${name}`);
+    for (const fileName of [...scenarios, "scenario.schema.json"])
+      this.emitFile({ type: "asset", fileName, source: readFileSync(`../simulator/${fileName}`) });
+  },
+};

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { root } from "../setup/packages.mjs";
-import { listPackages } from "./workspaces.mjs";
+import { listWorkspaces } from "./workspaces.mjs";
 
 const INPUTS = [
   "docs",
@@ -14,7 +14,14 @@ const INPUTS = [
   "tsconfig.build.json",
 ];
 /** A package is compiled against the sources of the others. */
-const INPUTS_OF_EACH = ["src", "package.json", "tsconfig.build.json", "npm-readme.md"];
+const INPUTS_OF_EACH = [
+  "src",
+  "package.json",
+  "tsconfig.build.json",
+  "npm-readme.md",
+  "scenarios",
+  "scenario.schema.json",
+];
 /** They decide the links of the pages. */
 const VARIABLES = ["GITHUB_SERVER_URL", "GITHUB_REPOSITORY", "GITHUB_REF_NAME"];
 
@@ -31,7 +38,7 @@ let hashesOfFiles;
 export function hashInputs(directory) {
   const { repository } = JSON.parse(readFileSync(join(root, directory, "package.json"), "utf8"));
   const variables = repository === undefined ? [] : VARIABLES.map((name) => process.env[name]);
-  hashesOfFiles ??= [...INPUTS, ...listPackages().flatMap(inputsOf)].map(hashPath);
+  hashesOfFiles ??= [...INPUTS, ...listWorkspaces().flatMap(inputsOf)].map(hashPath);
   return sha256([variables, hashesOfFiles].join());
 }
 

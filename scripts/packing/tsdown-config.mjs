@@ -1,10 +1,16 @@
 // Settings of tsdown for the package in the working directory. Its entry points are those of its package.json.
 
 import { readFileSync } from "node:fs";
-import { getBuiltins, keepPlaces, listLicences } from "./command-bundle.mjs";
+import { isAbsolute } from "node:path";
+import { getBuiltins, keepPlaces, listLicences, shipScenarios } from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tidegate/source"] ?? []);
+
+/** A package of this repository among the devDependencies is bundled, so that users need not install it. */
+const isPart = (id) =>
+  /^tidegate-/.test(id) && id.split("/")[0] in (manifest.devDependencies ?? {});
+const isPackage = (id) => /^[@a-z]/.test(id) && !isAbsolute(id);
 
 const common = {
   cwd: process.cwd(),
@@ -12,7 +18,7 @@ const common = {
   entry: sources,
   tsconfig: "tsconfig.build.json",
   target: false,
-  deps: { neverBundle: true },
+  deps: { neverBundle: (id) => isPackage(id) && !isPart(id), onlyBundle: [] },
   dts: true,
   outExtensions: () => ({ js: ".js", dts: ".d.ts" }),
   clean: false,
@@ -47,7 +53,7 @@ const commonJs = {
   define: { ...library.define, "import.meta.url": "__filename" },
 };
 
-/** For programs that embed the service. They share the library with it, so no dependency is bundled. */
+/** For programs that embed the service. They share the library with it, so no other package is bundled. */
 const service = {
   ...common,
   dts: false,
@@ -57,7 +63,7 @@ const service = {
 
 /** Whether an import is of a dependency that only some commands or settings need. These stay packages. */
 const isLoadedLater = (id) =>
-  !/^(tidegate|commander$|pino$|valibot$)/.test(id) &&
+  !/^(tidegate|commander$|js-yaml$|pino$|valibot$)/.test(id) &&
   Object.keys(manifest.dependencies).some((name) => `${id}/`.startsWith(`${name}/`));
 
 /** Most of the time to start went into finding and loading modules. docs/decisions/0055-large-files-and-the-start.md */
@@ -66,7 +72,7 @@ const command = {
   entry: ["./src/cli/main.ts", "./src/cli/serve/load-worker.ts"],
   deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
   inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
-  plugins: [keepPlaces, getBuiltins, listLicences],
+  plugins: [keepPlaces, getBuiltins, listLicences, shipScenarios],
   outputOptions: {
     chunkFileNames: "cli/chunks/[name]-[hash].js",
     comments: false,

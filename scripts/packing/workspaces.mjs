@@ -1,22 +1,29 @@
-// The published packages, read from packages/. Every script, test and workflow takes its list from here.
+// The packages, read from packages/. Every script, test and workflow takes its list from here.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../setup/packages.mjs";
 
 /**
- * Returns the packages in these folders of packages/, and the packages that they depend on. Each comes after its
- * dependencies. Default: all packages.
+ * Returns all packages. The private ones are only published as a part of others.
  * @returns {{ folder: string, directory: string, manifest: object }[]} `directory` is the path from the repository.
  */
-export function listPackages(folders) {
-  const all = readdirSync(join(root, "packages"), { withFileTypes: true })
+export function listWorkspaces() {
+  return readdirSync(join(root, "packages"), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name: folder }) => {
       const directory = `packages/${folder}`;
       const manifest = JSON.parse(readFileSync(join(root, directory, "package.json"), "utf8"));
       return { folder, directory, manifest };
     });
+}
+
+/**
+ * Returns the published packages in these folders of packages/, and the packages that they depend on. Each comes after
+ * its dependencies. Default: all published packages.
+ */
+export function listPackages(folders) {
+  const all = listWorkspaces().filter(({ manifest }) => !manifest.private);
   const withDependencies = (one) => {
     const needed = { ...one.manifest.dependencies, ...one.manifest.peerDependencies };
     return [

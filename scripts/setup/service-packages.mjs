@@ -14,8 +14,11 @@ export function ensureService() {
   if (!isReady || findNode() === undefined) install(root, "service");
 }
 
-/** Returns the entries of the service and of all that it depends on, without tools and optional peers. */
-export function serviceEntries(lock) {
+/**
+ * Returns the entries of the service and of all that it depends on, without tools and optional peers.
+ * @param isBuilt leaves out the packages of this repository that its build has bundled.
+ */
+export function serviceEntries(lock, isBuilt = false) {
   const paths = new Set([SERVICE]);
   for (const path of paths) {
     const entry = lock[path];
@@ -24,7 +27,10 @@ export function serviceEntries(lock) {
       (name) => !entry.peerDependenciesMeta?.[name]?.optional,
     );
     const names = Object.keys({ ...entry.dependencies, ...entry.optionalDependencies });
-    for (const name of [...names, ...peers]) {
+    const parts = Object.keys(entry.devDependencies ?? {}).filter(
+      (name) => !isBuilt && lock[`node_modules/${name}`]?.link,
+    );
+    for (const name of [...names, ...peers, ...parts]) {
       const found = resolve(lock, path, name);
       if (found !== undefined) paths.add(found);
     }

@@ -8,9 +8,11 @@ import { promisify } from "node:util";
 
 const run = promisify(execFile);
 const ROOT = new URL("../../", import.meta.url);
-const { listPackages } = await import(new URL("scripts/packing/workspaces.mjs", ROOT).href);
+const { listPackages, listWorkspaces } = await import(
+  new URL("scripts/packing/workspaces.mjs", ROOT).href
+);
 
-/** A published package. */
+/** A package in packages/. */
 export interface Workspace {
   /** Its folder in packages/. */
   readonly folder: string;
@@ -18,6 +20,9 @@ export interface Workspace {
   readonly directory: string;
   readonly manifest: { readonly name: string };
 }
+
+/** All packages, also those that are only bundled into others. */
+export const WORKSPACES: readonly Workspace[] = listWorkspaces();
 
 /** All published packages. */
 export const PACKAGES: readonly Workspace[] = listPackages();

@@ -174,6 +174,8 @@ export function undeclaredPackages(text: string, manifest: Manifest): string[] {
     manifest.name,
     ...Object.keys(manifest.dependencies ?? {}),
     ...Object.keys(manifest.peerDependencies ?? {}),
+    // The build bundles these.
+    ...Object.keys(manifest.devDependencies ?? {}).filter((name) => name.startsWith("tidegate-")),
   ]);
   return importsOf(text)
     .map(({ specifier }) => specifier)
@@ -198,6 +200,7 @@ export interface Manifest {
   readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
   readonly scripts?: Readonly<Record<string, string>>;
   readonly dependencies?: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
   readonly peerDependencies?: Readonly<Record<string, string>>;
 }
 
@@ -206,7 +209,7 @@ const SOURCE = "@tidegate/source";
 /** Returns the source files that a package's exports name. */
 export function entryPointsOf(manifest: Manifest): string[] {
   return Object.values(manifest.exports ?? {}).flatMap((target) =>
-    typeof target === "string" ? [] : [target[SOURCE] ?? ""],
+    typeof target === "string" ? (target.endsWith(".ts") ? [target] : []) : [target[SOURCE] ?? ""],
   );
 }
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
-import { PACKAGES } from "../support/packed.ts";
+import { WORKSPACES } from "../support/packed.ts";
 import { columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
 import {
   callProblems,
@@ -37,7 +37,7 @@ const isText = (path: string) =>
   /\.(ts|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
 /** Joined from Lua files by `npm run lua`. */
 const REDIS_SCRIPT = "packages/tidegate/src/stores/redis/script.ts";
-const packages = PACKAGES.map(({ directory }) => directory);
+const packages = WORKSPACES.map(({ directory }) => directory);
 const manifestOf = (directory: string): Manifest => JSON.parse(read(`${directory}/package.json`));
 
 function holds(

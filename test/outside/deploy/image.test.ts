@@ -38,14 +38,14 @@ const EXPECTED = [
   /^lib(64)?\/.*\.so\.\d+$/,
   /^etc\/(passwd|group)$/,
   /^usr\/share\/doc\/[^/]+\/copyright$/,
-  /^opt\/tidegate\/packages\/(?!client)\w+\/(package\.json|LICENSE)$/,
-  /^opt\/tidegate\/packages\/(?!client)\w+\/dist\/.*\.(js|lua)$/,
+  /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
+  /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
   /^opt\/tidegate\/packages\/server\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
-  /^opt\/tidegate\/packages\/simulator\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
+  /^opt\/tidegate\/packages\/server\/dist\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
   /^opt\/tidegate\/(packages\/server\/dist\/.*\/dashboard|node_modules\/uplot)\/.*\.css$/,
   /^opt\/tidegate\/packages\/server\/(tidegate\.(example\.yaml|schema\.json)|(admin-)?openapi\.json)$/,
-  /^opt\/tidegate\/node_modules\/tidegate(-\w+)?$/,
+  /^opt\/tidegate\/node_modules\/tidegate$/,
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
 ];
 

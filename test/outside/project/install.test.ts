@@ -5,7 +5,6 @@ import { after, before, test } from "node:test";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { followPage } from "../../support/follow-page.ts";
-import { PACKAGES } from "../../support/packed.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { Terminal } from "../../support/terminal.ts";
@@ -36,7 +35,7 @@ function pinned(code: string): string {
   };
   return code.replace(/(?<=npm install ).*/, (line) => {
     const names = line.split(" ");
-    const own = line.includes("tidegate-") ? PACKAGES.map(({ manifest }) => manifest.name) : [];
+    const own = line.includes("tidegate-") ? ["tidegate"] : [];
     return `--prefix . ${[...new Set([...names, ...own])].map(pin).join(" ")}`;
   });
 }
@@ -57,14 +56,16 @@ async function seeDenial(terminal: Terminal, block: (text: string) => string): P
     assert.ok(lines.includes(line), `${line} is not in ${responses[3]}`);
 }
 
-test("the packed library runs the first program, and all packages install together", () =>
+test("the packed library runs the first program, and the service needs one more file", () =>
   followPage("docs/install.md", async (terminal, block) => {
     assert.equal(block("npm pack"), codeBlocks("docs/install.md")[0]!.code);
     await terminal.run(`npm init -y; cp ${clone.directory}/*.tgz .\n${block("npm install")}`);
     await terminal.write("first.mjs", block("import "));
     assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
-    await terminal.run(block("tidegate*"));
+    await terminal.run(block("tidegate-server-"));
     assert.match(await terminal.run("npx --no-install tidegate simulate --list"), /redis-killed/);
+    assert.match(await terminal.run("npx --no-install tidegate simulate regions"), /Admitted/);
+    assert.equal(await terminal.run("ls -d node_modules/tidegate*/ | wc -l"), "2\n");
   }));
 
 test("stores.md counts in PostgreSQL and in SQLite", async (context) => {

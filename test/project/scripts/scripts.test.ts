@@ -83,6 +83,13 @@ test("the service needs its dependencies and their required peers, each from the
   };
   const others = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
   assert.deepEqual(serviceEntries({ ...needed, ...others }), needed);
+  // A package of the repository that the build bundles is needed only to run from the sources.
+  const part = {
+    "node_modules/tool": { link: true, resolved: "packages/tool" },
+    "packages/tool": {},
+  };
+  assert.deepEqual(serviceEntries({ ...needed, ...others, ...part }), { ...needed, ...part });
+  assert.deepEqual(serviceEntries({ ...needed, ...others, ...part }, true), needed);
 });
 
 test("accepts each Node that strips types", () => {
