@@ -179,6 +179,14 @@ cases:
     - service: mend
     - { usage: { policy: tokens }, eventually: true, expect: { limits.1.used: 30, limits.1.held: 0 } }
 
+  a pending settlement that is a mistake still releases its permit:
+    - open: { url: [counted] }
+    - { reserve: { policy: jobs }, expect: { allowed: true } }
+    - service: cut
+    - { settle: { used: { misspelt: 30 } }, expect: { settled: false, pending: true } }
+    - service: mend
+    - { peek: { policy: jobs }, eventually: true, expect: { allowed: true, source: local } }
+
   during an outage, a list is still decided as one, and no usage is invented:
     - open: { url: [counted] }
     - { ping: {}, expect: {} }

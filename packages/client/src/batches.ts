@@ -34,10 +34,17 @@ export class UnavailableError extends TidegateError {
   }
 }
 
+/** The parts of a client that all its batches share. */
+export interface BatchContext {
+  readonly mirror: Mirror;
+  readonly timing: Timing;
+  /** Returns the number of calls that were answered at full load. */
+  busyAnswers(): number;
+}
+
 export class Batches {
   readonly #endpoints: readonly Endpoint[];
-  readonly #mirror: Mirror;
-  readonly #timing: Timing;
+  readonly #context: BatchContext;
   readonly #deadlineMs: number;
   readonly #inFlight = new Set<Promise<BatchReply>>();
   /** The batch that accepts further calls. */
@@ -45,10 +52,9 @@ export class Batches {
   /** By address: the batches that try it first. */
   readonly #preferring = new Map<string, Batches>();
 
-  constructor(endpoints: readonly Endpoint[], mirror: Mirror, timing: Timing, deadlineMs: number) {
+  constructor(endpoints: readonly Endpoint[], context: BatchContext, deadlineMs: number) {
     this.#endpoints = endpoints;
-    this.#mirror = mirror;
-    this.#timing = timing;
+    this.#context = context;
     this.#deadlineMs = deadlineMs;
   }
 
@@ -88,7 +94,7 @@ export class Batches {
     if (url === undefined || url === this.#endpoints[0]!.url) return this;
     const order = this.#endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
     const batches =
-      this.#preferring.get(url) ?? new Batches(order, this.#mirror, this.#timing, this.#deadlineMs);
+      this.#preferring.get(url) ?? new Batches(order, this.#context, this.#deadlineMs);
     this.#preferring.set(url, batches);
     return batches;
   }
@@ -100,7 +106,7 @@ export class Batches {
 
   /** Until the service has answered for the first time: returns a promise for the end of the batches in flight. */
   connecting(): Promise<void> | undefined {
-    if (this.#mirror.version !== undefined) return undefined;
+    if (this.#context.mirror.version !== undefined) return undefined;
     return Promise.allSettled(this.#inFlight).then(() => undefined);
   }
 
@@ -112,7 +118,7 @@ export class Batches {
 
   #begin(): OpenBatch {
     const reply = new Promise<BatchReply>((resolve) => {
-      this.#timing.scheduler.afterTurn(() => {
+      this.#context.timing.scheduler.afterTurn(() => {
         if (this.#open === batch) this.#open = undefined;
         resolve(this.#exchange(batch).finally(() => this.#inFlight.delete(reply)));
       });
@@ -125,7 +131,9 @@ export class Batches {
   }
 
   async #exchange(batch: OpenBatch): Promise<BatchReply> {
-    const { clock } = this.#timing;
+    const { mirror, timing, busyAnswers } = this.#context;
+    const { clock } = timing;
+    const answersBefore = busyAnswers();
     const reasons: string[] = [];
     let spentMs = 0;
     for (const [index, endpoint] of this.#endpoints.entries()) {
@@ -141,10 +149,12 @@ export class Batches {
         const reply = await this.#post(endpoint, batch, leftMs);
         endpoint.succeeded(generation);
         for (const answer of index > 0 ? reply.answers : []) answer.url = endpoint.url;
-        if (reply.catalog !== undefined) this.#mirror.update(reply.catalog);
+        if (reply.catalog !== undefined) mirror.update(reply.catalog);
         return reply;
       } catch (error) {
-        endpoint.failed(generation, messageOf(error));
+        // If other calls of its burst were answered, the queue sheds these, and the circuit must stay closed.
+        if (error instanceof RefusedError || busyAnswers() === answersBefore)
+          endpoint.failed(generation, messageOf(error));
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
         spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
         if (error instanceof RefusedError || batch.calls.length === 0) continue;
@@ -152,15 +162,16 @@ export class Batches {
         const restMs = this.#deadlineMs - spentMs;
         if (restMs <= 0) break;
         const later = this.#endpoints.slice(index + 1);
-        throw new UnavailableError(reasons, new Batches(later, this.#mirror, this.#timing, restMs));
+        throw new UnavailableError(reasons, new Batches(later, this.#context, restMs));
       }
     }
     throw new UnavailableError(reasons);
   }
 
   #post(endpoint: Endpoint, batch: OpenBatch, deadlineMs: number): Promise<BatchReply> {
-    const deadline = new Deadline(deadlineMs, { ...this.#timing, store: {} });
-    const reply = endpoint.post(batch.calls, this.#mirror.version);
+    const { mirror, timing } = this.#context;
+    const deadline = new Deadline(deadlineMs, { ...timing, store: {} });
+    const reply = endpoint.post(batch.calls, mirror.version);
     reply.catch((error) => error instanceof RefusedError || BATCHES.late(batch, { answers: [] }));
     return new PendingCall(deadline, BATCHES, batch).wait(reply);
   }

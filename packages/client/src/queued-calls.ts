@@ -46,6 +46,11 @@ export class QueuedCalls {
     this.#backstop = new Deadline(2 * (deadlineMs + CONNECT_MS), { ...timing, store: {} });
   }
 
+  /** Number of calls that were answered at full load. */
+  get busyAnswers(): number {
+    return this.#queue.busyAnswers;
+  }
+
   /** @throws like Batches.send(); OVERLOADED if the call is shed. */
   async send(call: QueuedCall): Promise<BatchAnswer> {
     // In an edge runtime, no request may wait for the calls of another.

@@ -86,7 +86,8 @@ export class Remote {
       maxBytes: IS_PROCESS ? undefined : 0,
     });
     this.mirror = new Mirror(settings, this.telemetry);
-    this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
+    const context = { mirror: this.mirror, timing, busyAnswers: () => this.#calls.busyAnswers };
+    this.#batches = new Batches(endpoints, context, settings.deadlineMs);
     this.#calls = new QueuedCalls(this.#batches, settings.deadlineMs, timing, this.telemetry);
   }
 

@@ -4,12 +4,13 @@ import type { Held, Reservation, Settlement, SettleOptions, Used } from "tidegat
 import {
   abortable,
   createSystemId,
+  isUnavailable,
   type Reservations,
   validateCallOptions,
   validateCost,
   validateSettleOptions,
 } from "tidegate/internal";
-import { MAX_RECORD_MS } from "tidegate/validation";
+import { MAX_RECORD_MS, messageOf } from "tidegate/validation";
 import type { Remote, RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { failOpen } from "./uncounted.ts";
@@ -86,8 +87,24 @@ async function settle(
   // JSON would turn NaN into null, which keeps the estimate.
   for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
   const local = await remote.inFallback((limiter) => limiter.settle(held, used, answer));
-  const body = { ...held, used, ...answer };
-  const send = () => remote.send<Settlement>({ method: "settle", body }, { held: reservation });
+  const post = (used: Used) =>
+    remote.send<Settlement>(
+      { method: "settle", body: { ...held, used, ...answer } },
+      { held: reservation },
+    );
+  let attempts = 0;
+  const send = async () => {
+    attempts += 1;
+    try {
+      return await post(used);
+    } catch (error) {
+      if (attempts === 1 || isUnavailable(error)) throw error;
+      // The caller has moved on and cannot correct it, so at least release the permits.
+      const message = `A pending settlement was refused, and the estimate stays charged: ${messageOf(error)}`;
+      remote.telemetry.warned?.({ code: "TIDEGATE_SETTLEMENT_LOST", message });
+      return post(undefined);
+    }
+  };
   return (
     local ??
     remote.resender.settle(held, send, { parts: [], decide: () => failOpen(listIn(held)[0]!) })

@@ -149,6 +149,25 @@ test("a settlement is sent again until the service answers, and only the first o
   });
 });
 
+test("a burst of which the service answers only a part is overload, also with a long deadline", async (t) => {
+  const { url } = await serve(t);
+  const rest = Promise.withResolvers<Response>();
+  let [batches, isOver] = [0, false];
+  // The ping and the first batch arrive.
+  const client = connect(t, {
+    url,
+    fetch: (to, init) => (++batches <= 2 || isOver ? fetch(to, init) : rest.promise),
+  });
+  await client.ping();
+  const burst = Array.from({ length: 2_000 }, () => decide(client));
+  await burst[0];
+  rest.reject(new Error("too late"));
+  const answers = new Set(await Promise.all(burst));
+  assert.deepEqual([...answers], ["local admits", "local denies", "overload denies"]);
+  isOver = true;
+  assert.equal(await decide(client), "local denies", "the circuit is closed");
+});
+
 test("close() gives a pending settlement a last try", async (t) => {
   const network = createNetwork();
   const { url } = await serve(t);

@@ -130,7 +130,8 @@ export class CallQueue implements Load {
 
   ended(weight: number, isAnswered: boolean): void {
     this.#isBurstOver = this.isFull;
-    if (this.#isBurstOver && isAnswered) this.busyAnswers += 1;
+    // With a long deadline, a burst may be too much for the store before the queue is full.
+    if (isAnswered && (this.#isBurstOver || this.#inFlight >= IN_FLIGHT)) this.busyAnswers += 1;
     if (this.#burst.size > 0) this.#burst.clear();
     this.#inFlight -= weight;
     if (this.#waiting.length === 0) return;
