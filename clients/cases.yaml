@@ -223,7 +223,7 @@ cases:
     - { warnings: {}, expect: { count: 0 } }
 
   a burst does not switch the limit off:
-    - open: { deadlineMs: 2000 }
+    - open: { url: [slow], deadlineMs: 2000 }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - { burst: { policy: api, count: 2000 }, expect: { admitted: 0 } }
     - { warnings: {}, expect: { count: 0 } }

@@ -87,11 +87,10 @@ async function settle(
   // JSON would turn NaN into null, which keeps the estimate.
   for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
   const local = await remote.inFallback((limiter) => limiter.settle(held, used, answer));
-  const post = (used: Used) =>
-    remote.send<Settlement>(
-      { method: "settle", body: { ...held, used, ...answer } },
-      { held: reservation },
-    );
+  const post = (used: Used) => {
+    const body = { ...held, used, ...answer };
+    return remote.send<Settlement>({ method: "settle", body }, { held: reservation });
+  };
   let attempts = 0;
   const send = async () => {
     attempts += 1;

@@ -98,6 +98,7 @@ function createObstacles(service: string) {
   const listeners: Record<string, RequestListener> = {
     counted: forward(false),
     lossy: forward(true),
+    slow: (request, response) => setTimeout(forward(false), 100, request, response),
     "stranger-200": (_request, response) => response.end('{"allowed":true}'),
     "stranger-401": (_request, response) => response.writeHead(401).end(),
     "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),

@@ -58,6 +58,8 @@ for (const [name, steps] of Object.entries(table.cases)) {
     const runs = drivers.map((driver): Run => ({ driver, key: name, startedMs }));
     for (const step of steps) {
       if (typeof step.service === "string") await addresses.actions[step.service]!();
+      // The bursts of the others could keep the service from answering a client at all, which is an outage.
+      else if (step.burst) for (const run of runs) await (run.failure ?? attempt(run, step));
       else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));
     }
     for (const { driver, failure } of runs)
