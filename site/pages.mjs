@@ -1,5 +1,6 @@
-// Copies the pages for the generator: the landing page, and all files that its links lead to. The pages are written to
-// be read in the repository, so they link to source files and folders too. Each of these becomes a page. But a link
+// Copies the pages for the generator: the landing page, and the pages for users that its links lead to. The pages are
+// written to be read in the repository, so they also link to decisions, measurements and source files. These are no
+// pages of the site: their links lead to the repository. If its address is unknown, they lead to a plain copy. A link
 // such as [`Telemetry`](…/telemetry.ts), from an export to its source file, leads to the reference.
 
 import {
@@ -12,6 +13,7 @@ import {
 } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { replaceLinks } from "../scripts/packing/markdown-links.mjs";
+import { repositoryAddress } from "../scripts/packing/packed-docs.mjs";
 import { root } from "../scripts/setup/packages.mjs";
 
 const CONTENTS = "docs/README.md";
@@ -21,6 +23,8 @@ const PLACES = {
   [CONTENTS]: "contents.md",
   "docs/reference.md": "reference/index.md",
 };
+const PAGE = /^(docs\/(?!decisions|measurements).*|site\/landing|SECURITY|CHANGELOG)\.md$/;
+const TABS = /<!-- tabs -->\n(.*?)<!-- end of the tabs -->/gs;
 const PICTURE = /\.(svg|png)$/;
 
 const read = (path) => readFileSync(join(root, path), "utf8");
@@ -41,19 +45,30 @@ export function readSidebar() {
   }));
 }
 
-export function copyPages(directory, reference) {
+export function copyPages(directory, reference, environment) {
+  const address = repositoryAddress(environment);
   // The loop also visits the paths that it adds.
   const paths = new Set([LANDING]);
   for (const path of paths) {
-    const file = join(directory, sitePath(path));
-    const write = (markdown) => writeFileSync(file, convert(path, markdown, paths, reference));
+    const file = join(directory, isOnSite(path) ? sitePath(path) : `public/${copyPath(path)}`);
     mkdirSync(dirname(file), { recursive: true });
-    if (PICTURE.test(path)) copyFileSync(join(root, path), file);
-    else if (path === LANDING) write(readLanding());
-    else if (path.endsWith(".md")) write(read(path));
-    else if (statSync(join(root, path)).isDirectory()) write(listFolder(path));
-    else writeFileSync(file, showSource(path));
+    if (PAGE.test(path))
+      writeFileSync(file, convert(path, readPage(path), { paths, reference, address }));
+    else if (PICTURE.test(path)) copyFileSync(join(root, path), file);
+    else writeFileSync(file, showFile(path, paths));
   }
+}
+
+const isOnSite = (path) => PAGE.test(path) || PICTURE.test(path);
+const copyPath = (path) => `files/${path.replaceAll(".", "-")}.html`;
+
+function readPage(path) {
+  if (path === LANDING) return readLanding();
+  if (path === "CHANGELOG.md") return `---\nsearch: false\n---\n\n${read(path)}`;
+  return read(path).replace(TABS, (_, sections) => {
+    const tabs = sections.replace(/^(## .*\n)/gm, '</div>\n\n$1\n<div class="tab">\n');
+    return `<div class="tabs">\n${tabs.replace("</div>", "")}</div>\n</div>`;
+  });
 }
 
 function readLanding() {
@@ -79,29 +94,44 @@ function sitePath(path) {
 }
 
 /** Rewrites links, and adds their targets to `paths`. */
-function convert(page, markdown, paths, reference) {
+function convert(page, markdown, { paths, reference, address }) {
+  const from = (target) => `./${posix.relative(posix.dirname(sitePath(page)), target)}`;
   return replaceLinks(page, markdown, ({ text, path, anchor }) => {
-    // Tests are many, and only useful in a clone.
-    if (/(^|\/)(test|node_modules)(\/|$)/.test(path)) return `${text} (\`${path}\`)`;
     const generated = reference.pageOf(text.replaceAll("`", ""), path);
-    if (generated === undefined && page === "docs/reference.md" && path.endsWith(".ts"))
+    if (generated !== undefined) return `[${text}](${from(generated)}${anchor})`;
+    if (page === "docs/reference.md" && path.endsWith(".ts"))
       throw new Error(`${page}: ${path} declares no export ${text}. Correct the link.`);
-    if (generated === undefined) paths.add(path);
-    const target = generated ?? sitePath(path);
-    return `[${text}](./${posix.relative(posix.dirname(sitePath(page)), target)}${anchor})`;
+    if (!isOnSite(path) && address !== undefined) return `[${text}](${address}/${path}${anchor})`;
+    paths.add(path);
+    if (isOnSite(path)) return `[${text}](${from(sitePath(path))}${anchor})`;
+    // With `target`, the browser loads the file, and the router of the site does not look for a page.
+    return `<a href="/${copyPath(path)}${anchor}" target="_blank">${text}</a>`;
   });
 }
 
-function listFolder(path) {
-  const items = readdirSync(join(root, path)).map((name) => {
-    const title = name.endsWith(".md") ? /^# (.*)/.exec(read(`${path}/${name}`))[1] : name;
-    return `- [${title}](${posix.basename(path)}/${name})`;
-  });
-  return `# ${path}\n\n${items.join("\n")}\n`;
+/** Returns a folder as a list of links, and a file as plain text with the anchors of its headings. */
+function showFile(path, paths) {
+  const lines = statSync(join(root, path)).isDirectory()
+    ? listFolder(path, paths)
+    : read(path)
+        .replaceAll("&", "&amp;")
+        .replaceAll("<", "&lt;")
+        .replace(/^#+ (.*)/gm, (line, title) => `<b id="${anchorOf(title)}">${line}</b>`);
+  const head = `<!doctype html><meta charset="utf-8"><link rel="icon" href="/icon.svg"><title>${path}</title>`;
+  return `${head}<p>${path} in the repository</p><pre style="white-space: pre-wrap">${lines}</pre>`;
 }
 
-function showSource(path) {
-  const language = /\.(ts|js|json|yaml|proto|sh|py|go|html)$/.exec(path)?.[1] ?? "text";
-  const block = `~~~~${language} title="${path}"\n${read(path)}~~~~`;
-  return `---\nsearch: false\n---\n\n# ${posix.basename(path)}\n\n${block}\n`;
+function listFolder(folder, paths) {
+  const names = readdirSync(join(root, folder)).filter(
+    (name) => name !== "node_modules" && !PICTURE.test(name),
+  );
+  for (const name of names) paths.add(`${folder}/${name}`);
+  return names.map((name) => `<a href="/${copyPath(`${folder}/${name}`)}">${name}</a>`).join("\n");
+}
+
+function anchorOf(heading) {
+  return heading
+    .toLowerCase()
+    .replace(/[^\w\s-]/g, "")
+    .replaceAll(" ", "-");
 }

@@ -28,6 +28,7 @@ const OPAQUE = {
     "CounterRow",
     "ROWS",
     "PolicyNode",
+    "PlacedWaiter",
     "TakeCommand",
   ],
   "tidegate-client": [],

@@ -4,11 +4,12 @@ import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { copyPages, readSidebar } from "./pages.mjs";
 import { writeReference } from "./reference.mjs";
+import { writeIndexPlugin } from "./search/write-index.mjs";
 
 const root = join(import.meta.dirname, "dist", "pages");
 rmSync(root, { recursive: true, force: true });
 const reference = await writeReference(root);
-copyPages(root, reference);
+copyPages(root, reference, process.env);
 cpSync(new URL("icon.svg", import.meta.url), join(root, "public", "icon.svg"));
 const manifest = new URL("../packages/tidegate/package.json", import.meta.url);
 const { version } = JSON.parse(readFileSync(manifest, "utf8"));
@@ -24,6 +25,9 @@ export default {
   logo: "/icon.svg",
   logoText: "Tidegate",
   globalStyles: join(import.meta.dirname, "style.css"),
+  globalUIComponents: [join(import.meta.dirname, "tabs.mjs")],
+  plugins: [writeIndexPlugin()],
+  search: { searchHooks: join(import.meta.dirname, "search", "hooks.mjs") },
   // Links end in .html, so that any file server can serve the site.
   route: { cleanUrls: false },
   llms: false,

@@ -1,5 +1,5 @@
 // Three limiters in one process that share a limit by gossip, over a custom transport. Nodes on a real network use
-// httpTransport() instead: see docs/coordination/gossip.md.
+// httpTransport() instead: see docs/gossip.md.
 // Run: node --conditions=@tidegate/source examples/src/gossip.ts
 
 import { setTimeout as sleep } from "node:timers/promises";

@@ -11,9 +11,18 @@ export interface CodeBlock {
   readonly line: number;
 }
 
-/** Returns the code blocks of a page, such as "docs/testing.md". */
+/**
+ * Returns the code blocks of a page, such as "docs/testing.md". With the heading of a tab, as in
+ * "docs/start/http.md#Koa", it leaves out the other tabs.
+ */
 export function codeBlocks(page: string): CodeBlock[] {
-  return parseCodeBlocks(read(page));
+  const [path, tab] = page.split("#");
+  if (tab === undefined) return parseCodeBlocks(read(page));
+  const [before, tabs, after] = read(path!).split(/<!-- (?:end of the )?tabs -->/);
+  const sections = tabs!
+    .split(/^(?=## )/m)
+    .map((text) => (text.startsWith(`## ${tab}\n`) ? text : text.replace(/.+/g, "")));
+  return parseCodeBlocks(before + sections.join("") + after);
 }
 
 export function parseCodeBlocks(markdown: string): CodeBlock[] {

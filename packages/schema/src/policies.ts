@@ -67,7 +67,8 @@ export const overrideEntries = {
       '`"2001:db8::/32"`. Write quotes if YAML would read the text differently; `42` and `0123` need none',
   ),
   plan: optional(text("a plan's name"), {
-    description: "a [plan](#plans) of the policy, whichever plan or limits the request has",
+    description:
+      "a [plan](policies.md#plans) of the policy, whichever plan or limits the request has",
   }),
   limits: optional(limits, {
     description:
@@ -118,7 +119,8 @@ const share = checked(asWritten<number | string>(readShare), {
 export const policyEntries = {
   limits: described(limits, "a list of 1 to 8 limits"),
   plans: optional(named(policyName, limits, `{ pro: [${LIMIT_EXAMPLE}] }`), {
-    description: "[other lists of limits](#plans) by name, which a request or an override chooses",
+    description:
+      "[other lists of limits](policies.md#plans) by name, which a request or an override chooses",
   }),
   coordination: optional(word(COORDINATIONS), {
     description: "`local`, `central`, `hybrid` or `gossip`, for this policy alone",
@@ -126,7 +128,7 @@ export const policyEntries = {
   }),
   nearLimit: optional(share, {
     description:
-      "usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `80%` or `0.8`; above 0, up to 1",
+      "usage of a limit from which decisions have [`nearLimit`](policies.md): `80%` or `0.8`; above 0, up to 1",
     otherwise: "`80%`",
   }),
   thresholds: optional(
@@ -138,12 +140,13 @@ export const policyEntries = {
     },
   ),
   shadow: optional(flag, {
-    description: "`true`: the policy [decides and reports, but never denies](#limits-that-warn)",
+    description:
+      "`true`: the policy [decides and reports, but never denies](policies.md#limits-that-warn)",
     otherwise: "`false`",
   }),
   blockFor: optional(withUnit(option("blockFor")), {
     description:
-      "with `local` and `central`: [how long a denial blocks its key](#blocks-after-a-denial), such as `15m`",
+      "with `local` and `central`: [how long a denial blocks its key](policies.md#blocks-after-a-denial), such as `15m`",
   }),
   idTtl: optional(withUnit(option("idTtl")), {
     description:
@@ -151,30 +154,32 @@ export const policyEntries = {
     otherwise: "`1m`",
   }),
   overrides: optional(overrides, {
-    description: "[other limits for some keys](#overrides), no limits, or a block",
+    description:
+      "[other limits for some keys](policies.md#overrides-allowlists-and-blocklists), no limits, or a block",
   }),
   deadline: optional(withUnit(option("deadline")), {
-    description: "[how long a check waits for the store](#when-the-store-fails): `1ms` to `1s`",
+    description: "[how long a check waits for the store](failures.md): `1ms` to `1s`",
     otherwise: "`50ms`",
   }),
   onStoreFailure: optional(word(FAILURE_ANSWERS), {
     description:
-      "the answer if the store misses the deadline: [`allow`, `deny` or `local`](#when-the-store-fails)",
+      "the answer if the store misses the deadline: [`allow`, `deny` or `local`](failures.md)",
     otherwise: "`allow`",
   }),
   syncInterval: optional(withUnit(option("syncInterval")), {
     description:
-      "with `hybrid`: [how long a node waits before it asks Redis again](#leases), if it got fewer units than it " +
-      "wanted: `10ms` to `10s`",
+      "with `hybrid`: [how long a node waits before it asks Redis again](coordination.md), if it got fewer units " +
+      "than it wanted: `10ms` to `10s`",
     otherwise: "`100ms`",
   }),
   leaseFraction: optional(checked(option("leaseFraction"), FRACTION), {
-    description: "with `hybrid`: [extra part of the free units](#leases) that a node gets: 0 to 1",
+    description:
+      "with `hybrid`: [extra part of the free units](coordination.md) that a node gets: 0 to 1",
     otherwise: "`0.25`",
   }),
   maxOvershoot: optional(checked(option("maxOvershoot"), FRACTION), {
     description:
-      "with `hybrid`: [part of a limit](#leases) that all nodes together may admit before Redis has answered: 0 to 1",
+      "with `hybrid`: [part of a limit](coordination.md) that all nodes may admit before Redis has answered: 0 to 1",
     otherwise: "`0`",
   }),
   partition: optional(word(PARTITIONS), {
@@ -184,7 +189,7 @@ export const policyEntries = {
   }),
   regions: optional(named(text(), whole(1, 1_000), "{ eu: 3, us: 1 }"), {
     description:
-      "[weights of regions](#regions), such as `{ eu: 3, us: 1 }`. Each region enforces its part of the limits alone",
+      "[weights of regions](recipes/regions.md), such as `{ eu: 3, us: 1 }`. Each region enforces its part alone",
   }),
   candidate: optional(limits, {
     description:

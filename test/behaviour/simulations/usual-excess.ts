@@ -1,5 +1,5 @@
 // The excess of gossip in the random scenarios. It is no promise: a flood exceeds it. But the bound of
-// docs/coordination/bounds.md grows with the admitted units, so only this check fails if the shares stop working.
+// docs/measurements/bounds.md grows with the admitted units, so only this check fails if the shares stop working.
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";

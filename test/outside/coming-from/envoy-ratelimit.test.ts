@@ -1,4 +1,4 @@
-// The table "Features" of docs/coming-from/envoy-ratelimit.md, beside envoyproxy/ratelimit. Both services get the same
+// The "Features" of docs/coming-from/envoy-ratelimit.md, beside envoyproxy/ratelimit. Both services get the same
 // file, variables and calls of /json.
 
 import assert from "node:assert/strict";

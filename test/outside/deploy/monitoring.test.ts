@@ -73,8 +73,8 @@ describe("with a Prometheus", () => {
       targets.map(({ expr }) => ({ title, query: fillIn(expr) })),
     );
     assert.ok(queries.length >= 20);
-    for (const { language, code, line } of codeBlocks("docs/api.md")) {
-      if (language === "promql") queries.push({ title: `docs/api.md:${line}`, query: code });
+    for (const { language, code, line } of codeBlocks("docs/monitoring.md")) {
+      if (language === "promql") queries.push({ title: `docs/monitoring.md:${line}`, query: code });
     }
     await eventually(
       async () => {

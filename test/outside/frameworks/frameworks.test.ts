@@ -96,7 +96,7 @@ for (const [version, proxy] of Object.entries(NEXT)) {
       mkdirSync(dirname(join(directory, path)), { recursive: true });
       writeFileSync(join(directory, path), code);
     };
-    for (const { flags, code } of codeBlocks("docs/start/next.md")) {
+    for (const { flags, code } of codeBlocks("docs/start/http.md#Next.js")) {
       if (flags.file !== undefined) write(flags.file.replace("proxy", proxy), code);
     }
     write("app/[[...path]]/route.js", CATCH_ALL_ROUTE);

@@ -81,9 +81,9 @@ test("stores.md counts in PostgreSQL and in SQLite", async (context) => {
   });
 });
 
-for (const page of ["express.md", "fastify.md", "fetch.md", "hono.md", "koa.md"]) {
-  test(`${page} leads to a 429`, () =>
-    followPage(`docs/start/${page}`, async (terminal, block) => {
+for (const tab of ["Express", "Fastify", "Fetch handlers", "Hono", "Koa"]) {
+  test(`the tab ${tab} leads to a 429`, () =>
+    followPage(`docs/start/http.md#${tab}`, async (terminal, block) => {
       await terminal.run(pinned(block("npm install")));
       await terminal.write("server.mjs", block("import "));
       await terminal.start("node server.mjs", "3000");
@@ -91,8 +91,8 @@ for (const page of ["express.md", "fastify.md", "fetch.md", "hono.md", "koa.md"]
     }));
 }
 
-test("nest.md leads to a 429", () =>
-  followPage("docs/start/nest.md", async (terminal, block) => {
+test("the tab NestJS leads to a 429", () =>
+  followPage("docs/start/http.md#NestJS", async (terminal, block) => {
     await terminal.write("package.json", '{ "type": "module" }');
     await terminal.write("src/main.ts", NEST_MAIN);
     await terminal.run(pinned("npm install @nestjs/common @nestjs/core @nestjs/platform-express"));
@@ -105,14 +105,14 @@ test("nest.md leads to a 429", () =>
     await seeDenial(terminal, block);
   }));
 
-test("next.md leads to a 429", () =>
-  followPage("docs/start/next.md", async (terminal, block) => {
+test("the tab Next.js leads to a 429", () =>
+  followPage("docs/start/http.md#Next.js", async (terminal, block) => {
     await terminal.run("npm install --prefix . next@16.5.3 react@19.2.0 react-dom@19.2.0");
     await terminal.run(pinned(block("npm install")));
     await terminal.write("limiter.js", block("export const limiter"));
     await terminal.write("app/api/hello/route.js", block("export const GET"));
     await terminal.start("NEXT_TELEMETRY_DISABLED=1 npx next dev --hostname localhost", "3000");
-    await seeDenial(terminal, block);
+    await seeDenial(terminal, (text) => block(text).replace(":3000", "$&/api/hello"));
   }));
 
 for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start/ws.md"]) {
@@ -125,11 +125,7 @@ for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start
     }));
 }
 
-for (const page of [
-  "docs/coordination/central.md",
-  "docs/drop-in.md",
-  "packages/tidegate/npm-readme.md",
-]) {
+for (const page of ["docs/redis.md", "docs/drop-in.md", "packages/tidegate/npm-readme.md"]) {
   test(`${page} installs all packages for Redis`, (t) =>
     followPage(page, async (terminal, block) => {
       const redis = await startRedis();

@@ -3,7 +3,15 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, cpSync, globSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  globSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -16,7 +24,9 @@ import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
 const HTML = "site/dist/html";
-execFileSync(process.execPath, ["scripts/docs.mjs", "--build"], { cwd: ROOT, encoding: "utf8" });
+// Without the address of a repository, links to its files lead to copies.
+const env = { ...process.env, GITHUB_REPOSITORY: "" };
+execFileSync(process.execPath, ["scripts/docs.mjs", "--build"], { cwd: ROOT, env });
 const server = express()
   .use(express.static(ROOT + HTML))
   .listen(0, "127.0.0.1");
@@ -54,35 +64,111 @@ test("the sidebar leads to a page with its picture", async (t) => {
   const page = await open(t, "faq.html");
   // A click can miss the link while its group unfolds.
   await eventually(async () => {
-    await page.locator("aside").getByRole("link", { name: "Choose a coordination" }).click();
+    await page
+      .locator("aside")
+      .getByRole("link", { name: "Share a limit between servers" })
+      .click();
     assert.equal(page.url(), `${base}coordination.html`);
   });
   await page.reload({ waitUntil: "networkidle" });
   await page.getByAltText("Four ways to share a limit").evaluate((image) => image.decode());
 });
 
-async function search(page: Page, words: string): Promise<void> {
+/** Types into the search, and returns the addresses of the results. */
+async function search(page: Page, words: string): Promise<string[]> {
   const field = page.locator(".rp-search-panel__input");
+  // A closed panel forgets its results.
+  await page.keyboard.press("Escape");
+  await field.waitFor({ state: "detached" });
   // The button works only after the scripts of the page have started.
   await eventually(async () => {
     if (!(await field.isVisible())) await page.locator(".rp-search-button").click();
     assert.ok(await field.isVisible());
   });
   await field.fill(words);
+  const links = page.locator(".rp-suggest-item a");
+  await links.first().waitFor();
+  return links.evaluateAll((all) => all.map((link) => link.getAttribute("href")!));
 }
 
-test("the search finds a recipe", async (t) => {
+/** Questions as users type them, and the page that answers each. */
+const QUESTIONS = {
+  "how do I rate limit an express app": "start/http",
+  "fastapi middleware": "start/python",
+  "prevent brute force on login": "recipes/login",
+  "allowlist an IP address": "policies",
+  "prepaid credits": "recipes/plans",
+  "different limits for free and paid users": "recipes/plans",
+  "what happens if redis is down": "failures",
+  upgrade: "operations",
+  "get the real client IP behind a load balancer": "middleware",
+  "customize the 429 response": "middleware",
+  "token bucket vs sliding window": "algorithms",
+  "share limits across multiple servers": "coordination",
+  "can I use postgres instead of redis": "stores",
+  "limit openai spending per user": "recipes/llm-tokens",
+  "throttle calls to a third-party API": "recipes/background-jobs",
+  "unit testing without redis": "testing",
+  "prometheus metrics": "monitoring",
+  "helm chart": "kubernetes",
+  "change a limit without restarting": "policies",
+  "is it ready for production": "production",
+};
+
+test("the search answers questions", async (t) => {
   const page = await open(t, "");
-  await search(page, "uncachedInput");
-  await page.locator(".rp-suggest-item a[href*=llm-tokens]").first().click();
-  await page.getByRole("heading", { name: "Limit LLM tokens" }).waitFor();
+  for (const [question, answer] of Object.entries(QUESTIONS)) {
+    await t.test(`"${question}" finds ${answer} among the first three`, async () => {
+      const first = (await search(page, question)).slice(0, 3);
+      assert.ok(
+        first.some((link) => link.startsWith(`/${answer}.html`)),
+        first.join(" "),
+      );
+    });
+  }
+  await t.test("the name of a hook finds the reference", async () => {
+    await search(page, "answeredLate");
+    await page.keyboard.press("Enter");
+    await page.getByText("The store admitted a request after its deadline").waitFor();
+  });
+  await t.test("the name of a framework opens its tab", async () => {
+    await search(page, "koa");
+    await page.keyboard.press("Enter");
+    await page.getByText("For Koa 2.14").waitFor();
+    await page.locator(".tabs > h2", { hasText: "Hono" }).click();
+    await page.getByText("For Hono 4").waitFor();
+    assert.equal(await page.locator(".tab:visible").count(), 1);
+  });
 });
 
-test("the search finds a telemetry hook", async (t) => {
-  const page = await open(t, "");
-  await search(page, "answeredLate");
-  await page.locator(".rp-suggest-item a[href*=Telemetry]").first().click();
-  await page.getByText("The store admitted a request after its deadline").waitFor();
+test("the browser builds no index, and the one of the build has only pages for users", () => {
+  assert.deepEqual(globSync(`${HTML}/static/search_index*`, { cwd: ROOT }), []);
+  const { sections } = JSON.parse(read("site/dist/search-index.json"));
+  const pages = sections.map(({ page }: { page: string }) => page).join();
+  assert.doesNotMatch(pages, /decisions|measurements|changelog/);
+  assert.deepEqual(globSync(`${HTML}/{decisions,measurements}`, { cwd: ROOT }), []);
+});
+
+test("a link to a measurement leads to its copy", async (t) => {
+  const page = await open(t, "gossip.html");
+  const opened = page.waitForEvent("popup");
+  await page.getByRole("link", { name: "close to the limit" }).click();
+  assert.match(await (await opened).locator(":target").innerText(), /Typical figures/);
+});
+
+test("in a workflow, it leads to the repository", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-site-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const { copyPages } = await import(`${ROOT}site/pages.mjs`);
+  const reference = { pageOf: (_: string, path: string) => /\.ts$/.exec(path)?.[0] };
+  copyPages(directory, reference, {
+    GITHUB_SERVER_URL: "https://example.com",
+    GITHUB_REPOSITORY: "a/b",
+    GITHUB_REF_NAME: "v1",
+  });
+  const link = "(https://example.com/a/b/blob/v1/docs/measurements/gossip.md#typical-figures)";
+  assert.ok(readFileSync(join(directory, "gossip.md"), "utf8").includes(link));
+  assert.deepEqual(globSync("public/files", { cwd: directory }), []);
 });
 
 test("the landing page has the logo of the dashboard, the version, and the way to install", async (t) => {
@@ -166,7 +252,7 @@ test("a missing docstring and a missing export fail the reference", (t) => {
 
 for (const path of [
   "index.html",
-  "measurements/faults.html",
+  "start/http.html",
   "reference/tidegate/interfaces/LimiterOptions.html",
 ]) {
   test(`${path} does not widen the page of a phone`, async (t) => {

@@ -16,14 +16,10 @@ test("npm start prints the banner, and answers curl and grpcurl", () =>
     assert.match(await terminal.run(block("npm pack")), /^tidegate-.*\.tgz$/m);
   }));
 
-test("grpcurl lists the service, and it and ghz call it", () =>
+test("grpcurl lists the service, and calls it", () =>
   followPage("docs/api.md", async (terminal, block) => {
     await terminal.start("tidegate serve", "8081");
     assert.match(await terminal.run(block("grpcurl")), /v1\.RateLimiter.*"allowed": true/s);
-    assert.match(
-      await terminal.run(block("ghz").replace("110000", "500")),
-      /\[OK\] +500 responses/,
-    );
   }));
 
 test("redis-cli prints the transcripts", () =>
@@ -42,7 +38,7 @@ test("redis-cli prints the transcripts", () =>
   }));
 
 test("three services share one count by gossip", () =>
-  followPage("docs/coordination/gossip.md", async (terminal, block) => {
+  followPage("docs/gossip.md", async (terminal, block) => {
     terminal.linkRepository();
     const log = await terminal.start(`export TIDEGATE_PEERS_PORT=8083\n${block("npm start &")}`);
     await eventually(() => assert.equal(log().match(/"joined/g)?.length, 3, log()));

@@ -134,7 +134,7 @@ const CASES: Record<string, (send: Send) => Promise<string>> = {
 
 test("budgets, beside envoyproxy/ratelimit", async (t) => {
   const { senders, own, setLimits } = await startBoth(t);
-  const page = read("docs/envoy-gateway.md").split("\n");
+  const page = read("docs/measurements/envoy-ratelimit.md").split("\n");
   const compare = (name: string, run: (send: Send) => Promise<string>) =>
     t.test(name, async () => {
       const row = `| ${[name, ...(await inTurn(senders, run))].join(" | ")} |`;

@@ -1,4 +1,4 @@
-// The servers and proxies of docs/redis-servers.md: limits are exact on each, and services share their changes.
+// The servers and proxies of docs/redis.md: limits are exact on each, and services share their changes.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -145,7 +145,7 @@ for (const [name, bin] of STORES) {
     const url = await startProgram(context, server(name, bin));
     assert.deepEqual(await assertExact(context, { url }), []);
     await assertShared(context, url);
-    const page = readFileSync(new URL("../../../docs/redis-servers.md", import.meta.url), "utf8");
+    const page = readFileSync(new URL("../../../docs/redis.md", import.meta.url), "utf8");
     assert.ok(page.includes(/=(\d+\.\d+)/.exec(name)![1]!));
   });
 }

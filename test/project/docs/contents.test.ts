@@ -8,7 +8,9 @@ test("docs/README.md lists every page", () => {
   const listed = [...read("docs/README.md").matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(
     ([, page]) => `docs/${page}`,
   );
-  const pages = allFiles().filter((path) => /^docs\/(?!decisions\/|README).*\.md$/.test(path));
+  const pages = allFiles().filter((path) =>
+    /^docs\/(?!decisions|measurements|README).*\.md$/.test(path),
+  );
   assert.deepEqual(
     pages.filter((page) => !listed.includes(page)),
     [],

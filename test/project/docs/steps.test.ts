@@ -48,7 +48,7 @@ test("the id of a denial leads to its key", () =>
   }));
 
 test("the service sends spans to the collector", { skip: onlyLong }, (t) =>
-  followPage("docs/api.md", async (terminal, block) => {
+  followPage("docs/monitoring.md", async (terminal, block) => {
     const collector = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
     t.after(() => collector.close());
     await once(collector, "listening");

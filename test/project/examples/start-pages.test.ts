@@ -9,10 +9,10 @@ import { freePort } from "../../support/free-port.ts";
 import { onlyLong } from "../../support/size.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 
-for (const name of ["express", "fastify", "hono", "koa", "fetch"]) {
+for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
   test(`the start page for ${name} denies the fourth request`, { skip: onlyLong }, async (t) => {
     const port = String(await freePort());
-    const code = codeBlocks(`docs/start/${name}.md`).find(
+    const code = codeBlocks(`docs/start/http.md#${name}`).find(
       ({ language }) => language === "js",
     )!.code;
     const args = [

@@ -54,7 +54,7 @@ const schema = {
   }),
   region: optional(text("a name of 1 to 64 characters", /^[\s\S]{1,64}$/), {
     description:
-      "the region of this node, 1 to 64 characters: for [`regions`](#regions) of policies, and for gossip",
+      "the region of this node, 1 to 64 characters: for [`regions`](recipes/regions.md) of policies, and for gossip",
   }),
 };
 

@@ -11,13 +11,13 @@ const level = optional(word(["debug", "info", "warn", "error", "silent"]), {
 
 const url = optional(checked(validateCollector, { type: "string" }), {
   description:
-    "the OTLP/HTTP collector for [traces](api.md#traces), such as `http://collector:4318`",
+    "the OTLP/HTTP collector for [traces](monitoring.md#traces), such as `http://collector:4318`",
 });
 
 const denials = section(
   {
     file: optional(fileName("the name of a file, or stdout"), {
-      description: "a file or `stdout`, for the [log of denials](api.md#the-log-of-denials)",
+      description: "a file or `stdout`, for the [log of denials](monitoring.md#the-log-of-denials)",
       otherwise: "no such log",
     }),
     perSecond: optional(whole(1, 10_000), {

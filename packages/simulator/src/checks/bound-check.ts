@@ -1,4 +1,4 @@
-// The "bound" check: no key may exceed its limits by more than docs/coordination/bounds.md allows.
+// The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
 // Requests that the failure policy admits during an outage of the store have no bound and are not counted.
 
 import type { Policy } from "tidegate";

@@ -1,4 +1,4 @@
-// The bound of gossip, as docs/coordination/bounds.md states it: the nodes that reach each other exceed a limit by at
+// The bound of gossip, as docs/measurements/bounds.md states it: the nodes that reach each other exceed a limit by at
 // most the units that the deciding node cannot have received yet.
 
 import { type CompiledLimit, partOfLimit } from "tidegate/internal";

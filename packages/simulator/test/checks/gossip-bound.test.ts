@@ -1,4 +1,4 @@
-// The check of gossip allows exactly what docs/coordination/bounds.md states, and gossip keeps that under floods.
+// The check of gossip allows exactly what docs/measurements/bounds.md states, and gossip keeps that under floods.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -37,7 +37,7 @@ const interval = duration({ range: "from 10ms to 1m", leastMs: 10, mostMs: 60_00
 const tls = {
   cert: pemFile(
     "the PEM file of this node's certificate, for mutual TLS between nodes, instead of a secret or in addition. " +
-      "The three files are [reloaded when they change](#renewed-certificates)",
+      "The three files are [reloaded when they change](gossip.md#adding-a-node)",
   ),
   key: pemFile("the PEM file of its key"),
   ca: pemFile("the PEM file of the authority that signed the certificates of all nodes"),
@@ -65,7 +65,7 @@ const peers = {
     list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }),
     {
       description:
-        "all nodes, as `host:port`; the default port is 8083. [Other nodes are refused](#adding-a-node)",
+        "all nodes, as `host:port`; the default port is 8083. [Other nodes are refused](gossip.md#adding-a-node)",
     },
   ),
   dns: optional(address, {

@@ -58,7 +58,7 @@ const tls = {
 const redis = {
   prefix: optional(checkedText(validateKeyPrefix), {
     default: DEFAULT_KEY_PREFIX,
-    description: "[the prefix of all keys in Redis](#stores)",
+    description: "[the prefix of all keys in Redis](redis.md#addresses-tls-cluster-and-sentinel)",
   }),
   replicas: optional(whole(1, 16), {
     description: "number of replicas that must confirm each write, 1 to 16",
@@ -69,22 +69,24 @@ const redis = {
 const schema = {
   store: optional(checked(validateStore, { type: "string", pattern: "^memory$|:" }), {
     default: "memory",
-    description: "the place of the counts: [`memory` or a Redis](#stores)",
+    description:
+      "the place of the counts: [`memory` or a Redis](redis.md#addresses-tls-cluster-and-sentinel)",
   }),
   redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
   coordination: optional(word(COORDINATIONS), {
     description:
-      "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](#coordination)",
+      "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](coordination.md)",
     otherwise: "by store",
   }),
   expectedNodes: optional(whole(1, 10_000), {
     description:
-      "number of nodes that share the store, 1 to 10,000, [until Redis has reported it](#when-the-store-fails); " +
+      "number of nodes that share the store, 1 to 10,000, [until Redis has reported it](failures.md); " +
       "rejected if the store is memory",
     otherwise: "`1`",
   }),
   maxMemory: optional(size(2 ** 20, 2 ** 29, "from 1MiB to 512MiB, such as 256MiB"), {
-    description: "[maximum size of the counts in memory](#memory), `1MiB` to `512MiB`",
+    description:
+      "[maximum size of the counts in memory](coordination.md#local), `1MiB` to `512MiB`",
     otherwise: "`128MiB`, or less in a small heap",
   }),
 };

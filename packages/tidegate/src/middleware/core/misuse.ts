@@ -3,7 +3,7 @@
 
 import type { Warning } from "../../runtime/warnings.ts";
 
-/** Codes of the warnings. Each has a section in docs/middleware.md. */
+/** Codes of the warnings. Each has a row in docs/troubleshooting.md. */
 export type MisuseCode =
   | "TIDEGATE_ADAPTIVE_KEY"
   | "TIDEGATE_COUNTED_TWICE"

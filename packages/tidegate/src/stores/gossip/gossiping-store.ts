@@ -1,5 +1,5 @@
 // The coordination "gossip": this node decides in its own memory. It sends its counts to the other nodes, and adds
-// theirs. docs/coordination/gossip.md describes the protocol and its cost.
+// theirs. docs/gossip.md describes the protocol and its cost.
 
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";

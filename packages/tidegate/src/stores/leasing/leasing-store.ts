@@ -1,6 +1,6 @@
 // The coordination "hybrid": this node decides in its own memory, with units that the shared store has leased to it.
 // All nodes together keep the limit. Calls to the store are rare, and each serves many keys.
-// docs/coordination/hybrid.md describes the protocol.
+// docs/coordination.md describes the protocol.
 
 import type { Decision } from "../../decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";

@@ -124,7 +124,7 @@ test("a node that started during the outage has the expected share", async () =>
   assert.deepEqual([decision.limit, decision.remaining], [5, 4]);
 });
 
-/** The rows of docs/outages.md. A step has the number of connected nodes, and how many of them are then cut off. */
+/** The rows of docs/failures.md. A step has the number of connected nodes, and how many of them are then cut off. */
 const OUTAGES = [
   { name: "one of two nodes", nodes: 2, steps: [[2, 1]], most: 1.5 },
   { name: "two of three nodes", nodes: 3, steps: [[3, 2]], most: 1 + 2 / 3 },
