@@ -25,6 +25,8 @@ const PLACES = {
 };
 const PAGE = /^(docs\/(?!decisions|measurements).*|site\/landing|SECURITY|CHANGELOG)\.md$/;
 const TABS = /<!-- tabs -->\n(.*?)<!-- end of the tabs -->/gs;
+/** Rspress indexes a page as MDX if it can, and then skips all text inside HTML. MDX has no such comments. */
+const NO_MDX = "\n<!-- Markdown -->\n";
 const PICTURE = /\.(svg|png)$/;
 
 const read = (path) => readFileSync(join(root, path), "utf8");
@@ -53,7 +55,7 @@ export function copyPages(directory, reference, environment) {
     const file = join(directory, isOnSite(path) ? sitePath(path) : `public/${copyPath(path)}`);
     mkdirSync(dirname(file), { recursive: true });
     if (PAGE.test(path))
-      writeFileSync(file, convert(path, readPage(path), { paths, reference, address }));
+      writeFileSync(file, convert(path, readPage(path), { paths, reference, address }) + NO_MDX);
     else if (PICTURE.test(path)) copyFileSync(join(root, path), file);
     else writeFileSync(file, showFile(path, paths));
   }
@@ -64,7 +66,8 @@ const copyPath = (path) => `files/${path.replaceAll(".", "-")}.html`;
 
 function readPage(path) {
   if (path === LANDING) return readLanding();
-  if (path === "CHANGELOG.md") return `---\nsearch: false\n---\n\n${read(path)}`;
+  if (path === CONTENTS || path === "CHANGELOG.md")
+    return `---\nsearch: false\n---\n\n${read(path)}`;
   return read(path).replace(TABS, (_, sections) => {
     const tabs = sections.replace(/^(## .*\n)/gm, '</div>\n\n$1\n<div class="tab">\n');
     return `<div class="tabs">\n${tabs.replace("</div>", "")}</div>\n</div>`;

@@ -28,10 +28,12 @@ globalThis.document?.addEventListener("focusin", ({ target }) => {
 
 export async function onSearch(query, [shown]) {
   const { index, sections } = await load();
-  const hits = index.search(query, {
+  // Every page is about rate limits.
+  const hits = index.search(query.replace(/\brate limit\w*/i, "").trim() || query, {
     boost: { title: 1.5, heading: 2 },
-    // The last word may be unfinished.
-    prefix: (_term, position, terms) => position === terms.length - 1,
+    // An unknown word may be unfinished, and a long one may be short for another, as "postgres" is.
+    prefix: (term) => term.length > 5 || index.search(term).length === 0,
+    weights: { prefix: 0.8, fuzzy: 0.3 },
     fuzzy: (term) => term.length > 5 && 1,
     boostDocument: (id) => (sections[id].page.startsWith("/reference/") ? WEIGHT_OF_REFERENCE : 1),
   });

@@ -27,7 +27,7 @@ function sectionsOf({ title, routePath, toc, content }) {
   return headings.map(({ id, text, charIndex }, index) => ({
     title,
     heading: text,
-    page: routePath,
+    page: `${routePath.replace(/\/$/, "/index")}.html`,
     anchor: id === undefined ? "" : `#${id}`,
     text: content
       .slice(charIndex + (id === undefined ? 0 : text.length), headings[index + 1]?.charIndex)

@@ -146,7 +146,7 @@ export const policyEntries = {
   }),
   blockFor: optional(withUnit(option("blockFor")), {
     description:
-      "with `local` and `central`: [how long a denial blocks its key](policies.md#blocks-after-a-denial), such as `15m`",
+      "with `local` and `central`: [how long a denial blocks a key](policies.md#blocks-after-a-denial), such as `15m`",
   }),
   idTtl: optional(withUnit(option("idTtl")), {
     description:
@@ -154,8 +154,7 @@ export const policyEntries = {
     otherwise: "`1m`",
   }),
   overrides: optional(overrides, {
-    description:
-      "[other limits for some keys](policies.md#overrides-allowlists-and-blocklists), no limits, or a block",
+    description: "[other limits for some keys](policies.md), no limits, or a block",
   }),
   deadline: optional(withUnit(option("deadline")), {
     description: "[how long a check waits for the store](failures.md): `1ms` to `1s`",

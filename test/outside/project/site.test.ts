@@ -77,17 +77,14 @@ test("the sidebar leads to a page with its picture", async (t) => {
 /** Types into the search, and returns the addresses of the results. */
 async function search(page: Page, words: string): Promise<string[]> {
   const field = page.locator(".rp-search-panel__input");
-  // A closed panel forgets its results.
-  await page.keyboard.press("Escape");
-  await field.waitFor({ state: "detached" });
   // The button works only after the scripts of the page have started.
   await eventually(async () => {
     if (!(await field.isVisible())) await page.locator(".rp-search-button").click();
     assert.ok(await field.isVisible());
   });
   await field.fill(words);
+  await page.locator(".rp-search-panel__search-icon--loading").waitFor({ state: "detached" });
   const links = page.locator(".rp-suggest-item a");
-  await links.first().waitFor();
   return links.evaluateAll((all) => all.map((link) => link.getAttribute("href")!));
 }
 
