@@ -94,6 +94,16 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Creates the error of a store. `reason` is the message without the name of the store, for `reasonOf`. */
+export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
+  return Object.assign(new TidegateError("STORE_UNAVAILABLE", message, { cause }), { reason });
+}
+
+/** Returns why a store has failed, for a sentence that already names the store. */
+export function reasonOf(error: unknown): string {
+  return (isUnavailable(error) && (error as { reason?: string }).reason) || messageOf(error);
+}
+
 /** Whether the error means that the store did not answer. */
 export function isUnavailable(error: unknown): error is TidegateError {
   return error instanceof TidegateError && error.code === "STORE_UNAVAILABLE";

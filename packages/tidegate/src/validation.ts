@@ -13,7 +13,7 @@ export {
   sayNumber,
 } from "./algorithms/words.ts";
 export { createBlocked } from "./decision.ts";
-export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
+export { type FieldPath, type FieldProblem, formatPath, messageOf, reasonOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {
   addressKey,

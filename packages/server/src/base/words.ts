@@ -48,6 +48,15 @@ export function sayCost(cost: Cost): string {
     .join(" and ");
 }
 
+/** The names of denials that no limit has decided, in words. The dashboard has the same in format.js. */
+export const DENIAL_WORDS: ReadonlyMap<string, string> = new Map([
+  ["blocked", "blocked"],
+  ["(fail-closed)", "store outage"],
+  ["(overload)", "overload"],
+  ["(quota)", "Envoy quota"],
+  ["(other)", "other limits"],
+]);
+
 /** Escapes the characters that could control a terminal or end a line. JSON stays valid. */
 export function printable(text: string): string {
   const inHex = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;

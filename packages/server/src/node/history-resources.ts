@@ -86,6 +86,7 @@ const historyEvent = resource("HistoryEvent", {
 export const history = resource("History", {
   from: time("The start of the first step"),
   to: time("The end of the last step, which may not have come yet"),
+  isUnfinished: flag("True if the last step has not ended, so that its counts still grow"),
   stepMs: count("The length of a step: a minute, or more for long and for old ranges"),
   keptFrom: time("Nothing is kept from before this time"),
   keys: about(v.picklist(["plain", "hashed", "off"]), "The setting history.keys"),

@@ -10,7 +10,7 @@ import {
   type Store,
   type Timer,
 } from "tidegate";
-import { messageOf, redactRedisUrl } from "tidegate/validation";
+import { reasonOf, redactRedisUrl } from "tidegate/validation";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
@@ -103,7 +103,7 @@ export async function openLimiter(
     timers,
     changed(state, cause) {
       if (state === "reachable") logger.info({ store: state }, "the store answers");
-      else logger.warn({ store: state, reason: messageOf(cause) }, "the store does not answer");
+      else logger.warn({ store: state, reason: reasonOf(cause) }, "the store does not answer");
       readiness.update();
     },
   });

@@ -41,6 +41,9 @@ export class Readiness {
     };
   }
 
+  /** Whether the status reports an outage. Other messages then leave out its cause. */
+  readonly hasOutage = (): boolean => hasOutage(this.check());
+
   /** Calls `changed` whenever the readiness may have changed. */
   watch(changed: (isReady: boolean) => void): void {
     this.#watchers.push(changed);

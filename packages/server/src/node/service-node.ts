@@ -162,7 +162,7 @@ function ownClaims(timers: Timers): ClaimLog {
 }
 
 async function openCluster(
-  { configuration, gossip, timers }: NodeParts,
+  { configuration, gossip, readiness, timers }: NodeParts,
   node: OwnNode,
 ): Promise<Cluster> {
   const { store, redis } = configuration;
@@ -170,7 +170,7 @@ async function openCluster(
     const { connectRedis } = await import("tidegate/redis");
     const { ThroughRedis } = await import("./cluster/through-redis.ts");
     const connection = connectRedis(store, redis.tls);
-    return new ThroughRedis(connection, redis.prefix, node, timers);
+    return new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);
   }
   if (gossip === undefined) return singleNode(node);
   const { throughPeers } = await import("./cluster/through-peers.ts");

@@ -2,6 +2,7 @@
 // must not write a line for every request.
 
 import { TidegateError } from "tidegate";
+import { reasonOf } from "tidegate/validation";
 import type { Timers } from "../base/timers.ts";
 import type { Logger } from "./logger.ts";
 
@@ -13,7 +14,7 @@ const QUIET_MS = 10_000;
  */
 export function createFaultLog(logger: Logger, timers: Timers): (error: unknown) => void {
   const storeFault = seldom(timers, (error: TidegateError, leftOut) => {
-    logger.warn({ reason: error.message, leftOut }, "the store could not decide");
+    logger.warn({ reason: reasonOf(error), leftOut }, "the store could not decide");
   });
   const fault = seldom(timers, (error: unknown, leftOut) => {
     logger.error({ err: error, leftOut }, "internal error: a call failed");

@@ -26,11 +26,13 @@ export function addAdminCommands(
     });
   };
   withRange(
-    add(program, "explain <policy-or-id> [key]", "explain"),
+    add(program, "explain <policy-key-or-id> [key]", "explain").usage(
+      "[options] [policy] <key-or-id>",
+    ),
     "the denials of the last 15 minutes",
   )
     .description(
-      "Show why a key is denied or admitted, or look up the id of a denial. Takes nothing.",
+      "Show why a key is denied or admitted, in one policy or in all, or look up the id of a denial.",
     )
     .option(
       "--cost <units>",

@@ -1,6 +1,7 @@
 // Formats the answers of the admin API for a terminal.
 
-import { printable, sayDuration, sayNumber } from "../../base/words.ts";
+import { toLocal, toMs } from "../../base/dates.ts";
+import { printable, sayDuration, sayFirst, sayNumber } from "../../base/words.ts";
 import type {
   ChangeEntry,
   ChangeList,
@@ -20,7 +21,7 @@ export function writeExplanation(explanation: Explanation): string {
   const outlook = candidate && `would ${candidate.allowed ? "admit" : "deny"} it`;
   const table = writeTable([
     ["Key", [`${quote(key)} in ${policy}`]],
-    ["History", explanation.historyNote ? [explanation.historyNote] : []],
+    ["History", [...(explanation.gaps ?? []), explanation.historyNote ?? []].flat()],
     ["Plan", plan === undefined ? [] : [plan]],
     ["Limits", sayLimits(explanation)],
     [
@@ -34,9 +35,28 @@ export function writeExplanation(explanation: Explanation): string {
   return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${table}`;
 }
 
+/** Lists the policies that deny the key, or have denied or overridden it, and names the others. */
+export function writeExplanations(all: readonly Explanation[]): string {
+  if (all.length === 1) return writeExplanation(all[0]!);
+  const isUsual = (one: Explanation) => one.allowed && !one.recent && !one.override;
+  const rows = all
+    .filter((one) => !isUsual(one))
+    .map(
+      (one) =>
+        [one.policy, one.recent ? sayRecent(one, one.recent).split(/\n+/) : [one.summary]] as const,
+    );
+  const others = all.filter(isUsual).map(({ policy }) => policy);
+  return [
+    ...(rows.length > 0 ? [writeTable(rows)] : []),
+    ...(others.length > 0 ? [`Admitted, and no denial is known: ${sayFirst(others)}.`] : []),
+    ...new Set(all.flatMap(({ gaps = [] }) => gaps)),
+    "For the limits of one policy: tidegate explain POLICY KEY\n",
+  ].join("\n");
+}
+
 function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
   return [
-    `Since ${sayTime(recent.since)}, ${recent.summary}`,
+    `Since ${recent.since}, ${recent.summary}`,
     ...(recent.remedy ? [recent.remedy] : []),
     "",
     `The next request: ${summary}`,
@@ -142,9 +162,11 @@ function sayDenial({ at, node, revision, limitName, remaining, limit, source }: 
   ];
 }
 
-/** Drops the milliseconds. */
-export function sayTime(time: string): string {
-  return time.replace(/\.\d+Z$/, "Z");
+/** Converts all times to the time zone in which --from is read. A quoted text, such as a key, stays as it is. */
+export function withLocalTimes(text: string): string {
+  return text.replace(/"(?:[^"\\\n]|\\.)*"|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g, (found) =>
+    Number.isNaN(toMs(found)) || found.startsWith('"') ? found : toLocal(found),
+  );
 }
 
 /** Keys come from strangers, so control characters must not reach the terminal. */

@@ -24,10 +24,11 @@ import {
 } from "../ask-service.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import {
-  sayTime,
+  withLocalTimes,
   writeChange,
   writeChanges,
   writeExplanation,
+  writeExplanations,
   writeOverrides,
   writePolicies,
 } from "./admin-report.ts";
@@ -70,7 +71,7 @@ export async function runAdmin(
     context.stdout.write(await new AdminActions(options, context)[action](args[0]!, args[1]!));
     return EXIT.ok;
   } catch (error) {
-    throw new CommandError(messageOf(error));
+    throw new CommandError(withLocalTimes(messageOf(error)));
   }
 }
 
@@ -84,14 +85,24 @@ export class AdminActions {
     this.#context = context;
   }
 
-  async explain(policy: string, key?: string): Promise<string> {
-    if (key === undefined && !policy.includes("tgd_"))
-      throw new Error("pass a policy and a key, or the id of a denial");
+  /** Takes a policy and a key, a key alone, or the id of a denial. */
+  async explain(first: string, key?: string): Promise<string> {
     const { cost, plan } = this.#options;
+    const ask = (asked: Record<string, string>) => {
+      const query = this.#withRange({ ...asked, cost: JSON.stringify(cost), plan });
+      return this.#get<Explanation>(`/explain?${query}`);
+    };
     // Without a range, the service does not look for denials.
-    const asked = key === undefined ? { id: policy } : { policy, key, to: "now" };
-    const query = this.#withRange({ ...asked, cost: JSON.stringify(cost), plan });
-    return this.#show(await this.#get<Explanation>(`/explain?${query}`), writeExplanation);
+    if (key !== undefined)
+      return this.#show(await ask({ policy: first, key, to: "now" }), writeExplanation);
+    if (/^(urn:tidegate:denial:)?tgd_/.test(first))
+      return this.#show(await ask({ id: first }), writeExplanation);
+    if (plan !== undefined || typeof cost === "object")
+      throw new Error("a plan or a unit belongs to one policy; pass that policy before the key");
+    const all: Explanation[] = [];
+    for (const { name } of (await this.#findPolicies(undefined)).policies)
+      all.push(await ask({ policy: name, key: first, to: "now" }));
+    return this.#show(all, writeExplanations);
   }
 
   /** In a terminal and without a range, it repeats until Ctrl-C. */
@@ -107,7 +118,7 @@ export class AdminActions {
         throw new Error("the history is switched off; leave out --from and --to");
       // A policy that was removed still has its history.
       if (policy !== undefined && history.policies.length === 0) await this.#findPolicies(policy);
-      const title = `From ${sayTime(history.from)} to ${to === undefined ? "now" : sayTime(history.to)}`;
+      const title = `From ${history.from} to ${to === undefined ? "now" : history.to}`;
       const traffic = history.isOn
         ? { ...history, title }
         : lastMinute(await this.#get("/status"), policy);
@@ -271,7 +282,9 @@ export class AdminActions {
   }
 
   #show<Body>(body: Body, write: (body: Body) => string): string {
-    return this.#options.json === true ? `${printable(JSON.stringify(body))}\n` : write(body);
+    return this.#options.json === true
+      ? `${printable(JSON.stringify(body))}\n`
+      : withLocalTimes(write(body));
   }
 }
 

@@ -1,10 +1,10 @@
 // Formats the traffic and the nodes of a service for a terminal.
 
-import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import { DENIAL_WORDS, printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import type { History, PolicyHistory, RankedKey } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
-import { quote, sayTime } from "./admin-report.ts";
+import { quote } from "./admin-report.ts";
 
 /** The parts of a history that `top` shows. */
 export interface TopTraffic extends Pick<History, "events" | "gaps"> {
@@ -27,8 +27,7 @@ export function lastMinute(
 export function writeTop({ title, policies, events, gaps }: TopTraffic, first: number): string {
   const sorted = policies.toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed);
   const lines = events.map(
-    ({ at, until, text }) =>
-      [sayTime(at), [printable(until ? `${text} (until ${sayTime(until)})` : text)]] as const,
+    ({ at, until, text }) => [at, [printable(until ? `${text} (until ${until})` : text)]] as const,
   );
   return [
     [title, ...gaps, ...(policies.length === 0 ? ["No requests."] : []), ""].join("\n"),
@@ -58,18 +57,22 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
     distinctKeys === 1 ? "one key" : `about ${sayNumber(distinctKeys)} keys`,
   ];
   const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
+  // The only limit of a policy has the policy's name.
+  if (limits.length === 1 && limits[0]![0] === policy) limits.pop();
   return `${policy}: ${figures.join(", ")}\n${writeTable([
-    ["Denied by", align(limits.map(([name, count]) => [count, name]))],
-    ["Most denied", ranking(traffic.mostDenied, denied, sayDenied)],
+    ["Denied by", align(limits.map(([name, count]) => [count, DENIAL_WORDS.get(name) ?? name]))],
+    ["Most denied", ranking(traffic.mostDenied, denied, (one) => sayDenied(one, policy))],
     ["Shadow would deny", ranking(traffic.mostShadowDenied, shadowDenied)],
     ["Most units", ranking(traffic.mostUsed)],
   ])}`;
 }
 
-function sayDenied({ key, limitName, cost = 1, since }: RankedKey): string {
+function sayDenied({ key, limitName = "", cost = 1, since }: RankedKey, policy: string): string {
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
-  const start = since ? `, since ${sayTime(since)}` : "";
-  return limitName ? `${quote(key)} by ${limitName}${costs}${start}` : quote(key);
+  const start = since ? `, since ${since}` : "";
+  const words = DENIAL_WORDS.get(limitName);
+  const by = words ? ` (${words})` : limitName === policy ? "" : ` by ${limitName}`;
+  return quote(key) + (limitName && by + costs + start);
 }
 
 function align(rows: readonly (readonly [count: number, text: string])[]): string[] {
@@ -84,11 +87,11 @@ export function writeNodes({ nodes, degraded }: Omit<ServiceStatus, "traffic">):
 
 function sayNode(node: NodeStatus): string[] {
   const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
-  const { ready, draining, gossip, reason } = readiness;
+  const { ready, draining, gossip } = readiness;
   const state = draining ? "stopping" : ready ? "ready" : "not ready";
   return [
-    `${state}, version ${version}, started at ${sayTime(startedAt)}, revision ${revision}, file ${fileHash}`,
-    `store ${store}: ${readiness.store}${reason ? ` (${reason})` : ""}`,
+    `${state}, version ${version}, started at ${startedAt}, revision ${revision}, file ${fileHash}`,
+    `store ${store}: ${readiness.store}`,
     ...(gossip
       ? [
           `gossip: ${gossip.reachable} of ${gossip.nodes} nodes, ${sayDuration(gossip.lagMs)} behind at most`,

@@ -39,7 +39,7 @@ export function writeBanner(facts: BannerFacts): string {
   const url = `${scheme}://${authority(http)}`;
   const away = facts.storeAnswers
     ? ""
-    : ", not reachable yet (see the log): until then, onStoreFailure answers";
+    : ", not reachable yet (see the log): until then, each policy follows its onStoreFailure";
   const table = writeTable([
     ["HTTP", [url, ...(configuration.socket ? [`unix:${configuration.socket}`] : [])]],
     ["gRPC", [authority(grpc)]],

@@ -42,6 +42,7 @@ import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./
 import { editsOf, repeatable, repeatableRemoval } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
+import { withFileRemedy } from "./file-remedy.ts";
 import { getHistory, historyQuery, readTime } from "./history-route.ts";
 import {
   batchRequest,
@@ -302,7 +303,7 @@ async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry
 
 function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
   const policy = validateName("policy", requireRight(call, call.name));
-  return record(call, () => ({ kind: "policy", policy, value: definePolicy(definition) }));
+  return recordOrAdvise(call, () => ({ kind: "policy", policy, value: definePolicy(definition) }));
 }
 
 function revertPolicy(call: EditCall) {
@@ -312,7 +313,7 @@ function revertPolicy(call: EditCall) {
 
 function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
   const policy = requireRight(call, call.name);
-  return record(call, () => {
+  return recordOrAdvise(call, () => {
     // Only now: another node may have added the policy a moment ago.
     const value = defineOverride(
       readOverride(findPolicy(call, policy).definition, fields, nowOf(call)),
@@ -352,6 +353,12 @@ function undo(call: EditCall) {
     const found = findChange(log, call.name, (policy) => call.caller.may("read", policy));
     requireRight(call, found.policy);
     return undoOf(log, found);
+  });
+}
+
+function recordOrAdvise(call: EditCall, editOf: () => Edit): Promise<ChangeEntry> {
+  return record(call, editOf).catch((error) => {
+    throw withFileRemedy(error, call.node.control.policies, editOf);
   });
 }
 

@@ -138,12 +138,20 @@ export class ThroughRedis implements Cluster, LogReplica {
   readonly #prefix: string;
   readonly #node: OwnNode;
   readonly #timers: Timers;
+  readonly #hasOutage: () => boolean;
   #heartbeatAtMs = Number.NEGATIVE_INFINITY;
   #reportAtMs = Number.NEGATIVE_INFINITY;
   /** The nodes at the last contact with Redis. */
   #names: readonly string[] = [];
 
-  constructor(redis: RedisCommands, prefix: string, node: OwnNode, timers: Timers) {
+  constructor(
+    redis: RedisCommands,
+    prefix: string,
+    node: OwnNode,
+    timers: Timers,
+    hasOutage = () => false,
+  ) {
+    this.#hasOutage = hasOutage;
     this.#redis = redis;
     this.#prefix = prefix;
     this.#node = node;
@@ -279,7 +287,8 @@ export class ThroughRedis implements Cluster, LogReplica {
     try {
       return (await this.#redis.send(this.#key(""), args.map(String), WAIT_MS)) as Reply;
     } catch (cause) {
-      throw new Error(`a call to Redis failed: ${messageOf(cause)}`, { cause });
+      const failed = `a call to Redis failed: ${messageOf(cause)}`;
+      throw new Error(this.#hasOutage() ? "Redis is unavailable" : failed, { cause });
     }
   }
 }

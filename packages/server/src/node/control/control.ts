@@ -24,6 +24,7 @@ export interface Control {
 type ControlOptions = Omit<LivePoliciesOptions, "problems" | "log"> & {
   readonly logger: Logger;
   readonly metrics: MetricRegistry;
+  readonly readiness: { readonly hasOutage: () => boolean };
 };
 
 /** More lines at once would hide the rest of the log. */
@@ -44,7 +45,8 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
     report(options, policies, added);
   };
   const saved = await file?.read();
-  const changes = new SharedLog({ file, timers, date, problems, changed }, saved);
+  const { hasOutage } = options.readiness;
+  const changes = new SharedLog({ file, timers, date, problems, changed, hasOutage }, saved);
   const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
   await policies.setFile(configuration, rules);
   options.metrics.add(() => controlMetrics(policies, problems));

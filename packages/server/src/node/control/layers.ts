@@ -44,6 +44,12 @@ export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<stri
   for (const one of changes) if (isAboutOverride(one)) yield one.key!;
 }
 
+/** Whether the file has blocked the key after this change. That block wins: without Redis, no change can be removed. */
+export function isBlockedSince({ key, fileDigest }: Change, file: FilePolicy | undefined): boolean {
+  const written = definitionIn(file, key);
+  return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
+}
+
 /** Reports an edit of the file that has no effect, because an older change replaces it. */
 export function findHidden(
   { kind, policy, key, after, fileDigest, author }: Change,

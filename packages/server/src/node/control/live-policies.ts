@@ -133,6 +133,11 @@ export class LivePolicies {
     return definitionIn(this.#builds.get(policy)?.file, key);
   }
 
+  /** Whether a change is in force for a target. */
+  hasChange(target: ChangeTarget): boolean {
+    return this.#options.log.inForce(target, this.#context.nowMs()) !== undefined;
+  }
+
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
   changeOf(policy: string, key: string): Change | undefined {
     const build = this.#builds.get(policy);

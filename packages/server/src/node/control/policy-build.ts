@@ -7,7 +7,14 @@ import type { PolicyDefinition } from "../resources.ts";
 import { type Change, type ChangeLog, endOf } from "./change-log.ts";
 import { untilOf } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
-import { findHidden, isAboutOverride, layered, optionsOf, overriddenKeys } from "./layers.ts";
+import {
+  findHidden,
+  isAboutOverride,
+  isBlockedSince,
+  layered,
+  optionsOf,
+  overriddenKeys,
+} from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 
@@ -171,7 +178,8 @@ export class PolicyBuild {
   /** Returns the override that results from the file's and from those changes that fit. */
   #join(written: OverrideOptions | undefined, changes: KeyChanges): OverrideOptions | undefined {
     const plan = changes.plan && this.#overrideOf(changes.plan);
-    const other = changes.other && this.#overrideOf(changes.other);
+    const isBlocked = written && changes.other && isBlockedSince(changes.other, this.file);
+    const other = isBlocked ? undefined : changes.other && this.#overrideOf(changes.other);
     const joined = layered(written, plan, other);
     try {
       // The limits were not checked with this plan yet.

@@ -39,6 +39,8 @@ export interface SharedLogOptions extends OwnCopyOptions {
   readonly historyBytes?: number;
   /** Successful polls of the primary between the choice of that half and its drop. */
   readonly gracePolls?: number;
+  /** An outage of Redis has a warning of its own. */
+  readonly hasOutage?: () => boolean;
 }
 
 /** About 50,000 changes. */
@@ -170,6 +172,7 @@ export class SharedLog implements LogReplica {
       this.#syncedAtMs = timers.now();
       problems.set("sync", []);
     } catch (error) {
+      if (this.#options.hasOutage?.()) this.#syncedAtMs = timers.now();
       if (timers.now() - this.#syncedAtMs < PATIENCE_MS || problems.of("sync").length > 0) return;
       const problem = `cannot exchange changes of limits; the known ones stay in force: ${messageOf(error)}`;
       problems.set("sync", [problem]);

@@ -1,6 +1,7 @@
 // Explains why a key is admitted or denied. Takes nothing.
 
 import {
+  type CheckRequest,
   type CoordinationName,
   type Cost,
   type Decision,
@@ -17,6 +18,7 @@ import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
 import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
+const BLOCKERS = "by a call of block or by an earlier denial (blockFor)";
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
 
 /**
@@ -64,6 +66,7 @@ export async function explain(
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
+  const block = isFixed ? "" : await sayHiddenBlock(node, request, decision);
   const outlook = outlookOf(decision, present);
   const isShare = outlook.limits.some((one) => one.fairShare && one.name === decision.limitName);
   return {
@@ -71,7 +74,9 @@ export async function explain(
     plan,
     recent,
     historyNote: history && historyNoteOf(history),
-    summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
+    gaps: history?.gaps,
+    summary:
+      summarize(decision, reasonOf(decision, request.cost, override, isShare)) + block + note,
     ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(node.date.nowMs() + retryAfterMs),
     onlyHeld: decision.onlyHeld,
@@ -88,8 +93,16 @@ export async function explain(
     fileHash,
     node: node.name,
     source,
-    freshness: [freshness, ...((!recent && history?.gaps) || [])].join(" "),
+    freshness,
   };
+}
+
+/** A decision names only the longest wait. A request without a cost waits for nothing but a block. */
+async function sayHiddenBlock({ limiter }: ServiceNode, request: CheckRequest, decision: Decision) {
+  if ((decision.allowed && !decision.shadow) || decision.limit === 0) return "";
+  const { limit, resetAfterMs } = await limiter.peek({ ...request, cost: 0 });
+  if (limit > 0) return "";
+  return ` The key is also blocked for ${sayDuration(resetAfterMs)}, ${BLOCKERS}. A higher limit does not end that.`;
 }
 
 type ShownLimit = { readonly definition: Limit; readonly windowMs?: number };
@@ -135,9 +148,11 @@ function reasonOf(
   if (override?.blocked) return "an override blocks the key";
   if (override?.unlimited) return "an override makes the key unlimited";
   if (decision.source === "overload") return "this node has more calls than it can decide in time";
-  if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
-  if (limit === 0)
-    return "the key is blocked, by a call of block or by an earlier denial (blockFor)";
+  if (!isCounted(decision) && decision.retryAfterMs === null)
+    return "the request costs more than the limit";
+  if (!isCounted(decision))
+    return `the policy ${decision.allowed ? "admits" : "refuses"} requests while the store does not answer`;
+  if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
   const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
   const left = isShare
     ? `the fair share "${limitName}" has ${about} left for this key`
@@ -150,7 +165,7 @@ function freshnessOf(
   decision: Decision,
   coordination: CoordinationName,
 ): string {
-  if (!isCounted(decision)) return "The counts are unknown, because the store gave no answer.";
+  if (!isCounted(decision)) return "The counts are unknown until the store answers.";
   if (decision.source === "fallback")
     return "Counted by this node alone, with its share of the limits, because the store does not answer.";
   if (decision.source === "cache")

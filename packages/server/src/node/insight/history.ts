@@ -36,7 +36,14 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const { stepMs, firstMs, starts } = rangeOf(asked, nowMs, keep);
   const endMs = firstMs + starts.length * stepMs;
   const range = { from: toIso(firstMs), to: toIso(endMs) };
-  const head = { ...range, stepMs, keptFrom: toIso(nowMs - keep), keys, isOn: !!recorder };
+  const head = {
+    ...range,
+    stepMs,
+    keptFrom: toIso(nowMs - keep),
+    keys,
+    isOn: !!recorder,
+    isUnfinished: endMs > nowMs,
+  };
   if (recorder === undefined || starts.length === 0)
     return { ...head, policies: [], events: [], gaps: [] };
   const gaps = new Set<string>();
@@ -107,7 +114,7 @@ async function collect(
     ]);
     if (own.failure !== undefined) {
       isStored = false;
-      gaps.add(`Only the unwritten minutes of this node are shown, because ${own.failure}.`);
+      gaps.add(`The history has only the last minutes of this node, because ${own.failure}.`);
     }
     for (const [name, texts] of peers) if (texts === undefined) silent.add(name);
     for (const [index, step] of own.steps.entries()) {
@@ -127,7 +134,7 @@ async function collect(
   }
   for (const name of silent) gaps.add(`Node ${name} does not answer; its history is missing here.`);
   if (isStored && recorder!.failure !== undefined)
-    gaps.add(`This node could not write its last minutes, because ${recorder!.failure}.`);
+    gaps.add(`This node could not save its last minutes, because ${recorder!.failure}.`);
   return steps;
 }
 

@@ -51,7 +51,7 @@ export function historyNoteOf({ key, policies }: History): string | undefined {
 
 /** Returns undefined if the history has no denial of the key. */
 export function recentDenials(
-  { key, gaps }: History,
+  { key }: History,
   limits: readonly PresentLimit[],
 ): RecentDenials | undefined {
   if (key?.limitName === undefined || key.denied === 0) return undefined;
@@ -62,7 +62,7 @@ export function recentDenials(
   const costs = cost === 1 ? "" : `, at a cost of ${sayCost(deniedCost(key, limits))}`;
   const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
   const denial = key.isMixed ? "denied, mostly" : "denied";
-  const summary = [`${share} requests were ${denial} ${reason}${costs}.`, ...gaps].join(" ");
+  const summary = `${share} requests were ${denial} ${reason}${costs}.`;
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (known !== undefined) return { ...facts, remedy: known[1] };
   if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };

@@ -57,7 +57,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     const affected = shown.filter((one) => one.degraded > 0).map(({ policy }) => `\`${policy}\``);
     if (outage.length === 0 && affected.length > 0) {
       outage.push(
-        `In the last minute, ${sayFirst(affected)} answered some requests without Redis, by onStoreFailure.`,
+        `In the last minute, ${sayFirst(affected)} answered some requests without Redis.`,
       );
     }
     return { ...common, degraded: [...outage, ...degraded], traffic: shown };

@@ -1,6 +1,6 @@
 // Checks once per second whether the store answers, for readiness and the log. Requests never wait for these pings.
 
-import { messageOf } from "tidegate/validation";
+import { reasonOf } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
 
 /** Interval between pings. */
@@ -44,7 +44,7 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
 
   function become(next: StoreState, cause: unknown): void {
     if (stopped) return;
-    watch.reason = next === "reachable" ? undefined : messageOf(cause);
+    watch.reason = next === "reachable" ? undefined : reasonOf(cause);
     if (next !== watch.state) {
       watch.state = next;
       watch.since = timers.timestamp();

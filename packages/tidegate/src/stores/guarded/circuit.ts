@@ -2,7 +2,7 @@
 // Probes are separate calls on a timer, so no request waits for one. There is a circuit for each node and deadline, so
 // neither a failed shard nor a policy with a short deadline affects the others. Source: M. Nygard, "Release It!", 2007.
 
-import { messageOf, TidegateError } from "../../errors.ts";
+import { reasonOf, type TidegateError, unavailable } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import { MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
@@ -122,8 +122,7 @@ export class Circuit implements ResultCounter {
     const where = this.node === "" ? "the store" : `the store's node ${this.node}`;
     const next =
       this.state === "open" ? `next probe in at most ${this.untilProbeMs} ms` : "probe in flight";
-    const message = `${where} is unavailable (${this.reason}); ${next}`;
-    return new TidegateError("STORE_UNAVAILABLE", message);
+    return unavailable(`${where} is unavailable (${this.reason}); ${next}`, this.reason);
   }
 
   /** Counts a call that the node answered. */
@@ -152,8 +151,8 @@ export class Circuit implements ResultCounter {
   /** Logs the reason of a degraded answer. While the circuit is open, its changes do that. */
   report(error: Error, isLate = false): void {
     if (this.state !== "closed" || this.#stopped) return;
-    if (isLate) this.#failures.explain(error.message);
-    else this.#failures.add(error.message, error instanceof DeadlineError);
+    if (isLate) this.#failures.explain(reasonOf(error));
+    else this.#failures.add(reasonOf(error), error instanceof DeadlineError);
   }
 
   /** Whether at least this share of the last calls has failed. */
@@ -236,7 +235,7 @@ export class Circuit implements ResultCounter {
       await this.#probe.answer;
     } catch (error) {
       // The ping goes on after the deadline, and sets the reason when it ends.
-      this.#open(error instanceof DeadlineError ? this.reason : messageOf(error));
+      this.#open(error instanceof DeadlineError ? this.reason : reasonOf(error));
       return;
     }
     if (this.#stopped) return;
@@ -257,7 +256,7 @@ export class Circuit implements ResultCounter {
     try {
       await store.ping(this.node);
     } catch (error) {
-      this.reason = messageOf(error);
+      this.reason = reasonOf(error);
       throw error;
     } finally {
       this.#unanswered -= 1;

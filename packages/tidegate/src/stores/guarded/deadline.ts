@@ -1,7 +1,7 @@
 // Deadlines of calls to a store. Many calls can share a deadline: those that begin in one turn of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
-import { isUnavailable } from "../../errors.ts";
+import { isUnavailable, reasonOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
@@ -126,7 +126,7 @@ export class Deadline {
 
   #connecting(): Promise<void> | undefined {
     const pending = this.#timing.store.connecting?.();
-    return pending?.catch((error: Error) => this.counter?.unreachable(error.message));
+    return pending?.catch((error: Error) => this.counter?.unreachable(reasonOf(error)));
   }
 
   #startTimer(turn: TurnCalls, passed = 1): void {
@@ -274,7 +274,7 @@ export class PendingCall<Request, Answer> {
   #countFailure(error: Error): void {
     const { counter } = this.#deadline;
     counter?.report(error, false);
-    if (!this.#turn.isCounted) counter?.failed(this.#turn.generation, error.message);
+    if (!this.#turn.isCounted) counter?.failed(this.#turn.generation, reasonOf(error));
     this.#turn.isCounted = true;
   }
 }

@@ -60,7 +60,7 @@ export class FailureReport {
       this.#reportedAt = clock.now();
       const message =
         `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${this.#where} failed (${this.reason}). ` +
-        "Checks without an answer are not limited as configured: their policy for failures decides.";
+        "Checks without an answer are not limited as configured: onStoreFailure of their policy decides.";
       telemetry?.warned?.({ code: "TIDEGATE_STORE_FAILED", message });
     }
     this.#calls = 0;

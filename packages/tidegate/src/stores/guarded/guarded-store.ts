@@ -3,7 +3,7 @@
 // is no failure: calls wait in the queue of their server, and are denied if they find no turn.
 
 import { type Decision, withCrossed } from "../../decision.ts";
-import { OVERLOADED, TidegateError } from "../../errors.ts";
+import { OVERLOADED, TidegateError, unavailable } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -213,7 +213,7 @@ export class GuardedStore implements Store {
       await ping.answer;
     } catch (error) {
       if (!(error instanceof DeadlineError)) throw error;
-      throw new TidegateError("STORE_UNAVAILABLE", `the store gave ${error.message}`);
+      throw unavailable(`the store gave ${error.message}`, error.message);
     } finally {
       if (this.#ping === ping) this.#ping = undefined;
     }

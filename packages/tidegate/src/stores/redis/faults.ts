@@ -1,6 +1,6 @@
 // Errors for failed Redis calls, with a remedy if there is one.
 
-import { messageOf, TidegateError } from "../../errors.ts";
+import { messageOf, TidegateError, unavailable } from "../../errors.ts";
 
 /** Creates the error for a failed call. `cluster` is true if the client supports a Cluster. */
 export function storeUnavailable(cause: unknown, cluster: boolean): TidegateError {
@@ -8,7 +8,7 @@ export function storeUnavailable(cause: unknown, cluster: boolean): TidegateErro
   const reason = messageOf(cause);
   const remedy = remedyOf(reason, cluster);
   const words = remedy === undefined ? reason : `${remedy} (${reason})`;
-  return new TidegateError("STORE_UNAVAILABLE", `Redis gave no answer: ${words}`, { cause });
+  return unavailable(`Redis gave no answer: ${words}`, words, cause);
 }
 
 function remedyOf(reason: string, cluster: boolean): string | undefined {

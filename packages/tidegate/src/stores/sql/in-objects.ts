@@ -2,7 +2,7 @@
 // share a fetch, so no request waits for that of another. A fetch is never repeated.
 
 import type { Decision } from "../../decision.ts";
-import { messageOf, TidegateError } from "../../errors.ts";
+import { messageOf, unavailable } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
@@ -86,8 +86,8 @@ export class InObjects implements Store {
     try {
       return readWire(await this.#send(object, writeWire(calls))) as RowResult[];
     } catch (cause) {
-      const message = `the Durable Object gave no answer: ${messageOf(cause)}`;
-      throw new TidegateError("STORE_UNAVAILABLE", message, { cause });
+      const reason = messageOf(cause);
+      throw unavailable(`the Durable Object gave no answer: ${reason}`, reason, cause);
     }
   }
 }

@@ -2,7 +2,7 @@
 // while it is in flight, so all calls keep their order. A database only adds `transact`.
 
 import type { Decision } from "../../decision.ts";
-import { messageOf, OVERLOADED, TidegateError } from "../../errors.ts";
+import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Outcome, Part, SharedCalls, Store } from "../../ports/store.ts";
 import { waitAtMost } from "../../ports/timer.ts";
@@ -149,8 +149,12 @@ export class InRows implements Store {
           else sent[index]!.resolve(result.value as never);
         }
       } catch (cause) {
-        const message = `${this.#database.name} gave no answer: ${messageOf(cause)}`;
-        const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });
+        const reason = messageOf(cause);
+        const error = unavailable(
+          `${this.#database.name} gave no answer: ${reason}`,
+          reason,
+          cause,
+        );
         // The callers behind a late transaction have their fallback by now, or soon: do not charge them afterwards.
         if (cause === TOO_LATE) sent.push(...this.#queue.splice(0));
         for (const { reject } of sent) reject(error);

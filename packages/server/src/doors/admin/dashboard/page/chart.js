@@ -13,6 +13,7 @@ import { between, withRange } from "./range.js";
  * @property {string} label
  * @property {string} tone name of a colour
  * @property {number[] | number} values one for each step, or a limit
+ * @property {boolean} [isPart] of other lines, so it may lie on top of one
  */
 
 /** @typedef {{ title: string, history: History, lines: Line[], isSmall?: boolean }} Props */
@@ -31,12 +32,12 @@ const OUTCOMES = /** @type {const} */ ([
  * @returns {Line[]}
  */
 export function outcomeLines(all) {
-  return OUTCOMES.map(([name, label, tone]) => {
+  return OUTCOMES.map(([name, label, tone], index) => {
     const values = (all[0]?.points ?? []).map((_, step) =>
       all.reduce((sum, { points }) => sum + (points[step]?.[name] ?? 0), 0),
     );
-    return { label, tone, values };
-  }).filter(({ values }, index) => (index < 2 ? values.length > 0 : values.some(Boolean)));
+    return { label, tone, values, isPart: index >= 2 };
+  }).filter(({ values, isPart }) => (isPart ? values.some(Boolean) : values.length > 0));
 }
 
 /** In seconds. */
@@ -60,7 +61,8 @@ export function Chart(props) {
         : "Unknown.";
     return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">${text}</p>`;
   }
-  return html`<${Plot} key=${props.lines.map(({ label }) => label).join()} ...${props} />`;
+  const key = [props.history.isUnfinished, ...props.lines.map(({ label }) => label)].join();
+  return html`<${Plot} key=${key} ...${props} />`;
 }
 
 /** @param {Props} props */
@@ -77,7 +79,11 @@ function Plot({ title, history, lines, isSmall = false }) {
   const isUnknown = (/** @type {number} */ index) =>
     history.gaps.length > 0 &&
     !lines.some(({ values }) => typeof values !== "number" && values[index]);
-  const indexes = times.map((_, index) => Math.min(index, steps - 1));
+  // A line would drop at an unfinished step. So it ends before that step, whose count is a dot at the last point.
+  const lastWhole = Math.max(steps - (history.isUnfinished ? 2 : 1), 0);
+  const indexes = times.map((_, index) =>
+    index === steps ? steps - 1 : Math.min(index, lastWhole),
+  );
   const columns = lines.map(({ values }) =>
     indexes.map((index) =>
       typeof values === "number" ? values : isUnknown(index) ? null : (values[index] ?? 0),
@@ -93,7 +99,11 @@ function Plot({ title, history, lines, isSmall = false }) {
       drawAxes: [(/** @type {uPlot} */ own) => drawEvents(own, events.current)],
       setSelect: [zoom],
     };
-    const created = new uPlot({ ...size(), ...plotOptions(lines, isSmall), hooks }, data, parent);
+    const created = new uPlot(
+      { ...size(), ...plotOptions(lines, isSmall, history.isUnfinished), hooks },
+      data,
+      parent,
+    );
     plot.current = created;
     // A resize inside the observer's callback would trigger the observer again.
     const observer = new ResizeObserver(() =>
@@ -155,8 +165,11 @@ function drawEvents(plot, events) {
   ctx.restore();
 }
 
-/** @param {Line[]} lines @param {boolean} isSmall @returns {Omit<uPlot.Options, "width" | "height">} */
-function plotOptions(lines, isSmall) {
+/**
+ * @param {Line[]} lines @param {boolean} isSmall @param {boolean} isUnfinished
+ * @returns {Omit<uPlot.Options, "width" | "height">}
+ */
+function plotOptions(lines, isSmall, isUnfinished) {
   /** At midnight, the day. @param {number} seconds */
   const clock = (seconds) => {
     const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").slice(0, 5);
@@ -166,8 +179,10 @@ function plotOptions(lines, isSmall) {
   };
   /** Without a cursor, the legend has the last step. @type {(format: typeof clock) => uPlot.Series.Value} */
   const legend = (format) => (plot, _value, series, index) => {
-    const value = plot.data[series]?.at(index ?? -2);
-    return typeof value === "number" ? format(value) : "unknown";
+    const isLast = (index ?? Infinity) >= plot.data[0].length - 2;
+    const value = plot.data[series]?.at(isLast ? (series === 0 ? -2 : -1) : Number(index));
+    if (typeof value !== "number") return "unknown";
+    return format(value) + (series === 0 && isLast && isUnfinished ? ", so far" : "");
   };
   const axis = {
     font: "12px system-ui",
@@ -200,15 +215,28 @@ function plotOptions(lines, isSmall) {
         label: "Time",
         value: legend((seconds) => localTime(new Date(seconds * 1_000).toISOString())),
       },
-      ...lines.map(({ label, tone, values }) => ({
-        label,
-        value: legend(short),
-        width: 2,
-        stroke: () => colour(tone),
-        points: { show: false },
-        paths: uPlot.paths.stepped?.({ align: 1 }) ?? (() => null),
-        ...(typeof values === "number" ? { dash: [8, 6] } : { fill: () => `${colour(tone)}18` }),
-      })),
+      ...lines.map((line) => ({ ...seriesOf(line, isUnfinished), value: legend(short) })),
     ],
   };
+}
+
+/** Lines have no area, because the colours of areas would mix. @param {Line} line @param {boolean} isUnfinished */
+function seriesOf({ label, tone, values, isPart }, isUnfinished) {
+  const isLimit = typeof values === "number";
+  const hasDot = isUnfinished && !isLimit;
+  const stepped = uPlot.paths.stepped?.({ align: 1 });
+  return /** @satisfies {uPlot.Series} */ ({
+    label,
+    width: 2,
+    dash: isLimit ? [8, 6] : isPart ? [3, 3] : [],
+    stroke: () => colour(tone),
+    points: {
+      show: hasDot,
+      size: 7,
+      fill: () => colour("surface"),
+      filter: ({ data }) => (hasDot ? [data[0].length - 1] : null),
+    },
+    paths: (plot, series, first, last) =>
+      stepped?.(plot, series, first, last - Number(hasDot)) ?? null,
+  });
 }

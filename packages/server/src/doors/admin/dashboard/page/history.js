@@ -58,6 +58,8 @@ export function Range({ past: { history, problem, isLive } }) {
 
 /** @param {{ past: Past }} props */
 export function Events({ past: { history, isLive } }) {
+  // The warning on top has the cause of an outage that lasts.
+  const isOnTop = useService().status.degraded.some((line) => line.startsWith("Cause: "));
   /** @param {HistoryEvent} event */
   const row = ({ at, until, kind, policy, text }) => html`<li>
     <div class="actions">
@@ -66,10 +68,10 @@ export function Events({ past: { history, isLive } }) {
       ${until && html`<span class="muted">for ${duration(Date.parse(until) - Date.parse(at))}</span>`}
       ${policy && html`<${PolicyLink} name=${policy} />`}
     </div>
-    <p>${withLocalTimes(text)}</p>
+    <p>${isOnTop && kind === "outage" && !until ? "Redis is still down." : withLocalTimes(text)}</p>
   </li>`;
   const events = (history?.events ?? []).toReversed().sort(outagesFirst);
   return html`<${Card} title="Events" aside=${isLive ? "last hour" : "outages first"}>
-    <${Rows} items=${events} row=${row} size=${5} empty=${history ? "No events in this range." : "Unknown."} />
+    <${Rows} items=${events} row=${row} size=${3} empty=${history ? "No events in this range." : "Unknown."} />
   <//>`;
 }

@@ -14,7 +14,15 @@ import {
   ProblemNotice,
   withFields,
 } from "./components.js";
-import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
+import {
+  DENIAL_WORDS,
+  duration,
+  exact,
+  linkTo,
+  localTime,
+  plural,
+  withLocalTimes,
+} from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";
@@ -156,12 +164,13 @@ function Override({ explanation: { override, policy, revision } }) {
 
 /** @param {{ denial: Denial }} props */
 function PastDenial({ denial }) {
+  const reason = DENIAL_WORDS.get(`(${denial.source})`) ?? DENIAL_WORDS.get(denial.limitName);
+  const left = `${denial.limitName}: ${exact(denial.remaining)} of ${exact(denial.limit)} left`;
   const facts = {
     Time: localTime(denial.at),
-    Limit: `${denial.limitName}: ${exact(denial.remaining)} of ${exact(denial.limit)} left`,
+    ...(reason ? { Reason: reason } : { Limit: left }),
     "Retry after": denial.retryAfterMs === null ? "never" : duration(denial.retryAfterMs),
     Node: denial.node,
-    Source: denial.source,
     Revision: denial.revision,
   };
   return html`<${Card} title="The denial with this id"><${Facts} of=${facts} /><//>`;
@@ -169,14 +178,14 @@ function PastDenial({ denial }) {
 
 /** @param {{ explanation: Explanation }} props */
 function Source({ explanation }) {
-  const { policy, key, cost, node, source, revision, fileHash, freshness } = explanation;
+  const { policy, key, cost, node, revision, fileHash, freshness } = explanation;
   /** @param {FormData} fields */
   const submit = (fields) => {
     location.hash = linkTo("key", { policy, key, cost: String(fields.get("cost")) });
   };
   return html`<${Card} title="About this answer">
     <p>${withLocalTimes(freshness)}</p>
-    <${Facts} of=${{ Node: node, Source: source, Revision: revision, File: fileHash }} />
+    <${Facts} of=${{ Node: node, Revision: revision, File: fileHash }} />
     <form class="line bottom" onSubmit=${withFields(submit)}>
       <label class="grow">Cost of the request
         <input name="cost" required defaultValue=${JSON.stringify(cost)} title='A number, or JSON: {"tokens": 1200}' />

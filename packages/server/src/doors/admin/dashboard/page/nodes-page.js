@@ -23,14 +23,16 @@ export function NodesPage() {
     <//></li>`,
   );
   return html`<${PageHead} title="Nodes" note="${plural(nodes.length + unknown.length, "node")}, as seen by ${own}" />
-    <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>
     <${Range} past=${past} />
-    <${Events} past=${past} />`;
+    <div class="split">
+      <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>
+      <${Events} past=${past} />
+    </div>`;
 }
 
 /** @param {{ node: NodeStatus, reference?: NodeStatus }} props */
 function NodeCard({ node, reference = node }) {
-  const { ready, draining, store, reason, circuits, gossip } = node.readiness;
+  const { ready, draining, store, circuits, gossip } = node.readiness;
   /** @param {"version" | "revision" | "fileHash"} name */
   const compared = (name) =>
     html`${node[name]} ${node[name] !== reference[name] && badge("differs", false)}`;
@@ -52,7 +54,6 @@ function NodeCard({ node, reference = node }) {
     Revision: compared("revision"),
     File: compared("fileHash"),
     Store: html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,
-    Cause: reason,
     Circuit: circuits.length > 0 ? circuitLines : undefined,
     Leases: leases.length > 0 ? leases : "none",
     Gossip:

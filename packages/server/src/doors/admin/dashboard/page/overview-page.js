@@ -45,15 +45,15 @@ export function OverviewPage() {
     <${ProblemNotice} problem=${problem} />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts(past.traffic, past.isPartial)} />
-    <${Card} title="Requests" aside="${past.perStep} · drag to zoom">
-      <${Chart} title="Requests" history=${past.history} lines=${outcomeLines(past.history?.policies ?? [])} />
-    <//>
+    <div class="split level">
+      <${Card} title="Requests" aside="${past.perStep} · drag to zoom">
+        <${Chart} title="Requests" history=${past.history} lines=${outcomeLines(past.history?.policies ?? [])} />
+      <//>
+      <${Events} past=${past} />
+    </div>
     <div class="split mirrored">
-      <div class="stack">
-        <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
-          total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} isHashed=${past.isHashed} />
-        <${Events} past=${past} />
-      </div>
+      <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
+        total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} isHashed=${past.isHashed} />
       <div class="cards">
         <${Rows} items=${policies.filter(({ name }) => filter.matches(name))} row=${row} size=${24}
           empty="No policies found." />

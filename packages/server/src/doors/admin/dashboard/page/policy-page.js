@@ -11,7 +11,7 @@ import {
   trafficFacts,
   useSearch,
 } from "./components.js";
-import { exact, percent, plural, withLocalTimes } from "./format.js";
+import { DENIAL_WORDS, exact, percent, plural, withLocalTimes } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm } from "./key-forms.js";
@@ -38,8 +38,8 @@ export function PolicyPage({ query }) {
   return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · ${past.note}" />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts([traffic], past.isPartial)} />
+    <div class="columns"><${Charts} past=${past} /><${Events} past=${past} /></div>
     <div class="columns"><${Limits} policy=${policy} /><${Candidate} policy=${policy} /></div>
-    <div class="columns"><${Charts} past=${past} /></div>
     <div class="columns">
       <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied}
         total=${traffic?.denied} isHashed=${past.isHashed} />
@@ -48,7 +48,6 @@ export function PolicyPage({ query }) {
         isHashed=${past.isHashed} />
       ${policy.definition.candidate && past.isLive && candidateKeys}
     </div>
-    <${Events} past=${past} />
     <${Overrides} key=${policy.name} policy=${policy} />`;
 }
 
@@ -99,17 +98,20 @@ const TONES = ["bad", "candidate", "warn", "good", "muted"];
 function Charts({ past: { history, perStep } }) {
   const { points = [], deniedBy = {} } = history?.policies[0] ?? {};
   const limits = Object.entries(deniedBy).sort((first, second) => second[1] - first[1]);
-  const lines = limits.map(([label], index) => ({
-    label,
+  const lines = limits.map(([name], index) => ({
+    label: DENIAL_WORDS.get(name) ?? name,
     tone: TONES[index % TONES.length],
-    values: points.map((point) => point.deniedBy[label] ?? 0),
+    values: points.map((point) => point.deniedBy[name] ?? 0),
   }));
+  const totals = limits.map(
+    ([, count], index) => `${lines[index]?.label}: ${plural(count, "denial")}`,
+  );
   return html`<${Card} title="Requests" aside="${perStep} · drag to zoom">
       <${Chart} title="Requests" history=${history} lines=${outcomeLines(history?.policies ?? [])} />
     <//>
     <${Card} title="Denied by limit" aside=${perStep}>
       <${Chart} title="Denials" history=${history} lines=${lines} />
-      <p class="muted">${limits.map(([name, count]) => `${name}: ${plural(count, "denial")}`).join(" · ")}</p>
+      <p class="muted">${totals.join(" · ")}</p>
     <//>`;
 }
 

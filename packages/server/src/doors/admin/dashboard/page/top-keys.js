@@ -2,7 +2,7 @@
 
 import { useRef } from "preact/hooks";
 import { Bar, Card, Key, KeyLink, Rows } from "./components.js";
-import { exact, plural } from "./format.js";
+import { DENIAL_WORDS, exact, plural } from "./format.js";
 import { html } from "./html.js";
 
 /** @typedef {{ key: string, count: number, policy?: string, limitName?: string }} Ranked */
@@ -28,7 +28,7 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
           : html`<${KeyLink} policy=${entry.policy ?? policy} value=${entry.key} />`
       }
       ${entry.policy && !isLong(entry.policy) && html`<span class="badge cut">${entry.policy}</span>`}
-      ${unit === "denials" && showsLimit(entry) && html`<span class="badge bad cut">${sayLimit(entry)}</span>`}
+      ${unit === "denials" && limitBadge(entry, entry.policy ?? policy)}
       <span class="number">${exact(entry.count)}</span>
     </div>
     ${isLong(entry.policy) && html`<div class="badge whole">${entry.policy}</div>`}
@@ -44,8 +44,10 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
 
 /** A long name has a line of its own, because the names of Envoy's rules differ only at their ends. */
 const isLong = (name = "") => name.length > 20;
-/** @param {Ranked} entry */
-const sayLimit = ({ limitName }) => (limitName === "blocked" ? limitName : `by ${limitName}`);
-/** @param {Ranked} entry */
-const showsLimit = ({ policy, limitName }) =>
-  limitName && !(isLong(policy) && limitName === policy);
+
+/** The only limit of a policy has the policy's name. @param {Ranked} entry @param {string | undefined} policy */
+function limitBadge({ limitName = "" }, policy) {
+  const words =
+    DENIAL_WORDS.get(limitName) ?? (limitName && limitName !== policy && `by ${limitName}`);
+  return words && html`<span class="badge bad cut">${words}</span>`;
+}

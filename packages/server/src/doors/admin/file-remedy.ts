@@ -1,0 +1,35 @@
+// The remedy for a change that cannot be stored: the same change in the configuration file, which needs no Redis.
+
+import { ProblemError } from "../../base/problem.ts";
+import type { Edit } from "../../node/control/edits.ts";
+import type { LivePolicies } from "../../node/control/live-policies.ts";
+
+const FILE = "the configuration file of each node, which reloads it within seconds";
+
+/** Adds the remedy to the refusal of a new policy or override, and returns any other error as it is. */
+export function withFileRemedy(
+  error: unknown,
+  policies: LivePolicies,
+  editOf: () => Edit,
+): unknown {
+  if (!(error instanceof ProblemError) || error.kind !== "not-stored") return error;
+  const remedy = remedyOf(editOf(), policies);
+  return remedy ? new ProblemError(error.kind, `${error.message}\n${remedy}`) : error;
+}
+
+function remedyOf({ kind, policy, key, value }: Edit, policies: LivePolicies): string | undefined {
+  if (policies.sources?.[policy]?.isImported)
+    return "To change it now, edit its rule in envoy.files or on the server of envoy.xds.";
+  // Any other edit of the file would stay hidden behind an earlier change.
+  const isBlock = key !== undefined && "blocked" in value!;
+  if (!isBlock && policies.hasChange({ kind, policy, key })) return undefined;
+  if (key === undefined) return `To change it now, edit policies.${policy} in ${FILE}.`;
+  const fields = Object.entries({ key, ...value }).map(
+    ([name, one]) => `${name}: ${JSON.stringify(one)}`,
+  );
+  const first = policies.inFile(policy, undefined) ? "" : ", with the limits of the policy";
+  return (
+    `To ${isBlock ? "block the key" : "change it"} now, write this in ${FILE}${first}:\n` +
+    `policies:\n  ${policy}:\n    overrides:\n      - { ${fields.join(", ")} }`
+  );
+}
