@@ -10,10 +10,10 @@ const MAX_COLUMNS = 120;
 export function nameProblems(path: string): string[] {
   const prescribed =
     /^(README|ARCHITECTURE|CONTRIBUTING|SECURITY|CHANGELOG|LICENSE|NOTICE|Dockerfile)(\.md)?$/;
-  const ofHelm = /^(Chart\.yaml|NOTES\.txt|_helpers\.tpl)$/;
+  const ofTools = /^(Chart\.yaml|NOTES\.txt|_helpers\.tpl|tidegate@\.service)$/;
   return path
     .split("/")
-    .filter((part) => !prescribed.test(part) && !ofHelm.test(part))
+    .filter((part) => !prescribed.test(part) && !ofTools.test(part))
     .filter((part) => !/^\.?[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/.test(part))
     .filter((part) => !(path.endsWith(".proto") && /^[a-z0-9_]+\.proto$/.test(part)))
     .filter((part) => !(path.startsWith("clients/python/src/") && /^[a-z_]+(\.py)?$/.test(part)))

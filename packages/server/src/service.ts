@@ -106,11 +106,7 @@ export async function startWithDoors(
       httpRoutes: {},
       grpcServices: [],
     };
-    for (const [name, door] of doorList) {
-      const opened = await door.open(context, configuration);
-      if (opened !== undefined) doors.set(name, opened);
-    }
-    await node.join(doors.get("http")!.address!.port);
+    await openDoors(doorList, context, configuration, doors);
     return context;
   }
   const { node, access } = await open().catch(async (error: unknown) => {
@@ -138,6 +134,31 @@ export async function startWithDoors(
     reload: async (loaded) => (drained ? undefined : reload(loaded)),
     drain: () => (drained ??= drain()),
   };
+}
+
+/** Opens the doors into `doors`, and joins the other nodes. */
+async function openDoors(
+  doorList: DoorList,
+  context: DoorContext,
+  configuration: Configuration,
+  doors: Map<string, OpenDoor<Configuration>>,
+): Promise<void> {
+  const { node } = context;
+  const { reusePort } = configuration;
+  const open = async (list: DoorList) => {
+    for (const [name, door] of list) {
+      const opened = await door.open(context, configuration);
+      if (opened !== undefined) doors.set(name, opened);
+    }
+  };
+  // A shared port gets requests at once, ready or not. So it opens when the node has the blocks and overrides.
+  const shared = doorList.filter(([name]) => reusePort && name !== "admin");
+  const release = node.readiness.hold();
+  await open(doorList.filter((door) => !shared.includes(door)));
+  await node.join(doors.get(reusePort ? "admin" : "http")!.address!.port);
+  if (reusePort) await node.ready();
+  await open(shared);
+  release();
 }
 
 /** Applies files and amendments one after another: first the policies, and then the callers and doors that use them. */

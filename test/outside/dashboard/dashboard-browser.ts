@@ -101,12 +101,12 @@ export async function assertUsable(page: Page): Promise<void> {
   }
 }
 
-/** Checks a key of the policy "api". Only a denial has a `problem`. */
-export async function check(node: TidegateProcess, key: string, cost = 1) {
+/** Checks a key. Only a denial has a `problem`. */
+export async function check(node: TidegateProcess, key: string, cost = 1, policy = "api") {
   const response = await fetch(`http://127.0.0.1:${node.httpPort}/v1/check`, {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ policy: "api", key, cost }),
+    body: JSON.stringify({ policy, key, cost }),
   });
   return (await response.json()) as {
     allowed: boolean;

@@ -110,9 +110,9 @@ test("three clicks find who was refused at 03:00, by which limit, and whether Re
   await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
   await press(page, "Show");
   await see(card(page, "Events"), "for 20 min");
-  await see(card(page, "Requests").locator(".u-legend"), "04:29:00");
+  await see(card(page, "Requests").locator(".u-legend"), /04:29:00 UTC$/);
   await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
-  await see(page, "(fail-closed): ");
+  await see(page, "store outage: ");
   await visit(page, "key?policy=api&key=nobody&last=24h");
   await see(page, "This key has no history in this range");
 });
@@ -158,7 +158,11 @@ for (const [history, text] of [
     await check(node, "greedy", 9);
     const page = await openDashboard(t, node);
     await page.getByRole("link", { name: "greedy" }).waitFor();
-    await see(card(page, "Limited now"), "by api");
+    // The limit has the name of its policy.
+    assert.equal(
+      await card(page, "Limited now").getByRole("listitem").innerText(),
+      "greedy\napi\n1",
+    );
     await page.getByRole("link", { name: "1h" }).click();
     await see(page, text);
     assert.equal(await page.locator(".ranking li").count(), history.includes("hashed") ? 1 : 0);

@@ -86,6 +86,7 @@ test("while Redis is away, a warning is on top and a refused form can be sent ag
   await press(page, "Block");
   await submit(page);
   await see(page.getByRole("dialog").getByRole("alert"), "Nothing was changed");
+  await see(page.getByRole("dialog"), '- { key: "a", blocked: true, until: "20');
   redis = await startRedis({ port: redis.port });
   await see(page, "0 of 3 used");
   await save(page);
@@ -111,12 +112,27 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await page.reload();
   await see(page, "per minute, partly unknown");
   await assertUsable(page);
+  await see(page.locator(".u-legend"), ", so far");
+  const events = (await page.getByText("Redis is still down.").boundingBox())!;
+  assert.ok(events.y + events.height < 900, "the outage is on the first screen");
   await alert.getByRole("link", { name: "login" }).click();
   assert.match(page.url(), /#\/policy\?name=login&from=20/);
   await visit(page, "key?policy=login&key=a");
-  await see(page.locator(".verdict"), "onStoreFailure decides");
+  await see(page.locator(".verdict"), "the policy refuses requests while");
   assert.doesNotMatch(await page.locator(".verdict").innerText(), /wait ends/);
   await alert.getByRole("link", { name: "See the nodes" }).first().click();
   assert.match(page.url(), /#\/nodes\?from=20/);
   await see(page, /^unknown$/);
+  await check(node, "a", 1, "login");
+  for (const path of ["", "policy?name=login", "key?policy=login&key=a", "search?key=a", "nodes"]) {
+    await visit(page, path);
+    await see(page, "The history has only the last minutes");
+    const text = (await page.locator("main").textContent())!;
+    assert.equal(
+      text.match(/ECONNREFUSED|no connection \((?!connect ECONNREFUSED)/g)?.length,
+      1,
+      text,
+    );
+    assert.doesNotMatch(text, /fail-(open|closed)|gave no answer|onStoreFailure|by login/);
+  }
 });

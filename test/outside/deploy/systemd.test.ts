@@ -25,6 +25,15 @@ const UNIT = fileURLToPath(new URL("../../../deploy/tidegate.service", import.me
 const withoutSystemd = !existsSync("/usr/lib/systemd/systemd") && "this machine has no systemd";
 const withoutRoot = process.getuid?.() !== 0 && "only root can start containers";
 
+test("the template has each line of the unit", () => {
+  const linesOf = (file: string) => readFileSync(file, "utf8").match(/^(?!#|Description).+/gm)!;
+  const template = linesOf(UNIT.replace(".service", "@.service"));
+  assert.deepEqual(
+    linesOf(UNIT).filter((line) => !template.includes(line)),
+    [],
+  );
+});
+
 test("the unit is exposed little, as systemd rates it", { skip: withoutSystemd }, () => {
   // Of 100, less is better. Most of it is the network, which the service needs.
   const args = ["security", "--offline=true", "--threshold=15", "--no-pager", UNIT];
@@ -65,9 +74,13 @@ const [PACK, ...ON_SERVER] = codeBlocks("docs/operations.md")
     code.replaceAll("sudo ", "").replace(/^tidegate check.*/m, "until $&; do :; done"),
   );
 const FIND_OUTAGE = ON_SERVER.pop();
+const [ALL_CORES] = ON_SERVER.splice(
+  ON_SERVER.findIndex((code) => code.includes("tidegate@")),
+  1,
+);
 
 const STEPS = `
-trap 'journalctl --unit=tidegate --no-pager' EXIT
+trap 'journalctl --unit=tidegate\\* --no-pager' EXIT
 fails() { if "$@"; then exit 1; fi; }
 
 : The commands of the page install, start and upgrade the service, and find an outage of Redis
@@ -75,6 +88,21 @@ fails() { if "$@"; then exit 1; fi; }
 cd /admin
 for file in *.tgz; do cp $file \${file%%-[0-9]*}-NEW.tgz; done
 ${ON_SERVER.join("")}
+
+: Instances of the template replace the service, share its ports, and keep a folder each
+${ALL_CORES}
+systemd-analyze verify tidegate@8082.service
+fails systemctl is-active tidegate
+test "$(grep -c ':1F9[01] 00000000:0000 0A' /proc/net/tcp)" = 4
+tidegate ready --url http://127.0.0.1:8083
+until tidegate nodes | grep ':8083  *ready'; do :; done
+ls -d /var/lib/tidegate/port-8082 /var/lib/tidegate/port-8083
+systemctl reload tidegate@8083
+systemctl stop tidegate@8082
+until tidegate check api user:43; do :; done
+systemctl start tidegate
+fails systemctl is-active tidegate@8083
+
 kill -KILL $!
 until ${FIND_OUTAGE} do fails tidegate check login user:1; done
 systemctl stop tidegate
@@ -146,7 +174,7 @@ test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, 
   // The container has no network. A first installation fills the cache of its npm.
   await clone.run(`
     mkdir -p ${root}/admin ${root}/local/bin
-    cp *.tgz deploy/tidegate.service ${root}/admin
+    cp *.tgz deploy/tidegate*.service ${root}/admin
     npm install --prefix first --ignore-scripts --cache ${root}/admin/.npm ./*.tgz
     (umask 077; printf 'offline=true\\nregistry=%s' "$(npm config get registry)" > ${root}/admin/.npmrc)
     ln -s /node/node ${root}/local/bin/node

@@ -12,6 +12,7 @@ import { gateDoor } from "./gate/gate-door.ts";
 import { grpcDoor } from "./grpc/grpc-door.ts";
 import { httpDoor } from "./http/http-door.ts";
 import { respDoor } from "./resp/resp-door.ts";
+import { reusePortFeature, reusePortProblems } from "./reuse-port.ts";
 
 /** They open in this order: a door without a port stands before the door whose port it uses. */
 export const DOORS = {
@@ -41,7 +42,8 @@ const doors = NAMED_DOORS.map(([, door]) => door);
 export const doorSchema: DoorSchema = Object.assign({}, ...doors.map(({ schema }) => schema));
 
 function problemsOf(policy: ProposedPolicy, settings: DoorSettings, running = settings) {
-  return doors.flatMap((door) => door.validatePolicy?.(policy, settings, running) ?? []);
+  const problems = doors.flatMap((door) => door.validatePolicy?.(policy, settings, running) ?? []);
+  return running.reusePort ? [...problems, ...reusePortProblems(policy)] : problems;
 }
 
 /** Returns the demands of all doors on policies and keys. */
@@ -77,4 +79,8 @@ const policiesFitDoors: Feature<DoorSettings> = {
   },
 };
 
-export const DOOR_FEATURES: readonly Feature<DoorSettings>[] = [...doors, policiesFitDoors];
+export const DOOR_FEATURES: readonly Feature<DoorSettings>[] = [
+  ...doors,
+  reusePortFeature,
+  policiesFitDoors,
+];

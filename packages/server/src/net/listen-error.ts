@@ -18,6 +18,8 @@ export interface PortSettings extends Address {
   readonly setting: string;
   /** The path of the host's setting. Default: "host". */
   readonly hostSetting?: string;
+  /** Whether other processes of the same user may listen there too. */
+  readonly reusePort?: boolean;
 }
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -46,6 +48,8 @@ function describe(
   nameOf: (setting: string) => string,
 ): string {
   const { code = "" } = cause as NodeJS.ErrnoException;
+  if (code === "ENOTSUP")
+    return `this system cannot share ports; leave out ${nameOf("reusePort")}.`;
   const remedy = ["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"].includes(code)
     ? `Set ${nameOf(hostSetting)} to an address of this machine.`
     : `Stop that program, or choose another port with ${nameOf(setting)} (0: any free port).`;

@@ -2,7 +2,7 @@
 
 import { isIP } from "node:net";
 import { isHostName, optionError } from "tidegate/validation";
-import { checked, optional, type SectionOf, section } from "tidegate-schema";
+import { checked, flag, optional, type SectionOf, section } from "tidegate-schema";
 
 /** An IP address or a host name, without a port. */
 export const host = checked(
@@ -42,6 +42,11 @@ export const listenSchema = {
       'the address to listen on; `0.0.0.0` is every IPv4 address of the machine, `"::"` every address',
   }),
   ports: optional(section(ports, "{ http: 8080, grpc: 8081, admin: 8082 }"), { default: {} }),
+  reusePort: optional(flag, {
+    default: false,
+    description:
+      "whether services on one Redis [share all ports but `ports.admin`](operations.md#use-all-cores)",
+  }),
 };
 
 export type ListenSettings = SectionOf<typeof listenSchema>;

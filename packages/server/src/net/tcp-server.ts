@@ -96,10 +96,13 @@ export async function startTcpServer(
 
 /** @throws ListenError if the port is not available. */
 export async function listen(server: Server, settings: PortSettings): Promise<Address> {
-  const { host, port } = settings;
+  const { host, port, reusePort } = settings;
   try {
     // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
-    await once(server.listen(host === "::" ? { port } : { host, port }), "listening");
+    await once(
+      server.listen(host === "::" ? { port, reusePort } : { host, port, reusePort }),
+      "listening",
+    );
   } catch (error) {
     throw new ListenError(settings, error);
   }

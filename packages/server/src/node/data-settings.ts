@@ -7,6 +7,7 @@ import { namesIn } from "../base/names-in.ts";
 import { sayFirst } from "../base/words.ts";
 import { fileName } from "../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../config/find-file.ts";
+import type { ListenSettings } from "../net/listen-settings.ts";
 import type { ChangesSettings } from "./control/changes-settings.ts";
 
 const entries = {
@@ -26,7 +27,8 @@ export const dataSchema = {
 };
 
 export type DataSettings = SectionOf<typeof dataSchema> &
-  ChangesSettings & { readonly store: string; readonly ports: { readonly http: number } };
+  ChangesSettings &
+  Pick<ListenSettings, "ports" | "reusePort"> & { readonly store: string };
 
 /** Sets the full paths of the node's files. Without Redis, their default is beside the configuration file. */
 export function withDataPaths<Settings extends DataSettings>(
@@ -48,8 +50,8 @@ function stemOf(file = DEFAULT_FILE): string {
 }
 
 /** Returns the node's folder in the data directory. A container may get another host name, but keeps its port. */
-export function ownFolderOf({ data, ports }: DataSettings): string | undefined {
-  return data.directory && join(data.directory, `port-${ports.http}`);
+export function ownFolderOf({ data, ports, reusePort }: DataSettings): string | undefined {
+  return data.directory && join(data.directory, `port-${reusePort ? ports.admin : ports.http}`);
 }
 
 /** Gives `changes.file` its default. */

@@ -88,7 +88,7 @@ export async function openLimiter(
   const facts = Object.entries(configuration.policies).map(([policy, options]) => {
     return [policy, factsOf(options, options.coordination ?? defaultCoordination)] as const;
   });
-  const listeners = { circuits, gossip, overload, logger };
+  const listeners = { circuits, gossip, overload, logger, loggedCause: () => storeWatch.reason };
   const telemetry = new ServiceTelemetry(Object.fromEntries(facts), listeners);
   metrics.add(async function* () {
     // Loaded by the first scrape, so that the service starts sooner.
@@ -97,7 +97,7 @@ export async function openLimiter(
   const date = new SharedDate(timers);
   const limiter = await createOrClose(configuration, { store, telemetry, gossip, date }, around);
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
-  const storeWatch = watchStore({
+  const storeWatch: StoreWatch = watchStore({
     // The ping of the limiter also waits for the peers.
     ping: async () => (gossip?.hasJoined === false ? store?.ping() : limiter.ping()),
     timers,

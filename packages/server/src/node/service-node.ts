@@ -36,7 +36,7 @@ export interface ServiceNode extends WatchedLimiter {
   readonly timers: Timers;
   readonly name: string;
   /** Starts to exchange changes and reports. The port tells the nodes of one machine apart. */
-  join(httpPort: number): Promise<void>;
+  join(ownPort: number): Promise<void>;
   report(): Promise<NodeReport>;
   readonly otherReports: Cluster["reports"];
   /** Undefined if the history is off, and before `join`. */
@@ -119,8 +119,8 @@ function createNode(options: NodeParts): ServiceNode {
     get recorder() {
       return recorder;
     },
-    async join(httpPort) {
-      name = gossip?.transport.address ?? `${name}:${httpPort}`;
+    async join(ownPort) {
+      name = gossip?.transport.address ?? `${name}:${ownPort}`;
       const asText = async () => JSON.stringify(await report());
       cluster = await openCluster(options, {
         name,

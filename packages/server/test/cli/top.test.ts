@@ -3,11 +3,14 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Limit } from "tidegate";
+import { DENIAL_WORDS } from "../../src/base/words.ts";
 import { parseTime } from "../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import type { Explanation } from "../../src/node/resources.ts";
 import { at, createClock, startRecording } from "../node/history/support.ts";
 import { runHere } from "./support.ts";
+
+process.env.TZ = "UTC";
 
 const NIGHT = `--from ${at("02:55")} --to ${at("03:10")}`;
 
@@ -77,6 +80,60 @@ test("denials of a blocked key come with the way to lift the block", async (cont
     await run(`explain api bad ${NIGHT}`),
     /2 of 2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
   );
+});
+
+test("explain shows a block that ends before the wait of the limit", async (context) => {
+  const policies = { api: { limits: [YEARLY], blockFor: "1h" }, plain: { limits: [YEARLY] } };
+  const { run, check, call } = await start(context, YEARLY, { policies });
+  for (const policy of ["api", "plain"]) for (const cost of [12, 1]) await check("a", cost, policy);
+  assert.match(await run("explain api a"), /0 of 12 left.* also blocked for (1 h|59 m).*blockFor/);
+  assert.doesNotMatch(await run("explain plain a"), /blocked/);
+  await call("POST", "/policies/api/reset", { key: "a" });
+  assert.doesNotMatch(await run("explain api a"), /blocked/);
+});
+
+test("explain without a policy looks at all of them", async (context) => {
+  const policies = {
+    api: { limits: [YEARLY] },
+    login: { limits: [YEARLY] },
+    quiet: { limits: [YEARLY] },
+  };
+  const { run, send, override } = await start(context, YEARLY, { policies });
+  await send("my_tgd_key", 3, 5);
+  await override({ key: "my_tgd_key", blocked: true }, "login");
+  const text = await run("explain my_tgd_key");
+  assert.match(
+    text,
+    /^The key "my_tgd_key" in all policies:\n\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
+  );
+  assert.match(text, /\n +login +Denied: an override blocks the key/);
+  assert.match(text, /\nAdmitted, and no denial is known: quiet\.\n/);
+  assert.equal(JSON.parse(await run("explain my_tgd_key --json")).length, 3);
+  assert.match(await run("explain a --plan pro"), /pass that policy before the key/);
+});
+
+test("commands print times in the time zone in which they read them, and leave keys alone", async (context) => {
+  process.env.TZ = "America/St_Johns";
+  context.after(() => (process.env.TZ = "UTC"));
+  const { run, send, override, jump } = await start(context, YEARLY);
+  await send(at("01:00"), 1, 13);
+  await override({ key: "c", blocked: true, until: at("12:00") });
+  jump(at("03:12"));
+  const top = await run("top --from 2027-02-01T23:25 --to 2027-02-01T23:40");
+  assert.match(top, /^From 2027-02-01T23:25:00-03:30 to 2027-02-01T23:40:00-03:30\n/);
+  assert.ok(
+    top.includes(`"${at("01:00")}" by yearly, at a cost of 13, since 2027-02-01T23:30:00-03:30`),
+  );
+  for (const line of ["changes", "override list", "explain api c", "nodes"]) {
+    assert.match(await run(line), /:\d\d-03:30/, line);
+    assert.doesNotMatch(await run(line), /\dZ/, line);
+  }
+  assert.match(await run("changes --json"), /"2027-02-02T12:00:00.000Z"/);
+});
+
+test("the dashboard and the commands have the same words for denials without a limit", async () => {
+  const file = new URL("../../src/doors/admin/dashboard/page/format.js", import.meta.url);
+  assert.deepEqual((await import(file.href)).DENIAL_WORDS, DENIAL_WORDS);
 });
 
 test("denials for several reasons are not all blamed on one", async (context) => {

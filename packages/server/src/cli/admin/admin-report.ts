@@ -47,6 +47,7 @@ export function writeExplanations(all: readonly Explanation[]): string {
     );
   const others = all.filter(isUsual).map(({ policy }) => policy);
   return [
+    ...all.slice(0, 1).map(({ key }) => `The key ${quote(key)} in all policies:\n`),
     ...(rows.length > 0 ? [writeTable(rows)] : []),
     ...(others.length > 0 ? [`Admitted, and no denial is known: ${sayFirst(others)}.`] : []),
     ...new Set(all.flatMap(({ gaps = [] }) => gaps)),

@@ -32,10 +32,12 @@ const WITHOUT_RULES = { policies: {}, envoy: {} };
 
 function findUrl({ environment, directory }: Context): string {
   // Other settings may be wrong: the file may have changed since the service started.
-  const { host, ports, tls } = readSettings({ environment, directory }, WITHOUT_RULES).load
-    .settings;
+  const { host, ports, reusePort, tls } = readSettings({ environment, directory }, WITHOUT_RULES)
+    .load.settings;
+  // On a shared port, another service might answer.
+  const port = reusePort ? ports.admin : ports.http;
   // "::" includes IPv4. A container may have neither the address ::1 nor the name localhost.
-  const address = { host: host === "::" ? "127.0.0.1" : host, port: ports.http };
+  const address = { host: host === "::" ? "127.0.0.1" : host, port };
   return `${tls.cert ? "https" : "http"}://${authority(address)}`;
 }
 

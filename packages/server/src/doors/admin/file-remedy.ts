@@ -27,9 +27,16 @@ function remedyOf({ kind, policy, key, value }: Edit, policies: LivePolicies): s
   const fields = Object.entries({ key, ...value }).map(
     ([name, one]) => `${name}: ${JSON.stringify(one)}`,
   );
-  const first = policies.inFile(policy, undefined) ? "" : ", with the limits of the policy";
-  return (
-    `To ${isBlock ? "block the key" : "change it"} now, write this in ${FILE}${first}:\n` +
-    `policies:\n  ${policy}:\n    overrides:\n      - { ${fields.join(", ")} }`
-  );
+  const lines = [`To ${isBlock ? "block the key" : "change it"} now, add this to ${FILE}.`];
+  if (!policies.inFile(policy, undefined))
+    lines.push("The file lacks this policy: add its limits too.");
+  if (policies.inFile(policy, key))
+    lines.push("Remove the key's other entry, in overrides or in the overridesFile.");
+  return [
+    ...lines,
+    "policies:",
+    `  ${policy}:`,
+    "    overrides:",
+    `      - { ${fields.join(", ")} }`,
+  ].join("\n");
 }

@@ -23,8 +23,12 @@ const schema = {
 
 export const httpDoor: Door<typeof schema> = {
   schema,
-  async open(context, { host, ports: { http: port }, socket }) {
+  async open(context, { host, ports: { http: port }, reusePort, socket }) {
     const { startHttpServer } = await import("./http-server.ts");
-    return startHttpServer(context, { name: "HTTP", setting: "ports.http", host, port }, socket);
+    return startHttpServer(
+      context,
+      { name: "HTTP", setting: "ports.http", host, port, reusePort },
+      socket,
+    );
   },
 };

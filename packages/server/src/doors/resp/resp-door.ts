@@ -42,10 +42,10 @@ export const respDoor: Door<typeof schema> = {
       ? {}
       : { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
   },
-  async open(context, { host, resp: { port, throttlePolicy } }) {
+  async open(context, { host, reusePort, resp: { port, throttlePolicy } }) {
     if (port === undefined) return undefined;
     const { startRespServer } = await import("./resp-server.ts");
-    const settings = { name: "the Redis protocol", setting: "resp.port", host, port };
+    const settings = { name: "the Redis protocol", setting: "resp.port", host, port, reusePort };
     return startRespServer(context, settings, throttlePolicy);
   },
 };

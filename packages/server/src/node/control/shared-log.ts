@@ -172,7 +172,10 @@ export class SharedLog implements LogReplica {
       this.#syncedAtMs = timers.now();
       problems.set("sync", []);
     } catch (error) {
-      if (this.#options.hasOutage?.()) this.#syncedAtMs = timers.now();
+      if (this.#options.hasOutage?.()) {
+        this.#syncedAtMs = timers.now();
+        return problems.set("sync", []);
+      }
       if (timers.now() - this.#syncedAtMs < PATIENCE_MS || problems.of("sync").length > 0) return;
       const problem = `cannot exchange changes of limits; the known ones stay in force: ${messageOf(error)}`;
       problems.set("sync", [problem]);

@@ -97,6 +97,8 @@ export interface NodeListeners {
   readonly gossip?: Pick<ServiceGossip, "counts" | "changed"> | undefined;
   readonly overload?: Overload;
   readonly logger?: Logger;
+  /** Returns the cause of an outage, which the log has already. */
+  readonly loggedCause?: () => string | undefined;
 }
 
 /** The busiest policies are chosen anew each minute. */
@@ -319,7 +321,8 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   warned({ code, message }: Warning): void {
-    this.#listeners.logger?.warn({ code }, message);
+    const cause = code === "TIDEGATE_STORE_FAILED" && this.#listeners.loggedCause?.();
+    if (!cause || !message.includes(cause)) this.#listeners.logger?.warn({ code }, message);
   }
 
   crossed(crossing: Crossing): void {

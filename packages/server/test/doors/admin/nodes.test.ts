@@ -143,7 +143,7 @@ test("while Redis is away, changes stay and new ones are refused; an empty Redis
   await assert.rejects(node.override({ key: "b", blocked: true }), /503 Nothing was changed/);
   assert.ok(await isBlocked(node, "a"));
   assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "b" }), {
-    summary: "Admitted: the store does not answer, so onStoreFailure decides.",
+    summary: "Admitted: the policy admits requests while the store does not answer.",
   });
   await eventually(async () =>
     assert.match(

@@ -53,7 +53,7 @@ test("a night in Redis outlasts an outage and all nodes", {
   }
   const during = await nodes[0]!.history({ policy: "login" });
   assert.equal(during.policies[0]!.denied, 60);
-  assert.match(during.gaps.join(), /^Only the unwritten minutes of this node are shown, because/);
+  assert.match(during.gaps.join(), /^The history has only the last minutes of this node, because/);
   await proxy.turn({ kind: "pass" });
   await eventually(() =>
     onAll(async (node) => {
