@@ -96,7 +96,8 @@ export function messageOf(error: unknown): string {
 
 /** Creates the error of a store. `reason` is the message without the name of the store, for `reasonOf`. */
 export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
-  return Object.assign(new TidegateError("STORE_UNAVAILABLE", message, { cause }), { reason });
+  const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });
+  return Object.defineProperty(error, "reason", { value: reason });
 }
 
 /** Returns why a store has failed, for a sentence that already names the store. */

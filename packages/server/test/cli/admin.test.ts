@@ -45,7 +45,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ["changes", /^ *#10 .*\n *#1 /s],
     ["block api a", /--reason/, 2],
     ["override set api a --limit 500 --reason r", /such as "token-bucket capacity/, 2],
-    ["explain api", /pass a policy and a key/, 2],
+    ["explain a --plan pro", /pass that policy before the key/, 2],
   ];
   for (const [line, output, expected = 0] of steps) {
     const { code, stdout, stderr } = await runHere(

@@ -1,7 +1,7 @@
 // The commands and the log while a real Redis is down.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { parse } from "yaml";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { extendDeadlines } from "../../../../test/support/patient.ts";
@@ -13,7 +13,7 @@ import { runHere } from "./support.ts";
 
 extendDeadlines();
 
-test("an outage", { skip: withoutRedis }, async (context) => {
+async function startOutage(context: TestContext) {
   const redis = await startRedis();
   context.after(() => redis.stop());
   const { api, login } = PATIENT_POLICIES;
@@ -35,7 +35,11 @@ test("an outage", { skip: withoutRedis }, async (context) => {
     assert.doesNotMatch(await run("nodes"), /problem:/);
     assert.match(await run("top"), /"ann" \(store outage\).*Redis did not answer/s);
   });
+  return { redis, node, policies, url, run };
+}
 
+test("an outage", { skip: withoutRedis }, async (context) => {
+  const { redis, node, policies, url, run } = await startOutage(context);
   await context.test("each command states the cause once at most, and in plain words", async () => {
     for (const line of [
       "nodes",
@@ -69,7 +73,7 @@ test("an outage", { skip: withoutRedis }, async (context) => {
         const { overrides } = parse(stderr.slice(stderr.indexOf("policies:"))).policies.api;
         assert.equal((await node.check(key)).allowed, true);
         const { ports } = TEST_CONFIGURATION;
-        const edited = { ...policies, api: { ...api, overrides } };
+        const edited = { ...policies, api: { ...policies.api, overrides } };
         const configuration = await createConfiguration({
           ports,
           store: redis.url,

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { readdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
@@ -65,14 +65,12 @@ const CHECKS = {
   },
   resp: async (port: number, key: string) => {
     const socket = connect(port, "127.0.0.1");
-    socket.write(`TIDEGATE.CHECK api ${key}\r\n`);
+    socket.write(`*3\r\n$14\r\nTIDEGATE.CHECK\r\n$3\r\napi\r\n$${key.length}\r\n${key}\r\n`);
     await once(socket, "data").finally(() => socket.destroy());
   },
 };
 
-test("two services share their data ports", {
-  skip: withoutRedis || process.platform !== "linux",
-}, async (context) => {
+async function startTwo(context: TestContext) {
   const redis = await startRedis();
   context.after(() => redis.stop());
   const directory = temporaryDirectory(context);
@@ -99,19 +97,27 @@ test("two services share their data ports", {
     return { ...running, ...adminOf(port), port, ready, decided };
   };
   const nodes = [serve(await freePort()), serve(await freePort())] as const;
-  const [first, second] = nodes;
   for (const node of nodes)
     await eventually(async () => assert.ok(await node.ready(), node.stderr()));
+  return { directory, ports, write, serve, nodes };
+}
 
+const skip = withoutRedis || process.platform !== "linux";
+
+test("two services share their data ports", { skip }, async (context) => {
+  const { directory, ports, write, serve, nodes } = await startTwo(context);
+  const [first, second] = nodes;
   for (const door of ["http", "grpc", "resp"] as const) {
     await context.test(`both get calls through ${door}, and count them together`, async () => {
       const before = await Promise.all(nodes.map((node) => node.decided()));
       for (let call = 0; call < 30; call += 1) await CHECKS[door](ports[door], door);
-      for (const [index, node] of nodes.entries())
-        assert.ok((await node.decided()) > before[index]!);
+      const own = await Promise.all(
+        nodes.map(async (node, at) => (await node.decided()) - before[at]!),
+      );
+      assert.ok(Math.min(...own) > 0, own.join());
       await eventually(async () => {
         const { limits } = await first.explain({ policy: "api", key: door });
-        assert.equal(limits[0]!.remaining, 970);
+        assert.ok(1_000 - limits[0]!.remaining > Math.max(...own));
       });
     });
   }

@@ -102,9 +102,10 @@ test("explain without a policy looks at all of them", async (context) => {
   await send("my_tgd_key", 3, 5);
   await override({ key: "my_tgd_key", blocked: true }, "login");
   const text = await run("explain my_tgd_key");
+  assert.match(text, /^The key "my_tgd_key" in all policies:\n/);
   assert.match(
     text,
-    /^The key "my_tgd_key" in all policies:\n\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
+    /\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
   );
   assert.match(text, /\n +login +Denied: an override blocks the key/);
   assert.match(text, /\nAdmitted, and no denial is known: quiet\.\n/);

@@ -23,6 +23,7 @@ drain: { timeout: 1m }
 ${POLICIES}`;
 
 const EMPTY_SECTIONS = {
+  reusePort: false,
   redis: { prefix: "tidegate" },
   resp: {},
   gates: {},
@@ -120,6 +121,7 @@ const overrides: readonly (readonly [string, string, Partial<Configuration>])[] 
   ["TIDEGATE_EXPECTED_NODES", "20", { expectedNodes: 20 }],
   ["TIDEGATE_MAX_MEMORY", "512MiB", { maxMemory: 536_870_912 }],
   ["TIDEGATE_HOST", "::", { host: "::" }],
+  ["TIDEGATE_DATA_COUNTS", "false", { data: { counts: false } }],
   ["TIDEGATE_HTTP_PORT", "9001", { ports: { http: 9001, grpc: 2, admin: 3 } }],
   ["TIDEGATE_GRPC_PORT", "9002", { ports: { http: 1, grpc: 9002, admin: 3 } }],
   ["TIDEGATE_ADMIN_PORT", "0", { ports: { http: 1, grpc: 2, admin: 0 } }],
