@@ -183,7 +183,7 @@ describe("any client", { skip: withoutRedis }, () => {
     await limiter.reserve({ ...request, key: "other" });
     await assert.rejects(limiter.settle(reservation, 0), { code: "STORE_UNAVAILABLE" });
     assert.equal(warnings.length, 1);
-    assert.match(warnings[0]!, /^1 call to the shared store failed \(Redis gave no answer: away\)/);
+    assert.match(warnings[0]!, /^1 call to the shared store failed \(away\)/);
     assert.equal(timers.size, 0);
     isAway = false;
     assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });

@@ -110,7 +110,7 @@ test("a full disk fails calls with its reason, and counts only those that were a
   const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, file]);
   const [admitted, reason] = JSON.parse((await child.stdout.toArray()).join(""));
   assert.ok(admitted > 0 && admitted < 100, `${admitted} admitted`);
-  assert.match(reason, /SQLite gave no answer: (disk I\/O error|database or disk is full)/);
+  assert.match(reason, /disk I\/O error|database or disk is full/);
   const { remaining } = await open(context, sqliteStore({ file })).check(request);
   assert.equal(remaining, 99 - admitted);
 });
