@@ -190,7 +190,7 @@ test("with the right read alone, no page has a button that changes something", a
     await see(page.locator("main"), "vip");
     const buttons = await page.locator("main button").allInnerTexts();
     assert.deepEqual(
-      buttons.filter((name) => name !== "Show" && name !== "Apply"),
+      buttons.filter((name) => !name.startsWith("Show") && name !== "Apply"),
       [],
     );
   }

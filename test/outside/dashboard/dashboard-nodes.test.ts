@@ -133,6 +133,6 @@ test("in an outage, the other node is unknown, and the warning links to its poli
       1,
       text,
     );
-    assert.doesNotMatch(text, /fail-(open|closed)|gave no answer|onStoreFailure|by login/);
+    assert.doesNotMatch(text, /fail-(open|closed)|gave no answer|Failure decides|by login/);
   }
 });
