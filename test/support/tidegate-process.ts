@@ -23,6 +23,8 @@ export interface TidegateProcess {
   readonly file: string;
   /** Milliseconds from the start of the process to the first 200 of /readyz. */
   readonly readyMs: number;
+  /** Its standard error so far. */
+  log(): string;
   /** Kills it. */
   stop(): Promise<void>;
   /** Asks it to stop, and resolves when it has ended. */
@@ -56,9 +58,16 @@ export async function startTidegate(
   }
 }
 
-/** Starts a service in the place of one that has ended: on the same HTTP port. */
-export function restartTidegate(yaml: string, httpPort: number): Promise<TidegateProcess> {
-  return startOnce(yaml, 20, [TIDEGATE_COMMAND], httpPort);
+/**
+ * Starts a service in the place of one that has ended: on the same HTTP port.
+ * @param command the arguments of Node: its options, and the `tidegate` command.
+ */
+export function restartTidegate(
+  yaml: string,
+  httpPort: number,
+  command: readonly string[] = [TIDEGATE_COMMAND],
+): Promise<TidegateProcess> {
+  return startOnce(yaml, 20, command, httpPort);
 }
 
 async function startOnce(
@@ -110,7 +119,17 @@ async function startOnce(
   });
   if (!ready) throw new Error(`tidegate ended: ${log}`);
   const readyMs = performance.now() - startedMs;
-  return { pid: child.pid!, httpPort, grpcPort, adminPort, file, readyMs, stop, drain };
+  return {
+    pid: child.pid!,
+    httpPort,
+    grpcPort,
+    adminPort,
+    file,
+    readyMs,
+    log: () => log,
+    stop,
+    drain,
+  };
 }
 
 async function isReady(port: number): Promise<boolean> {

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { Agent } from "node:http";
 import { Redis } from "ioredis";
 import type { Cost, Held } from "tidegate";
-import type { Service } from "../../../packages/server/src/service.ts";
 import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
 import { shouldRateLimit } from "../../../packages/server/test/doors/envoy/support.ts";
 import {
@@ -22,7 +21,13 @@ type Get = (
 ) => ReturnType<ReturnType<typeof createHttpClient>>;
 type Fields = Record<string, unknown>;
 
-export function openDoors({ addresses }: Service, token: string): { doors: Door[]; close(): void } {
+/** The ports of a service on the loopback. */
+type DoorPorts = Record<"http" | "grpc" | "admin", { port: number }> & { resp?: { port: number } };
+
+export function openDoors(
+  { addresses }: { addresses: DoorPorts },
+  token: string,
+): { doors: Door[]; close(): void } {
   const agent = new Agent({ keepAlive: true });
   const client = createHttpClient(addresses.http.port);
   const headers = { authorization: `Bearer ${token}` };
@@ -35,6 +40,8 @@ export function openDoors({ addresses }: Service, token: string): { doors: Door[
     client("GET", path, undefined, { agent, headers: { ...own, "tidegate-token": token } });
   const grpc = createGrpcClient(addresses.grpc.port);
   const redis = new Redis({ ...addresses.resp, password: token, lazyConnect: true });
+  // The calls report a service that has ended.
+  redis.on("error", () => {});
   /** Adds the choice of the key's last charge, which only HTTP shows in full. */
   const withChoice = (door: Door): Door => ({
     ...door,

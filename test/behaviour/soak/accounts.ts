@@ -1,0 +1,102 @@
+// The callers' own count of each key, and the bounds that the documentation states for it. No clock and no server.
+
+import { LEASE_MS } from "../faults/orders.ts";
+
+/** Units that one call has taken, or given back if negative. */
+export interface Booking {
+  readonly units: number;
+  readonly place: number;
+  readonly sentMs: number;
+  readonly endedMs: number;
+  /** Gossip: the node has counted all units that its peers admitted before this time. Default: none. */
+  readonly knowsUntilMs?: number | undefined;
+  /** "unknown": the call had no answer, or a degraded one. It may have been carried out. */
+  readonly outcome: "done" | "denied" | "unknown";
+}
+
+/** One key, since its last audit. */
+export interface KeyAccount {
+  readonly coordination: "central" | "hybrid" | "gossip";
+  /** The count at the last audit. */
+  readonly base: number;
+  readonly bookings: readonly Booking[];
+}
+
+/** The ways in which a round may have disturbed the counts. */
+export interface Disturbance {
+  /** A killed node. */
+  readonly killed?: { readonly place: number; readonly atMs: number };
+  /** From the last write that the replica has confirmed, until the old primary is gone. */
+  readonly failover?: { readonly fromMs: number; readonly toMs: number };
+  /** Whether Redis was paused. */
+  readonly paused?: boolean;
+  /** The duration of the slowest call. A busy machine stretches the spans of the documentation by as much. */
+  readonly slowestMs: number;
+}
+
+/** A crash loses the last second at most. */
+const CRASH_MS = 1_000;
+/** A call that takes this long shows a stall in which a lease may have missed its deadline. */
+const STALL_MS = 500;
+
+const sumOf = (bookings: readonly Booking[]) => bookings.reduce((sum, { units }) => sum + units, 0);
+
+/** Whether the stated bounds allow that the count lacks this booking. */
+function mayBeLost({ coordination }: KeyAccount, booking: Booking, round: Disturbance): boolean {
+  const { killed, failover, slowestMs } = round;
+  if (coordination === "gossip")
+    return (
+      killed?.place === booking.place &&
+      booking.sentMs <= killed.atMs &&
+      booking.endedMs >= killed.atMs - CRASH_MS - slowestMs
+    );
+  if (failover === undefined) return false;
+  const lastMs = failover.toMs + (coordination === "hybrid" ? LEASE_MS : 0);
+  return booking.endedMs >= failover.fromMs && booking.sentMs <= lastMs;
+}
+
+/** The units of leases that a node may lose: the demand of two seconds, measured over half a second, or ten. */
+function lostLeasesOf({ coordination, bookings }: KeyAccount, round: Disturbance): number {
+  if (coordination !== "hybrid") return 0;
+  const lostBy = (place: number) => {
+    const own = bookings.filter((one) => one.place === place && one.units > 0);
+    const demands = own.map(({ sentMs, endedMs }) =>
+      sumOf(own.filter((one) => one.endedMs >= sentMs - 500 && one.sentMs <= endedMs)),
+    );
+    return Math.max(10, 4 * Math.max(0, ...demands));
+  };
+  if (round.failover || round.paused || round.slowestMs >= STALL_MS)
+    return [...new Set(bookings.map(({ place }) => place))].reduce((sum, p) => sum + lostBy(p), 0);
+  return round.killed ? lostBy(round.killed.place) : 0;
+}
+
+/** Returns the count that the callers saw, and the least and the most that `usage` may show. */
+export function rangeOf(account: KeyAccount, round: Disturbance) {
+  const counted = account.base + sumOf(account.bookings.filter((one) => one.outcome === "done"));
+  const leases = lostLeasesOf(account, round);
+  // The new primary takes back a lease that only the old one has debited.
+  let [least, most] = [account.base - (round.failover ? leases : 0), account.base + leases];
+  for (const booking of account.bookings) {
+    if (booking.outcome === "denied") continue;
+    const isSure = booking.outcome === "done" && !mayBeLost(account, booking, round);
+    least += isSure ? booking.units : Math.min(booking.units, 0);
+    most += isSure ? booking.units : Math.max(booking.units, 0);
+  }
+  return { counted, least, most };
+}
+
+/** Holds the admissions of a new key, which gets only checks, against its limit. Returns the first breach. */
+export function findExcess(account: KeyAccount, limit: number, round: Disturbance) {
+  const admitted = account.bookings.filter(({ outcome }) => outcome === "done");
+  const kept = admitted.filter((booking) => !mayBeLost(account, booking, round));
+  const isUnseen = (other: Booking, by: Booking) =>
+    account.coordination === "gossip" &&
+    other.place !== by.place &&
+    other.endedMs >= (by.knowsUntilMs ?? Number.NEGATIVE_INFINITY);
+  const most = limit + (round.failover ? lostLeasesOf(account, round) : 0);
+  for (const booking of kept) {
+    const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
+    if (sumOf(known) > most) return `${sumOf(known)} units were admitted, and the bound is ${most}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,128 @@
+// Runs one event after the other under traffic. After each, it holds the callers' count against `usage` on every node.
+
+import assert from "node:assert/strict";
+import { eventually } from "../../support/eventually.ts";
+import type { SeededRandom } from "../../support/seeded-random.ts";
+import { monotonicMs } from "../faults/orders.ts";
+import { type Disturbance, findExcess, type KeyAccount, rangeOf } from "./accounts.ts";
+import { AUDITED, LARGE_LIMIT, PLACES, type Services, SMALL_LIMIT, totalOf } from "./services.ts";
+import { Round, Traffic } from "./traffic.ts";
+
+/** The visits of the callers before and after each event. */
+const VISITS = 100;
+
+/** Something that happens to the services. Resolves when all of them run again. */
+export type SoakEvent = () => Promise<Omit<Disturbance, "slowestMs"> | undefined>;
+
+export class Auditor {
+  readonly traffic: Traffic;
+  readonly totals = {
+    /** The readings of a key on all nodes, and those that were equal to the callers' count. */
+    audits: 0,
+    exact: 0,
+    /** The units that the callers counted, and those by which `usage` was lower or higher. */
+    units: 0,
+    below: 0,
+    above: 0,
+    /** The keys that ran out, and the most units that one of them got beyond its limit. */
+    exhausted: 0,
+    overshoot: 0,
+  };
+  readonly #services: Services;
+  readonly #random: SeededRandom;
+  /** The count of each key at its last audit, and the limit of its override. By "policy key". */
+  readonly #bases = new Map<string, number>();
+  readonly #overrides = new Map<string, number>();
+  #rounds = 0;
+
+  constructor(services: Services, random: SeededRandom) {
+    this.#services = services;
+    this.#random = random;
+    this.traffic = new Traffic(services, random);
+  }
+
+  /** @throws AssertionError if a promise is broken. */
+  async run(event: SoakEvent): Promise<void> {
+    const { round } = this.traffic;
+    await this.#flow(round);
+    const effects = await event();
+    await this.#flow(round);
+    this.#rounds += 1;
+    this.traffic.round = new Round(this.#rounds);
+    await eventually(() => assert.equal(round.busy, 0, "calls are in flight"));
+    const disturbance = { ...effects, slowestMs: round.slowestMs };
+    for (const policy of AUDITED) {
+      for (const key of round.sumKeys) await this.#audit(round, policy, key, disturbance);
+      const small = await this.#audit(round, policy, round.smallKey, disturbance);
+      const excess = findExcess(small.account, SMALL_LIMIT, disturbance);
+      assert.equal(excess, undefined, `${policy} ${round.smallKey}: ${excess}`);
+      if (small.used >= SMALL_LIMIT) this.totals.exhausted += 1;
+      this.totals.overshoot = Math.max(this.totals.overshoot, small.counted - SMALL_LIMIT);
+    }
+    assert.deepEqual([...this.traffic.problems, ...this.#services.errors].slice(0, 5), []);
+  }
+
+  /** Gives a key in use another limit through any node, or removes that override. */
+  readonly override: SoakEvent = async () => {
+    const random = this.#random;
+    const [policy, key] = [random.pick(AUDITED), random.pick(this.traffic.round.sumKeys)];
+    const { admin } = random.pick(this.#services.running);
+    const name = `${policy} ${key}`;
+    const limit = 2 * LARGE_LIMIT + this.#rounds;
+    if (this.#overrides.delete(name))
+      await admin.call("DELETE", `/policies/${policy}/overrides`, { key });
+    else {
+      await admin.override({ key, limits: totalOf(limit) }, policy);
+      this.#overrides.set(name, limit);
+    }
+    return undefined;
+  };
+
+  /** A node that gives only degraded answers would keep every bound. So each must admit requests again. */
+  async #flow(round: Round): Promise<void> {
+    const [enough, sinceMs] = [round.finished + VISITS, monotonicMs()];
+    await eventually(() => {
+      assert.ok(round.finished >= enough, "the traffic stands still");
+      for (const name of AUDITED.flatMap((policy) => PLACES.map((place) => `${policy} ${place}`)))
+        assert.ok(round.admittedMs.get(name)! > sinceMs, `policy and node ${name} admit nothing`);
+    });
+  }
+
+  /** Waits until no unit is held and all nodes agree. A count or a limit that stays wrong fails after a minute. */
+  async #audit(round: Round, policy: string, key: string, disturbance: Disturbance) {
+    const name = `${policy} ${key}`;
+    const isSmall = key === round.smallKey;
+    const account: KeyAccount = {
+      coordination: !this.#services.store ? "gossip" : policy === "api" ? "central" : "hybrid",
+      base: this.#bases.get(name) ?? 0,
+      bookings: round.bookings.get(name) ?? [],
+    };
+    const { counted, least, most } = rangeOf(account, disturbance);
+    const limit = isSmall ? SMALL_LIMIT : (this.#overrides.get(name) ?? this.#services.fileLimit);
+    const read = async () => {
+      const { running } = this.#services;
+      const usages = await Promise.all(
+        running.map(({ doors }) => doors[0]!.usage!({ policy, key })),
+      );
+      const shown = usages.map(({ limits }) => limits[0]!);
+      const { used } = shown[0]!;
+      const expected = `${least} to ${most} of ${limit} after ${JSON.stringify(disturbance)}`;
+      assert.ok(
+        least <= used &&
+          used <= most &&
+          shown.every((one) => one.used === used && one.held === 0 && one.limit === limit),
+        `${name}: the callers counted ${expected}, and the nodes show ${JSON.stringify(shown)}`,
+      );
+      return used;
+    };
+    const used = await eventually(read, undefined, 100);
+    if (!isSmall) this.#bases.set(name, used);
+    const { totals } = this;
+    totals.audits += 1;
+    totals.exact += Number(used === counted);
+    totals.units += counted - account.base;
+    totals.below += Math.max(counted - used, 0);
+    totals.above += Math.max(used - counted, 0);
+    return { account, counted, used };
+  }
+}

@@ -1,0 +1,183 @@
+// Three service processes that share their counts through Redis or by gossip, with a client for each of their doors.
+
+import { hash } from "node:crypto";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createClient } from "tidegate-client";
+import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
+import { freePort } from "../../support/free-port.ts";
+import {
+  restartTidegate,
+  TIDEGATE_COMMAND,
+  type TidegateProcess,
+} from "../../support/tidegate-process.ts";
+import { openDoors } from "../combinations/service-doors.ts";
+import type { Door } from "../combinations/world.ts";
+
+export const PLACES = [0, 1, 2] as const;
+/** The policies whose counts are audited. On Redis, "api" is central and "web" is hybrid. */
+export const AUDITED = ["api", "web"] as const;
+/** The limit of the keys that run out. */
+export const SMALL_LIMIT = 40;
+/** The keys "sum:*" have this limit or more, and never reach it. */
+export const LARGE_LIMIT = 1e9;
+
+const TOKEN = "a-token-for-the-callers-of-the-soak";
+const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
+/** Only a collected heap shows a leak. */
+const COLLECT_ON_SIGNAL = [
+  "--expose-gc",
+  '--import=data:text/javascript,process.on("SIGUSR2", () => gc())',
+];
+
+/** A window that does not end during a run, so its count is the sum of all calls. */
+export const totalOf = (limit: number) => [
+  { name: "total", algorithm: "fixed-window", limit, window: "36500d" },
+];
+
+/** One process, from its start to its end. */
+export interface Member {
+  readonly place: number;
+  readonly process: TidegateProcess;
+  readonly doors: readonly Door[];
+  readonly admin: ReturnType<typeof adminOf>;
+  /** Whether it was told to end. Its calls may fail from then on. */
+  isEnding: boolean;
+  /** Rejects each call in flight. A client may wait for a reconnection instead. */
+  readonly inFlight: Set<(error: Error) => void>;
+  metrics(): Promise<string>;
+  closeDoors(): Promise<void>;
+}
+
+export class Services {
+  readonly directory = mkdtempSync(join(tmpdir(), "tidegate-soak-"));
+  /** The address of Redis. Without it, the services gossip. */
+  readonly store: string | undefined;
+  /** The limit of the keys "sum:*" in the file. */
+  fileLimit = LARGE_LIMIT;
+  /** The lines of level "error", and those that are no JSON, of the processes that have ended. */
+  readonly errors: string[] = [];
+  readonly #members = new Map<number, Member>();
+  readonly #ports: { http: number; peers: number }[] = [];
+  readonly #respPorts: number[] = [];
+
+  constructor(store?: string) {
+    this.store = store;
+  }
+
+  get running(): Member[] {
+    return [...this.#members.values()];
+  }
+
+  at(place: number): Member {
+    return this.#members.get(place)!;
+  }
+
+  async startAll(command?: string): Promise<void> {
+    for (const _ of PLACES) this.#ports.push({ http: await freePort(), peers: await freePort() });
+    await Promise.all(PLACES.map((place) => this.start(place, command)));
+  }
+
+  /** @param command the `tidegate` command of the version to run. */
+  async start(place: number, command = TIDEGATE_COMMAND): Promise<void> {
+    // With a new port, a Redis client cannot repeat a command that the last process has carried out.
+    const resp = await freePort();
+    this.#respPorts[place] = resp;
+    const { http } = this.#ports[place]!;
+    const started = await restartTidegate(this.#file(place), http, [...COLLECT_ON_SIGNAL, command]);
+    const addresses = {
+      http: { port: http },
+      grpc: { port: started.grpcPort },
+      admin: { port: started.adminPort },
+      resp: { host: "127.0.0.1", port: resp },
+    };
+    const { doors, close } = openDoors({ addresses }, TOKEN);
+    const url = `http://127.0.0.1:${http}`;
+    const client = createClient({ url, token: TOKEN, deadline: "10s", telemetry: {} });
+    this.#members.set(place, {
+      place,
+      process: started,
+      doors: [...doors, { ...client, name: "client" }],
+      admin: adminOf(started.adminPort, TOKEN),
+      isEnding: false,
+      inFlight: new Set(),
+      async metrics() {
+        const headers = { authorization: `Bearer ${TOKEN}` };
+        return (await fetch(`http://127.0.0.1:${started.adminPort}/metrics`, { headers })).text();
+      },
+      async closeDoors() {
+        close();
+        await client.close();
+      },
+    });
+  }
+
+  /** Ends a process while it gets calls: by SIGTERM ("drain") or by SIGKILL ("stop"). */
+  async end(place: number, how: "drain" | "stop"): Promise<void> {
+    const member = this.at(place);
+    member.isEnding = true;
+    await member.process[how]();
+    this.#members.delete(place);
+    await member.closeDoors();
+    for (const reject of member.inFlight) reject(new Error("the service has ended"));
+    const lines = member.process.log().split("\n");
+    this.errors.push(...lines.filter((line) => /^[^{]|"level":"(error|fatal)"/.test(line)));
+  }
+
+  /** Writes another limit into the files, which the services watch. */
+  reload(): void {
+    this.fileLimit += 1;
+    for (const { place, process } of this.running) {
+      writeFileSync(`${process.file}.new`, this.#file(place));
+      renameSync(`${process.file}.new`, process.file);
+    }
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.running.map(({ place }) => this.end(place, "stop")));
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  #file(place: number): string {
+    const { store } = this;
+    const members = this.#ports.map(({ peers }) => `127.0.0.1:${peers}`);
+    const peers = { port: this.#ports[place]!.peers, members, secret: TOKEN };
+    const gate = (cost: number) => [`cost-${cost}`, { policy: "web", key: "header:X-Key", cost }];
+    const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
+    return JSON.stringify({
+      ...(store ? { store } : { coordination: "gossip", peers }),
+      data: { directory: join(this.directory, `node-${place}`) },
+      resp: { port: this.#respPorts[place], throttlePolicy: store && "api" },
+      access: {
+        callers: { soak: { tokenHash: `sha256:${hash("sha256", TOKEN)}`, rights: RIGHTS } },
+      },
+      policies: this.#policies(),
+      gates: Object.fromEntries([1, 2, 3].map(gate)),
+      envoy: { domains: { edge: { descriptors: [rule] } } },
+    });
+  }
+
+  #policies(): object {
+    const audited = (coordination: string) => ({
+      ...(this.store && { coordination, deadline: "1s", onStoreFailure: "deny" }),
+      limits: totalOf(SMALL_LIMIT),
+      overrides: [{ key: "sum:*", limits: totalOf(this.fileLimit) }],
+    });
+    const limits = [
+      { name: "bucket", algorithm: "token-bucket", capacity: 5, refill: "5/s" },
+      { name: "window", algorithm: "sliding-window", limit: 10, window: "2s" },
+    ];
+    const lists = [
+      { name: "log", algorithm: "sliding-log", limit: 10, window: "2s" },
+      { name: "permits", algorithm: "concurrency", limit: 2, ttl: "2s" },
+    ];
+    return {
+      api: audited("central"),
+      web: audited("hybrid"),
+      // Each key of these two comes once, and must leave no trace.
+      visitors: { ...(this.store && { coordination: "hybrid", onStoreFailure: "local" }), limits },
+      jobs: { limits: this.store ? lists : limits },
+    };
+  }
+}

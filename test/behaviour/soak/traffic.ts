@@ -1,0 +1,220 @@
+// Callers that send mixed calls through all doors of all running services, and book each answer.
+
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isCounted, type Source } from "tidegate";
+import type { ReadinessAnswer } from "../../../packages/server/src/node/resources.ts";
+import type { SeededRandom } from "../../support/seeded-random.ts";
+import type { Request } from "../combinations/draw-history.ts";
+import type { Door } from "../combinations/world.ts";
+import { monotonicMs } from "../faults/orders.ts";
+import type { Booking } from "./accounts.ts";
+import { AUDITED, type Member, PLACES, type Services } from "./services.ts";
+
+const CALLERS = 4;
+const PAUSE_MS = 25;
+const TTL_MS = 2_000;
+/** Far above every deadline, so that only a call that hangs takes this long. */
+const HANG_MS = 30_000;
+/** The errors of calls that need Redis while it is away. */
+const STORE_ERRORS = /STORE_UNAVAILABLE|"status":503|^503 |store could not decide/;
+
+/** The keys of one round, and the calls that they got. */
+export class Round {
+  /** They never run out. Every second round uses the same, so that one set is at rest during its audit. */
+  readonly sumKeys: readonly string[];
+  /** It is new, and runs out. */
+  readonly smallKey: string;
+  /** By "policy key". */
+  readonly bookings = new Map<string, Booking[]>();
+  slowestMs = 0;
+  /** The callers that are in the middle of their calls. */
+  busy = 0;
+  finished = 0;
+  /** The time of the last sure admission, by "policy place". */
+  readonly admittedMs = new Map<string, number>();
+
+  constructor(number: number) {
+    this.sumKeys = [0, 1, 2].map((index) => `sum:${number % 2}:${index}`);
+    this.smallKey = `small:${number}`;
+  }
+}
+
+type Verdict = { readonly allowed: boolean; readonly source?: Source | undefined };
+/** The calls of one caller between two pauses. */
+type Visit = { readonly round: Round; readonly member: Member } & Pick<Booking, "knowsUntilMs">;
+
+/** The lag of the bounds is `lagMs` plus 1.1 intervals. It covers only the peers that are not away. */
+async function readLag({ process }: Member): Promise<number | undefined> {
+  const askedMs = monotonicMs();
+  const gossip = await fetch(`http://127.0.0.1:${process.httpPort}/readyz`)
+    .then(async (response) => ((await response.json()) as ReadinessAnswer).gossip)
+    .catch(() => undefined);
+  return gossip?.reachable === PLACES.length ? askedMs - gossip.lagMs - 110 : undefined;
+}
+
+export class Traffic {
+  round = new Round(0);
+  /** The number of calls, by door. */
+  readonly calls = new Map<string, number>();
+  /** Answers that no fault explains. */
+  readonly problems: string[] = [];
+  readonly #services: Services;
+  readonly #random: SeededRandom;
+  readonly #callers: Promise<unknown>;
+  #isStopped = false;
+
+  constructor(services: Services, random: SeededRandom) {
+    this.#services = services;
+    this.#random = random;
+    this.#callers = Promise.all(Array.from({ length: CALLERS }, () => this.#run()));
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#callers;
+  }
+
+  async #run(): Promise<void> {
+    const kinds = [this.#check, this.#check, this.#exhaust, this.#reserve, this.#look, this.#pass];
+    while (!this.#isStopped) {
+      const { round } = this;
+      const member = this.#random.pick(this.#services.running);
+      round.busy += 1;
+      await this.#random.pick(kinds).call(this, { round, member });
+      round.busy -= 1;
+      round.finished += 1;
+      await sleep(PAUSE_MS);
+    }
+  }
+
+  /** A check or a list of two. Some are repeated with their id, and some are refunded. */
+  async #check(visit: Visit): Promise<void> {
+    const requests = [this.#sumRequest(visit)];
+    const other = this.#sumRequest(visit);
+    if (this.#random.below(4) === 0 && other.key !== requests[0]!.key) requests.push(other);
+    const id = this.#random.below(8) === 0 ? randomUUID() : undefined;
+    const door = this.#doorFor(visit, "check", requests, id);
+    const check = () => door.check!(requests.length > 1 ? requests : requests[0]!, { id });
+    if (!(await this.#take(visit, door, requests, check))) return;
+    if (id !== undefined) await this.#send(visit, door, check);
+    else if (this.#random.below(8) === 0) {
+      const [request] = requests as [Request];
+      // Envoy's answer does not show whether a refund has failed.
+      const doors = visit.member.doors.filter(({ name }) => !/Envoy|THROTTLE/.test(name));
+      const giver = this.#random.pick(doors.filter(({ refund }) => refund));
+      const { answer, times } = await this.#send(visit, giver, () => giver.refund!(request));
+      this.#book(visit, request, -Number(request.cost), times, answer ? "done" : "unknown");
+    }
+  }
+
+  async #exhaust(visit: Visit): Promise<void> {
+    const request = { ...this.#sumRequest(visit), key: visit.round.smallKey };
+    const door = this.#doorFor(visit, "check", [request]);
+    const knowsUntilMs = this.#services.store ? undefined : await readLag(visit.member);
+    await this.#take({ ...visit, knowsUntilMs }, door, [request], () => door.check!(request, {}));
+  }
+
+  async #reserve(visit: Visit): Promise<void> {
+    const request = this.#sumRequest(visit);
+    const door = this.#doorFor(visit, "reserve", [request]);
+    const reserve = () => door.reserve!(request, { ttl: TTL_MS });
+    const reservation = await this.#take(visit, door, [request], reserve);
+    if (!reservation) return;
+    const held = { id: reservation.id, ttlMs: reservation.ttlMs, requests: [request] };
+    if (this.#random.below(4) === 0) await this.#send(visit, door, () => door.extend!(held));
+    const used = this.#random.below(6);
+    const { answer, times } = await this.#send(visit, door, () => door.settle!(held, used));
+    const outcome = answer?.settled ? "done" : "unknown";
+    this.#book(visit, request, used - Number(request.cost), times, outcome);
+  }
+
+  async #look(visit: Visit): Promise<void> {
+    const { cost: _, ...request } = this.#sumRequest(visit);
+    const call = this.#random.pick(["peek", "usage"] as const);
+    const door = this.#doorFor(visit, call, [request]);
+    await this.#send<unknown>(visit, door, () => door[call]!(request));
+  }
+
+  /** Keys that never return, and permits that are never released. */
+  async #pass(visit: Visit): Promise<void> {
+    const requestOf = (policy: string) => ({ policy, key: randomUUID(), cost: 1 });
+    const kind = this.#random.below(this.#services.store ? 4 : 3);
+    if (kind === 0) {
+      const request = requestOf("jobs");
+      const door = this.#doorFor(visit, "reserve", [request]);
+      await this.#send(visit, door, () => door.reserve!(request, { ttl: TTL_MS }));
+    } else if (kind === 3) {
+      const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "5/1s" }] as const;
+      const door = visit.member.doors.find(({ name }) => name === "CL.THROTTLE")!;
+      await this.#send(visit, door, () => door.check!({ ...requestOf("api"), limits }, {}));
+    } else {
+      const requests = Array.from({ length: 4 }, () => requestOf("visitors"));
+      const door = this.#doorFor(visit, "check", requests);
+      await this.#send(visit, door, () => door.check!(requests, {}));
+    }
+  }
+
+  #sumRequest({ round }: Visit): Request {
+    const random = this.#random;
+    const [policy, key] = [random.pick(AUDITED), random.pick(round.sumKeys)];
+    return { policy, key, cost: random.between(1, 3) };
+  }
+
+  #doorFor({ member }: Visit, call: keyof Door, requests: Request[], id?: string): Door {
+    const fits = (door: Door) => call in door && (door.can?.(requests, id) ?? true);
+    return this.#random.pick(member.doors.filter(fits));
+  }
+
+  /** Sends a call that takes units, and books them. Returns the answer if they were admitted. */
+  async #take<Result extends Verdict>(
+    visit: Visit,
+    door: Door,
+    requests: readonly Request[],
+    call: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const { answer, times } = await this.#send(visit, door, call);
+    // A proxy gets no source. The audited policies deny if Redis fails, so only its admissions are sure.
+    const isSure = answer?.source ? isCounted({ source: answer.source }) : answer?.allowed;
+    const outcome = !isSure ? "unknown" : answer!.allowed ? "done" : "denied";
+    for (const request of requests)
+      this.#book(visit, request, Number(request.cost), times, outcome);
+    if (outcome === "denied" && requests[0]!.key !== visit.round.smallKey)
+      this.problems.push(`${door.name} denied a key with room: ${JSON.stringify(answer)}`);
+    return outcome === "done" ? answer : undefined;
+  }
+
+  async #send<Result>({ round, member }: Visit, door: Door, call: () => Promise<Result>) {
+    this.calls.set(door.name, (this.calls.get(door.name) ?? 0) + 1);
+    const sentMs = monotonicMs();
+    const { promise, resolve, reject } = Promise.withResolvers<Result>();
+    const timer = setTimeout(() => reject(new Error("the call hangs")), HANG_MS);
+    member.inFlight.add(reject);
+    if (this.#services.at(member.place) === member) call().then(resolve, reject);
+    else reject(new Error("the service has ended"));
+    const answer = await promise.catch((error) => {
+      const text = `${error.message} ${error.code}`;
+      if (!member.isEnding && !(this.#services.store && STORE_ERRORS.test(text)))
+        this.problems.push(`${door.name} of node ${member.place} failed: ${text}`);
+      return undefined;
+    });
+    clearTimeout(timer);
+    member.inFlight.delete(reject);
+    const endedMs = monotonicMs();
+    if (!member.isEnding) round.slowestMs = Math.max(round.slowestMs, endedMs - sentMs);
+    return { answer, times: { sentMs, endedMs } };
+  }
+
+  #book(
+    { round, member: { place }, knowsUntilMs }: Visit,
+    { policy, key }: Request,
+    units: number,
+    times: Pick<Booking, "sentMs" | "endedMs">,
+    outcome: Booking["outcome"],
+  ): void {
+    const name = `${policy} ${key}`;
+    if (outcome === "done") round.admittedMs.set(`${policy} ${place}`, times.sentMs);
+    if (!round.bookings.has(name)) round.bookings.set(name, []);
+    round.bookings.get(name)!.push({ units, place, ...times, knowsUntilMs, outcome });
+  }
+}
