@@ -1,5 +1,5 @@
 // `npm run test:release`: the tests that take too long for CI. Run it before a release. It runs Python's hosts with
-// every kind of limit, on the oldest and the newest Python, and more histories on PostgreSQL.
+// every kind of limit, on the oldest and the newest Python, more histories on PostgreSQL, and an upgrade.
 
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
@@ -43,6 +43,7 @@ const command = [
   "test/outside/stores/postgres.test.ts",
   ...process.argv.slice(2),
 ];
-process.exit(
-  spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status ?? 1,
-);
+const run = (args) =>
+  spawnSync(process.execPath, args, { cwd: root, env, stdio: "inherit" }).status;
+const statuses = [run(command), run([join(root, "scripts", "test-upgrade.mjs")])];
+process.exit(statuses.every((status) => status === 0) ? 0 : 1);

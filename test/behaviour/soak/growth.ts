@@ -2,8 +2,8 @@
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
+import { eventually } from "../../support/eventually.ts";
 import type { Member } from "./services.ts";
 
 const MIB = 2 ** 20;
@@ -29,17 +29,15 @@ export async function readGauges(
   directory: string,
   redis?: Redis,
 ): Promise<Gauges> {
-  process.kill(member.process.pid, "SIGUSR2");
-  await sleep(20);
+  const { heapUsed, external, rss } = await collectGarbage(member);
   const page = await member.metrics();
   const metric = (name: string) => Number(page.match(new RegExp(`^${name} (.+)`, "m"))?.[1]);
   const info = await redis?.info();
   const field = (name: string) => Number(info!.match(new RegExp(`^${name}:(\\d+)`, "m"))![1]);
   const folders = readdirSync(directory).map((name) => filesIn(join(directory, name)));
   return {
-    "heap, MiB":
-      (metric("nodejs_heap_size_used_bytes") + metric("nodejs_external_memory_bytes")) / MIB,
-    "resident memory, MiB": metric("process_resident_memory_bytes") / MIB,
+    "heap, MiB": (heapUsed + external) / MIB,
+    "resident memory, MiB": rss / MIB,
     // Only Linux has this metric.
     ...(process.platform === "linux" && { "open files and sockets": metric("process_open_fds") }),
     "handles and timers": sumOf(
@@ -54,6 +52,12 @@ export async function readGauges(
   };
 }
 
+function collectGarbage({ process: { pid, log } }: Member): Promise<NodeJS.MemoryUsage> {
+  const from = log().length;
+  process.kill(pid, "SIGUSR2");
+  return eventually(() => JSON.parse(/^\{"collected":.*/m.exec(log().slice(from))![0]).collected);
+}
+
 const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
 
 /** Returns the sizes of the files. The history is left out: it gets a step each minute, until it is two days old. */
@@ -63,6 +67,9 @@ function filesIn(folder: string): number[] {
     .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
     .flatMap((file) => (file?.isFile() ? [file.size] : []));
 }
+
+/** With fewer samples, a single one decides a median, and the run is still warming up. */
+export const LEAST_SAMPLES = 40;
 
 /** Compares the median of the last quarter with that of the second. In the first, caches fill and code is compiled. */
 export function trendsOf(samples: readonly Gauges[]) {

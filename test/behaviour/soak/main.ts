@@ -2,6 +2,7 @@
 
 import { randomInt } from "node:crypto";
 import { parseDuration } from "../../../packages/tidegate/src/options/duration.ts";
+import { LEAST_SAMPLES, trendsOf } from "./growth.ts";
 import { soak } from "./soak.ts";
 
 const [duration = "5m", seedText = `${randomInt(2 ** 31)}`, ...rest] = process.argv.slice(2);
@@ -28,8 +29,11 @@ await Promise.all(
       console.log(`${seconds} s, ${sharing}, ${event}: ${JSON.stringify(gauges, rounded)}`);
     };
     try {
-      const { trends, ...counts } = await soak({ sharing, durationMs, seed, progress });
+      const { samples, ...counts } = await soak({ sharing, durationMs, seed, progress });
       console.log(`${sharing}: all counts are within their bounds`, counts);
+      if (samples.length < LEAST_SAMPLES)
+        return console.log("The run is too short to show a leak.");
+      const trends = trendsOf(samples);
       console.table(JSON.parse(JSON.stringify(trends, rounded)));
       for (const { name, isFlat } of trends) if (!isFlat) throw new Error(`${name} has grown`);
     } catch (error) {

@@ -28,7 +28,10 @@ const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
 /** Only a collected heap shows a leak. */
 const COLLECT_ON_SIGNAL = [
   "--expose-gc",
-  '--import=data:text/javascript,process.on("SIGUSR2", () => gc())',
+  `--import=data:text/javascript,process.on("SIGUSR2", () => {
+    gc();
+    process.stderr.write(JSON.stringify({ collected: process.memoryUsage() }) + String.fromCharCode(10));
+  })`,
 ];
 
 /** A window that does not end during a run, so its count is the sum of all calls. */

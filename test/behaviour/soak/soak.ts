@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createSeededRandom, type SeededRandom } from "../../support/seeded-random.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { Auditor, type SoakEvent } from "./audit.ts";
-import { type Gauges, readGauges, trendsOf } from "./growth.ts";
+import { type Gauges, readGauges } from "./growth.ts";
 import { startFailingRedis } from "./redis-events.ts";
 import { Services } from "./services.ts";
 
@@ -62,7 +62,7 @@ export async function soak({ sharing, durationMs, seed, progress }: SoakOptions)
   }
   assert.deepEqual([...auditor.traffic.problems, ...services.errors].slice(0, 5), []);
   const calls = Object.fromEntries(auditor.traffic.calls);
-  return { happened, calls, ...auditor.totals, trends: trendsOf(samples) };
+  return { happened, calls, ...auditor.totals, samples };
 }
 
 function nodeEvents(services: Services, random: SeededRandom): Record<string, SoakEvent> {

@@ -1,0 +1,24 @@
+// `npm run test:upgrade -- COMMIT`: upgrades three services from that commit to this checkout, and back. The default is
+// the last release before HEAD, or else a commit before the first release.
+
+import { spawnSync } from "node:child_process";
+import { root } from "./setup/packages.mjs";
+
+const BEFORE_RELEASES = "8e4936ce";
+
+const git = (...args) => spawnSync("git", args, { cwd: root, encoding: "utf8" }).stdout?.trim();
+const [given, ...rest] = process.argv.slice(2);
+const commit =
+  given ?? (git("describe", "--tags", "--abbrev=0", "--match=v*", "HEAD^") || BEFORE_RELEASES);
+if (rest.length > 0 || !git("rev-parse", "--verify", "--quiet", `${commit}^{commit}`)) {
+  console.error(
+    `${[commit, ...rest].join(" ")} is no commit of this clone. If the clone is shallow, run ` +
+      "`git fetch --unshallow --tags`.\nUsage: npm run test:upgrade -- [COMMIT]",
+  );
+  process.exit(2);
+}
+process.env.TIDEGATE_TEST_UPGRADE_FROM = commit;
+
+// The rest is the same as `npm run test:long -- FILE`.
+process.argv.splice(2, Number.POSITIVE_INFINITY, "--long", "test/behaviour/soak/upgrade.test.ts");
+await import("./test.mjs");

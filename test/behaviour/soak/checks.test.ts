@@ -1,0 +1,60 @@
+// The checks of the soak fail if they should.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Booking, findExcess, type KeyAccount, rangeOf } from "./accounts.ts";
+import { trendsOf } from "./growth.ts";
+
+const CALM = { slowestMs: 10 };
+
+function booking(units: number, sentMs: number, more: Partial<Booking> = {}): Booking {
+  return { units, place: 0, sentMs, endedMs: sentMs + 1, outcome: "done", ...more };
+}
+
+function range(coordination: KeyAccount["coordination"], bookings: Booking[], more = {}) {
+  const { least, most } = rangeOf({ coordination, base: 100, bookings }, { ...CALM, ...more });
+  return [least, most];
+}
+
+test("without a fault, the count must be exact, except for calls without an answer", () => {
+  const sure = [booking(5, 0), booking(-2, 10), booking(7, 20, { outcome: "denied" })];
+  const unknown = [3, -1].map((units) => booking(units, 30, { outcome: "unknown" }));
+  for (const coordination of ["central", "hybrid", "gossip"] as const) {
+    assert.deepEqual(range(coordination, sure), [103, 103]);
+    assert.deepEqual(range(coordination, [...sure, ...unknown]), [102, 106]);
+  }
+});
+
+test("a kill excuses the node's last second under gossip, its leases under hybrid, and nothing else", () => {
+  const bookings = [booking(1, 0), booking(4, 4_500), booking(8, 4_500, { place: 1 })];
+  const killed = { place: 0, atMs: 5_000 };
+  assert.deepEqual(range("gossip", bookings, { killed }), [109, 113]);
+  assert.deepEqual(range("hybrid", bookings, { killed }), [113, 129]);
+  assert.deepEqual(range("central", bookings, { killed }), [113, 113]);
+});
+
+test("a failover excuses only the writes that the replica has not confirmed", () => {
+  const bookings = [booking(1, 0), booking(2, 1_500), booking(4, 3_000)];
+  const failover = { fromMs: 1_000, toMs: 2_000 };
+  assert.deepEqual(range("central", bookings, { failover }), [105, 107]);
+});
+
+test("one unit over the limit is a breach, unless gossip could not have delivered it", () => {
+  const excess = (coordination: KeyAccount["coordination"], knowsUntilMs?: number) => {
+    const bookings = [booking(10, 0), booking(1, 500, { place: 1, knowsUntilMs })];
+    return findExcess({ coordination, base: 0, bookings }, 10, CALM);
+  };
+  const breach = "11 units were admitted, and the bound is 10";
+  assert.deepEqual([excess("central"), excess("hybrid")], [breach, breach]);
+  assert.deepEqual([excess("gossip", 300), excess("gossip", 0)], [breach, undefined]);
+});
+
+test("steady growth is a leak; warming up and spikes are not", () => {
+  const isFlat = (heapAt: (sample: number) => number) => {
+    const samples = Array.from({ length: 100 }, (_, sample) => ({ "heap, MiB": heapAt(sample) }));
+    return trendsOf(samples)[0]!.isFlat;
+  };
+  const leaking = (sample: number) => 40 + sample / 10;
+  const warming = (sample: number) => Math.min(20 + sample, 40) + (sample % 9 === 0 ? 30 : 0);
+  assert.deepEqual([leaking, warming, () => Number.NaN].map(isFlat), [false, true, false]);
+});

@@ -1,0 +1,22 @@
+// The shortest soak: each kind of event once. `npm run soak -- 30m` is the long one, which also shows leaks.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { withoutRedis } from "../../support/redis-server.ts";
+import { SEED } from "../../support/seed.ts";
+import { onlyLong } from "../../support/size.ts";
+import { soak } from "./soak.ts";
+
+const DOORS = ["HTTP", "gRPC", "Redis protocol", "admin API", "gate", "Envoy", "client"];
+
+describe("a short soak", { concurrency: true, skip: onlyLong }, () => {
+  for (const sharing of ["redis", "gossip"] as const) {
+    const skip = sharing === "redis" && withoutRedis;
+    test(`${sharing}: usage shows the callers' count after each event`, { skip }, async () => {
+      const { calls, exhausted, samples } = await soak({ sharing, durationMs: 0, seed: SEED });
+      for (const door of DOORS) assert.ok(calls[door]! > 0, `${door} got calls`);
+      assert.ok(exhausted > 0, "some keys have reached their limit");
+      for (const [name, value] of Object.entries(samples.at(-1)!)) assert.ok(value >= 0, name);
+    });
+  }
+});

@@ -1,0 +1,91 @@
+// Upgrades three services one by one under the traffic of the soak, from a commit to this checkout, and back.
+// `npm run test:upgrade -- COMMIT` runs it, and so does `npm run test:release`.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { SEED } from "../../support/seed.ts";
+import { createSeededRandom } from "../../support/seeded-random.ts";
+import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
+import { Auditor } from "./audit.ts";
+import { PLACES, Services } from "./services.ts";
+
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const COMMIT = process.env.TIDEGATE_TEST_UPGRADE_FROM;
+
+/** Unpacks the packages of a commit. They find each other, and the dependencies of this checkout. */
+function unpack(commit: string, directory: string): void {
+  const archive = join(directory, "packages.tar");
+  execFileSync("git", ["archive", "-o", archive, commit, "packages"], { cwd: ROOT });
+  execFileSync("tar", ["-xf", archive], { cwd: directory });
+  const modules = join(directory, "node_modules");
+  mkdirSync(modules);
+  for (const name of readdirSync(join(ROOT, "node_modules")))
+    if (!name.startsWith("tidegate"))
+      symlinkSync(join(ROOT, "node_modules", name), join(modules, name));
+  for (const folder of readdirSync(join(directory, "packages"))) {
+    const own = join(directory, "packages", folder);
+    symlinkSync(own, join(modules, folder === "tidegate" ? folder : `tidegate-${folder}`));
+    symlinkSync(join(ROOT, "packages", folder, "node_modules"), join(own, "node_modules"));
+  }
+}
+
+/** Each node lists all nodes, and reads the history that both versions have written. */
+async function checkViews({ running }: Services): Promise<void> {
+  for (const { admin, process } of running) {
+    await eventually(async () => {
+      const { nodes } = await admin.status();
+      assert.ok(nodes.length >= PLACES.length, "the nodes see each other");
+      const history = await admin.call<{ gaps: string[]; policies: unknown[] }>("GET", "/history");
+      assert.deepEqual([history.gaps, history.policies.length > 0], [[], true]);
+    });
+    assert.doesNotMatch(process.log(), /damaged|rejected a gossip message|version of Tidegate/);
+  }
+}
+
+const skip = COMMIT === undefined && "only in npm run test:upgrade";
+
+describe(`three services of ${COMMIT ?? "a commit"}`, { concurrency: true, skip }, () => {
+  let directory: string;
+  before(() => {
+    directory = mkdtempSync(join(tmpdir(), "tidegate-upgrade-"));
+    unpack(COMMIT!, directory);
+  });
+  after(() => rmSync(directory, { recursive: true }));
+
+  for (const sharing of ["redis", "gossip"]) {
+    test(`${sharing}: keep counts, overrides and history in an upgrade and a rollback`, async (context) => {
+      const former = join(directory, "packages", "server", "bin", "tidegate.js");
+      const redis = sharing === "redis" ? await startRedis() : undefined;
+      const services = new Services(redis?.url);
+      let auditor: Auditor | undefined;
+      try {
+        await services.startAll(former);
+        auditor = new Auditor(services, createSeededRandom(SEED));
+        const { override } = auditor;
+        for (const command of [TIDEGATE_COMMAND, former]) {
+          for (const place of PLACES) {
+            await auditor.run(async () => {
+              await override();
+              await services.end(place, "drain");
+              await services.start(place, command);
+              return undefined;
+            });
+            await checkViews(services);
+          }
+        }
+        context.diagnostic(JSON.stringify(auditor.totals));
+      } finally {
+        await auditor?.traffic.stop();
+        await services.stop();
+        await redis?.stop();
+      }
+    });
+  }
+});
