@@ -80,10 +80,13 @@ const origin = resource(
 
 const definition = v.union([policyDefinition, overrideDefinition]);
 
+/** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
+export const CHANGE_KINDS = ["policy", "plan", "override", "reset"] as const;
+
 export const change = resource("Change", {
   ...origin.entries,
   kind: about(
-    v.picklist(["policy", "plan", "override", "reset"]),
+    v.picklist(CHANGE_KINDS),
     "plan: an override that only assigns one. It changes apart from the other override of its key",
   ),
   policy: text(),

@@ -22,12 +22,17 @@ import type { NodeStatus } from "./resources.ts";
 import type { PolicyTally } from "./traffic/tally.ts";
 
 export interface NodeReport {
+  /** REPORT_FORMAT of its node. */
+  readonly format?: number;
   readonly status: NodeStatus;
   /** Whether the node has shed calls in the last minute. */
   readonly isOverloaded: boolean;
   /** The last minute of each policy with requests. */
   readonly tallies: readonly PolicyTally[];
 }
+
+/** Raise it if an earlier version would misread a report. */
+export const REPORT_FORMAT = 1;
 
 export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
@@ -203,5 +208,5 @@ async function writeReport(
     problems: control.problems.all(),
     problemsSince: control.problems.since,
   };
-  return { status, tallies, isOverloaded: overload.isRecent };
+  return { format: REPORT_FORMAT, status, tallies, isOverloaded: overload.isRecent };
 }

@@ -127,7 +127,11 @@ function answer(node: OwnNode, request: Request): Promise<unknown> {
   if (request.kind === "write") return node.replica.write(request.write);
   if (request.kind === "claims") return node.claims(request.text, request.after);
   if (request.kind === "steps") return node.steps?.(request.page) ?? Promise.resolve([]);
-  return node.report();
+  if (request.kind === "report") return node.report();
+  const { kind } = request as { kind: string };
+  return Promise.reject(
+    new Error(`the request "${kind}" needs a newer version of Tidegate on this peer`),
+  );
 }
 
 function signatureOf(secret: string, context: Uint8Array, body: Uint8Array): Buffer {

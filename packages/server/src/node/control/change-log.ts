@@ -6,7 +6,7 @@ import { canonicalKey, LargeMap } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import type { Steps } from "../../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
-import type { ChangeEntry, OverrideDefinition } from "../resources.ts";
+import { CHANGE_KINDS, type ChangeEntry, type OverrideDefinition } from "../resources.ts";
 import { untilOf } from "./definitions.ts";
 
 export interface Change extends Omit<ChangeEntry, "undoesRevision" | "canUndo" | "conflict"> {
@@ -164,6 +164,11 @@ function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
   return kind === "plan" && !key.startsWith("**")
     ? canonicalKey(key)
     : `**${kind} ${canonicalKey(key)}`;
+}
+
+/** A newer version may have written a change of another kind. */
+export function isKnown({ kind }: ChangeTarget): boolean {
+  return CHANGE_KINDS.includes(kind);
 }
 
 /** Orders changes by time. */

@@ -6,7 +6,7 @@ import type { Logger } from "../../telemetry/logger.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
 import { ChangeFile } from "./change-file.ts";
-import type { Change } from "./change-log.ts";
+import { type Change, isKnown } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 import { Problems, TOPICS } from "./problems.ts";
@@ -41,10 +41,12 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
     if (isStopped) return;
     batches.arrived(added);
+    reportUnknown(problems, added);
     await policies.apply([...added, ...dropped]);
-    report(options, policies, added);
+    report(options, policies, added.filter(isKnown));
   };
   const saved = await file?.read();
+  reportUnknown(problems, saved?.changes ?? []);
   const { hasOutage } = options.readiness;
   const changes = new SharedLog({ file, timers, date, problems, changed, hasOutage }, saved);
   const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
@@ -90,6 +92,14 @@ function* controlMetrics(
     help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
     samples: TOPICS.map((topic) => ({ labels: { topic }, value: problems.of(topic).length })),
   };
+}
+
+/** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */
+function reportUnknown(problems: Problems, changes: readonly Change[]): void {
+  const unknown = changes.findLast((change) => !isKnown(change));
+  if (unknown === undefined) return;
+  const cause = `its kind "${unknown.kind}" needs a newer version of Tidegate`;
+  problems.set("version", [`change #${unknown.revision} has no effect on this node: ${cause}`]);
 }
 
 /** Logs new changes, and carries out their resets. */

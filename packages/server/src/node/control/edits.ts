@@ -7,7 +7,14 @@ import { drawBytes } from "../../base/random.ts";
 import type { Steps } from "../../base/timers.ts";
 import type { ChangeEntry, Origin, OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { findCaveat } from "./caveats.ts";
-import { type Change, type ChangeLog, type ChangeTarget, endOf, sizeOf } from "./change-log.ts";
+import {
+  type Change,
+  type ChangeLog,
+  type ChangeTarget,
+  endOf,
+  isKnown,
+  sizeOf,
+} from "./change-log.ts";
 import { isPlanOnly, summarizeOverride, summarizePolicy } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
 import type { LivePolicies } from "./live-policies.ts";
@@ -151,6 +158,8 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
       "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
     throw new ProblemError("conflict", detail);
   }
+  if (!isKnown(change))
+    throw new ProblemError("conflict", "Only a node with a newer version can undo this change.");
   const last = log.latest(change)!;
   if (!canUndo(change, last)) throw conflict(last, "Undo that change first.");
   const value = wasSet ? (before as Change["after"]) : null;
@@ -177,6 +186,7 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
 function canUndo(change: Change, last: Change): boolean {
   return (
     change.kind !== "reset" &&
+    isKnown(change) &&
     change.isSet === last.isSet &&
     isDeepStrictEqual(change.after, last.after)
   );

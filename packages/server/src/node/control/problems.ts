@@ -11,6 +11,7 @@ export const TOPICS = [
   "file",
   "restart",
   "changes",
+  "version",
   "sync",
   "lost",
   "clock",

@@ -240,7 +240,7 @@ export class Recorder {
     for (let tries = 0; tries < MAX_TRIES; tries += 1) {
       const [before = null] = await store.get([name]);
       const stored = await unpack(before);
-      if (this.#isIn(stored, part)) return;
+      if (stored.isNewer || this.#isIn(stored, part)) return;
       const after = await this.#packSum([stored, step]);
       if (await store.swap(name, { before, after, ttlMs })) return;
     }

@@ -21,6 +21,8 @@ export const TIERS = [
 /** Just under a size class of Redis's allocator, 20 KiB. */
 export const MAX_STEP_BYTES = 20_000;
 export const MAX_SPANS = 200;
+/** Raise it if an earlier version would misread a step, or drop a field when it adds to one. */
+const FORMAT = 1;
 const MAX_WRITERS = 256;
 const MAX_POLICIES = 1_000;
 const MAX_JSON_BYTES = 2 ** 24;
@@ -55,6 +57,8 @@ export interface Step {
   readonly level: number;
   /** Whether policies or events were dropped. */
   readonly isCut: boolean;
+  /** Whether it lacks a stored step of a newer format. That step is neither read nor replaced. */
+  readonly isNewer?: boolean | undefined;
 }
 
 export const EMPTY: Step = { tallies: [], spans: [], writers: [], level: 0, isCut: false };
@@ -88,6 +92,7 @@ export function* addSteps(all: readonly Step[]): Steps<Step> {
     writers: [...new Map(all.flatMap((one) => one.writers))].slice(-MAX_WRITERS),
     level: Math.max(0, ...all.map((one) => one.level)),
     isCut: all.some((one) => one.isCut),
+    isNewer: all.some((one) => one.isNewer) || undefined,
   };
 }
 
@@ -112,7 +117,7 @@ const versionOf = (bytes: Buffer) => hash("sha256", bytes).slice(0, VERSION_LENG
 export async function pack(step: Step, timers: Timers): Promise<string> {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
   for (let { level } = step; ; level += 1) {
-    const json = JSON.stringify(await inSlices(trim(step, level), timers));
+    const json = JSON.stringify({ format: FORMAT, ...(await inSlices(trim(step, level), timers)) });
     const bytes = await promisify(brotliCompress)(json, { params });
     const text = versionOf(bytes) + bytes.toString("base64");
     if (text.length <= MAX_STEP_BYTES) return text;
@@ -126,7 +131,8 @@ export async function unpack(text: string | null): Promise<Step> {
     const bytes = Buffer.from(text.slice(VERSION_LENGTH), "base64");
     if (!text.startsWith(versionOf(bytes))) return { ...EMPTY, isCut: true };
     const json = await promisify(brotliDecompress)(bytes, { maxOutputLength: MAX_JSON_BYTES });
-    return { ...EMPTY, ...JSON.parse(json.toString()) };
+    const { format = FORMAT, ...step } = JSON.parse(json.toString());
+    return { ...EMPTY, ...(format > FORMAT ? { isNewer: true } : step) };
   } catch {
     return { ...EMPTY, isCut: true };
   }

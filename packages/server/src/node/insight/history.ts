@@ -56,6 +56,10 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const steps = all.slice(1);
   const isCut = steps.some((step) => step.isCut);
   if (isCut) gaps.add("Some steps were too large or damaged, and lack policies or events.");
+  if (steps.some((step) => step.isNewer))
+    gaps.add(
+      "Some steps are skipped, because a newer version of Tidegate wrote them; upgrade this node.",
+    );
   const { log } = node.control.changes;
   const changes = await inSlices(changesIn(log, range, asked.isShown, keys === "plain"), timers);
   if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);

@@ -5,7 +5,7 @@ import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
 import { sayFirst } from "../../base/words.ts";
 import { hasOutage } from "../readiness.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
-import type { NodeReport, ServiceNode } from "../service-node.ts";
+import { type NodeReport, REPORT_FORMAT, type ServiceNode } from "../service-node.ts";
 import { addTallies, emptyTally } from "../traffic/tally.ts";
 import { rankKeys, showTraffic } from "./show-traffic.ts";
 
@@ -21,7 +21,12 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   try {
     for (const [name, text] of await node.otherReports()) {
       if (text === undefined) unknownNodes.push(name);
-      else reports.push(JSON.parse(text));
+      else {
+        const report: NodeReport = JSON.parse(text);
+        if ((report.format ?? 0) <= REPORT_FORMAT) reports.push(report);
+        else
+          degraded.push(`Node ${name} is left out, because it runs a newer version of Tidegate.`);
+      }
       await nextTurn(node.timers);
     }
   } catch (error) {

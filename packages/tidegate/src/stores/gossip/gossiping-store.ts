@@ -7,7 +7,7 @@ import { invalid, show } from "../../options/problem.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
 import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
-import type { GossipStatus, Telemetry } from "../../ports/telemetry.ts";
+import type { GossipStatus, Telemetry, Warning } from "../../ports/telemetry.ts";
 import { Copier } from "./copier.ts";
 import { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
@@ -92,14 +92,16 @@ export class GossipingStore implements Store {
     );
     this.#peers = peers;
     const states = new KeyStates(context, replica);
+    const warn = (warning: Warning) => telemetry?.warned?.(warning);
     const copier = new Copier(context, {
       replica,
       peers,
       states,
-      warn: (one) => telemetry?.warned?.(one),
+      warn,
     });
     const folding = new Folding(context, replica);
-    this.#saved = options.save && new SavedGossip(context, { replica, states, copier, clock });
+    this.#saved =
+      options.save && new SavedGossip(context, { replica, states, copier, clock, warn });
     this.#saved?.load(options.save!(this.#saved));
     this.#gossiper = new Gossiper(context, {
       gossip,

@@ -2,9 +2,11 @@
 // that the earlier lines lack, and a page with the states of their keys. So the lines up to any point are a consistent
 // copy, with versions from which the peers can continue. Request ids and reservations are rows between these lines.
 
+import { messageOf } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { SavedLines } from "../../ports/gossip-context.ts";
 import type { Command } from "../../ports/store.ts";
+import type { Warning } from "../../ports/telemetry.ts";
 import { SavedStore } from "../rows/saved-store.ts";
 import { ByteWriter } from "./bytes.ts";
 import type { Copier } from "./copier.ts";
@@ -20,6 +22,7 @@ export interface SavedGossipOptions {
   readonly states: KeyStates;
   readonly copier: Copier;
   readonly clock: SteadyClock;
+  readonly warn: (warning: Warning) => void;
 }
 
 /** The registers of one line. Their keys must fit one page. */
@@ -59,6 +62,7 @@ export class SavedGossip implements SavedLines {
     this.isLoading = true;
     replica.isEmpty = lines.length === 0;
     let hasAllCounts = true;
+    let fault: string | undefined;
     /** Whether a snapshot has begun, and whether one has ended, since the last line that is missing. */
     let [hasBegun, isWhole, next] = [false, replica.isEmpty, 0];
     for (lines.reverse(); lines.length > 0; ) {
@@ -74,10 +78,16 @@ export class SavedGossip implements SavedLines {
         hasBegun ||= mark === "first";
         isWhole ||= hasBegun && mark === "last";
         next = Number(number) + 1;
-      } catch {
-        // Another version of the layout. The peers may have the counts.
+      } catch (error) {
+        fault ??= messageOf(error);
         isWhole = false;
       }
+    }
+    if (fault !== undefined) {
+      const message =
+        `Saved counts of gossip are skipped, because another version of Tidegate wrote them (${fault}). ` +
+        "They are lost unless a peer has them.";
+      this.#options.warn({ code: "TIDEGATE_OTHER_VERSION", message });
     }
     replica.lacksCounts = !(hasAllCounts && isWhole);
     this.isLoading = false;

@@ -2,7 +2,7 @@
 // HMAC-SHA-256 (RFC 2104).
 
 import { createHmac, timingSafeEqual } from "node:crypto";
-import type { GossipMessage, Telemetry } from "../../ports/telemetry.ts";
+import type { GossipMessage, Telemetry, Warning } from "../../ports/telemetry.ts";
 import type { Transport } from "../../ports/transport.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { MESSAGE_VERSION } from "./message.ts";
@@ -11,6 +11,13 @@ import { versionOf } from "./read-message.ts";
 const SIGNATURE_BYTES = 32;
 /** A full message may exceed `maxMessageBytes` by its last register and its signature. */
 const SLACK_BYTES = 65_536;
+
+const OTHER_VERSION: Warning = {
+  code: "TIDEGATE_OTHER_VERSION",
+  message:
+    "A node sends gossip in the format of another version of Tidegate. Its messages are rejected, so each version " +
+    "admits the whole limit. Run one version on all nodes.",
+};
 
 export interface SignedTransport extends Pick<Transport, "send" | "close"> {
   /** Starts to receive. If `read` throws, the message is refused as malformed. */
@@ -24,6 +31,7 @@ export function withSignatures(
   const maxBytes = maxMessageBytes + SLACK_BYTES;
   const signatureBytes = secret === undefined ? 0 : SIGNATURE_BYTES;
   const sign = (message: Uint8Array) => createHmac("sha256", secret!).update(message).digest();
+  let hasWarned = false;
 
   /** Passes a valid message to `read`, or returns the reason to refuse it. */
   function accept(bytes: Uint8Array, read: (message: Uint8Array) => void): GossipMessage["reason"] {
@@ -50,6 +58,8 @@ export function withSignatures(
         const reason = accept(bytes, read);
         if (reason === undefined) return true;
         telemetry?.gossiped?.({ direction: "refused", bytes: bytes.length, reason });
+        if (reason === "version" && !hasWarned) telemetry?.warned?.(OTHER_VERSION);
+        hasWarned ||= reason === "version";
         return false;
       }, maxBytes),
     send(address, message) {

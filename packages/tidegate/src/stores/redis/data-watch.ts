@@ -1,10 +1,11 @@
-// Warns if Redis has lost its data, or would lose long counts in a restart. It runs beside the checks: once a minute
-// while there are calls, and soon after a call has failed, as the first one after a restart does.
+// Warns if Redis has lost its data, would lose long counts in a restart, or has counts of another version. It runs
+// beside the checks: once a minute while there are calls, and soon after a call has failed, as after a restart.
 
 import type { Policy } from "../../policy/policy.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { RedisCommands } from "./client.ts";
+import { KEY_VERSION } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { REPEAT_US, type Shards, spreadTags } from "./shards.ts";
 
@@ -14,12 +15,15 @@ const SOON_US = 5_000_000;
 /** By default, Redis takes a snapshot an hour after a change at the latest. */
 const UNSAVED_SECONDS = 3_700;
 
-/** A mark has the time of its first write, and the number of its writes. It lasts for a day. */
+/**
+ * A mark has the time of its first write, the number of its writes, and the format of its last writer. It lasts for a
+ * day. All versions share it, so its name and layout must stay. Returns it with the format of the writer before.
+ */
 const MARK = `
-local since, writes = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+)$')
+local since, writes, format = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+) ?(%w*)$')
 since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
-redis.call('SET', KEYS[1], since .. ' ' .. writes, 'PX', ${DAY_US / 1_000})
-return since .. ' ' .. writes`;
+redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${DAY_US / 1_000})
+return since .. ' ' .. writes .. ' ' .. (format or '')`;
 
 /**
  * A script, because twemproxy closes the connection on INFO. Returns "" if the user may not call that. It also asks
@@ -43,6 +47,13 @@ const LOST: Warning = {
     "counts are admitted again. Set appendonly yes and maxmemory-policy noeviction in Redis.",
 };
 
+const otherVersion = (format: string): Warning => ({
+  code: "TIDEGATE_OTHER_VERSION",
+  message:
+    `Another version of Tidegate has counts in this Redis, in format ${format}. This one reads only ${KEY_VERSION}, ` +
+    "so each version admits the whole limit. Run one version on all nodes.",
+});
+
 export interface DataWatchOptions {
   readonly commands: RedisCommands;
   readonly shards: Pick<Shards, "isKnown" | "groupOf">;
@@ -61,6 +72,8 @@ export class DataWatch {
   readonly #marks = new Map<string, { since: string; writes: number; at: number }>();
   /** The name of a policy with a long window. */
   #long: string | undefined;
+  /** A format other than KEY_VERSION that a mark had in this inspection. */
+  #otherFormat: string | undefined;
   #isPersistenceKnown = false;
   #hasAsked = false;
   #wasUnsaved = false;
@@ -93,6 +106,8 @@ export class DataWatch {
       ...keys.map((key) => this.#isLost(key, now).catch(() => false)),
     ]);
     if (losses.includes(true)) warn(await this.#explainLoss(keys[losses.indexOf(true)]!));
+    if (this.#otherFormat !== undefined) warn(otherVersion(this.#otherFormat));
+    this.#otherFormat = undefined;
     if (reason === undefined) return;
     this.#isPersistenceKnown = true;
     const message =
@@ -103,7 +118,8 @@ export class DataWatch {
 
   async #isLost(key: string, at: number): Promise<boolean> {
     const last = this.#marks.get(key);
-    const [since = "", writes] = (await this.#run(MARK, key)).split(" ");
+    const [since = "", writes, format] = (await this.#run(MARK, key)).split(" ");
+    if (format && format !== KEY_VERSION) this.#otherFormat = format;
     this.#marks.set(key, { since, writes: Number(writes), at });
     // Fewer writes show an older snapshot.
     const differs = since !== last?.since || Number(writes) <= last.writes;

@@ -4,8 +4,8 @@ import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 
-/** Version of the stored format. Values of other versions are never read. */
-const KEY_VERSION = "v2";
+/** Version of the stored format. Values of other versions are never read; data-watch.ts reports their nodes. */
+export const KEY_VERSION = "v2";
 
 /** End of the name under which a fair share is counted. */
 const SHARE = "~share";

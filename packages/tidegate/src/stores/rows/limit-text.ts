@@ -74,5 +74,9 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
       const [refill, weight, guaranteed] = [rateAt(0), numbers[2], rateAt(3)];
       return compile({ capacity: limit, refill, weight, guaranteed });
     }
+    default:
+      throw new Error(
+        `the algorithm "${algorithm satisfies never}" needs a newer version of Tidegate`,
+      );
   }
 }

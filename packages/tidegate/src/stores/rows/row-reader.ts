@@ -55,7 +55,10 @@ export class RowReader {
   /** @throws Error if the text is no page of this version. */
   read(text: string): void {
     const [version, limits, rows, piecesBefore = 0] = JSON.parse(text) as Page;
-    if (version !== VERSION) throw new Error(`its format is ${version}, not ${VERSION}`);
+    if (version !== VERSION)
+      throw new Error(
+        `its format is ${version}, not ${VERSION}: another version of Tidegate wrote it`,
+      );
     if (piecesBefore === 0) this.#pieces = [];
     // A piece was damaged, so this page is incomplete.
     if (piecesBefore !== this.#pieces.length) return;
@@ -71,7 +74,9 @@ export class RowReader {
       else if (row[0] === "r") this.#record(row);
       else if (row[0] === "w") this.#waiter(row);
       else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
-      else [this.#memory.keys.hashStart, histories.noRefundsUs] = [row[1] ?? undefined, row[2]];
+      else if (row[0] === "s")
+        [this.#memory.keys.hashStart, histories.noRefundsUs] = [row[1] ?? undefined, row[2]];
+      else throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);
     }
   }
 

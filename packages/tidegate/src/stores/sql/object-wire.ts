@@ -9,6 +9,12 @@ import { readLimits, writeLimits } from "../rows/limit-text.ts";
 
 type Tagged = [tag: string, content: never, extra: never];
 
+/**
+ * Raise it with each change of the tags, or of the objects that calls and results consist of. During a deployment, a
+ * Worker may call an object of another version.
+ */
+const WIRE_VERSION = 1;
+
 /** A calendar has functions, and is slow to create. By the text of its limit. */
 const calendars = new Map<string, unknown>();
 const MAX_CALENDARS = 1_000;
@@ -36,7 +42,7 @@ export function writeWire(root: unknown): string {
     });
     return ["object", fields, EARLIEST_US.get(value as Decision)];
   }
-  return JSON.stringify(write(root));
+  return JSON.stringify([WIRE_VERSION, write(root)]);
 }
 
 const UNAVAILABLE = { code: "STORE_UNAVAILABLE", problem: undefined };
@@ -48,6 +54,7 @@ function withoutCaller(value: object): object {
   return { policy, key, cost, priority, used, keepUs };
 }
 
+/** @throws Error if another version has written the text. */
 export function readWire(text: string): unknown {
   const seen: object[] = [];
   function read(value: unknown): unknown {
@@ -67,7 +74,11 @@ export function readWire(text: string): unknown {
     if (typeof extra === "number") EARLIEST_US.set(own as Decision, extra);
     return own;
   }
-  return read(JSON.parse(text));
+  const [version, root] = JSON.parse(text);
+  if (version === WIRE_VERSION) return read(root);
+  throw new Error(
+    "the Worker and the object run different versions of Tidegate; deploy one version to both",
+  );
 }
 
 function calendarOf(text: string): unknown {

@@ -1,0 +1,237 @@
+// Data of a newer version is refused or skipped with a message. Each case changes a sample as such a version might.
+
+import assert from "node:assert/strict";
+import { createHmac, hash } from "node:crypto";
+import { test } from "node:test";
+import { brotliCompressSync, crc32 } from "node:zlib";
+import { createLimiter } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { createClient, localFallback } from "tidegate-client";
+import { VERSION_LENGTH } from "../../../packages/server/src/node/cluster/cluster.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
+import { eventually } from "../../support/eventually.ts";
+import { patient } from "../../support/patient.ts";
+import { withoutRedis } from "../../support/redis-server.ts";
+import {
+  limiterOn,
+  type ObjectRow,
+  openObjects,
+  openPeer,
+  redisWith,
+  SECRET,
+} from "./library-formats.ts";
+import { readSample } from "./samples.ts";
+import {
+  aloneWithGossip,
+  type DataFiles,
+  expectClientReads,
+  listNodeOf,
+  openAdminPeer,
+  startWith,
+  withRedis,
+} from "./service-formats.ts";
+import { DIVISIBLE } from "./story.ts";
+
+const ANN = { policy: "fixed", key: "ann" };
+
+type Edit = (text: string) => string;
+
+function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
+  const entries = Object.entries(files);
+  return Object.fromEntries(
+    entries.map(([path, text]) => [path, paths.test(path) ? edit(text) : text]),
+  );
+}
+
+/** Changes each line of the files of counts, and corrects its checksum. */
+function editCounts(files: DataFiles, edit: Edit): DataFiles {
+  const withSum = (page: string) => `${crc32(page).toString(16).padStart(8, "0")} ${page}`;
+  return editFiles(files, /\.rows$/, (text) =>
+    text.replace(/^\w{8} (.*)$/gm, (_, page) => withSum(edit(page))),
+  );
+}
+
+const NEWER_PAGES: [name: string, edit: Edit, message: RegExp][] = [
+  ["format", (page) => page.replace(/^\[1,/, "[2,"), /format is 2, not 1: another version/],
+  ["kind of row", (page) => page.replace(/\["[kp]",/g, '["z",'), /kind "z" needs a newer version/],
+  ["algorithm", (page) => page.replaceAll("fixed-window", "new"), /"new" needs a newer version/],
+];
+
+for (const [name, edit, message] of NEWER_PAGES) {
+  test(`a row with a newer ${name} fails its calls, and stays as it is`, async () => {
+    const saved = readSample("rows").map(
+      ([object, key, state, expires]): ObjectRow => [object, key, edit(state), expires],
+    );
+    const objects = openObjects(saved);
+    const limiter = limiterOn(objects.store);
+    await assert.rejects(limiter.refund(ANN), message);
+    assert.equal((await limiter.check(ANN)).source, "fail-open");
+    assert.deepEqual(objects.rows(), saved);
+  });
+
+  test(`a file of counts with a newer ${name} is reported, and kept`, async (context) => {
+    const files = editCounts(readSample("data-files"), edit);
+    const node = await startWith(context, files);
+    assert.match((await node.status()).nodes[0]!.problems.join(), message);
+    assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
+    const path = "port-0/counts/1.rows";
+    assert.equal((await node.stop())[`${path}.damaged`], files[path]);
+  });
+}
+
+test("a Worker and a Durable Object of different versions refuse each other", async () => {
+  const newer: Edit = (text) => text.replace(/^\[1,/, "[2,");
+  const objects = openObjects();
+  const stores = [
+    new InObjects(1, async (object, body) => objects.answer(object, newer(body))),
+    new InObjects(1, async (object, body) => newer(objects.answer(object, body))),
+  ];
+  for (const store of stores)
+    await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);
+});
+
+test("a limiter warns if another format has counts in its Redis", {
+  skip: withoutRedis,
+}, async (context) => {
+  const { client, url } = await redisWith(context);
+  await client.set("tidegate:{ping}:mark", "1 1 v3");
+  await client.set("tidegate:v3:{fixed:ann}", "a newer value");
+  const warnings: string[] = [];
+  const limiter = createLimiter({
+    store: redisStore({ url }),
+    policies: patient(DIVISIBLE),
+    telemetry: { warned: ({ code, message }) => void warnings.push(`${code} ${message}`) },
+  });
+  context.after(() => limiter.close());
+  await eventually(async () => {
+    await limiter.check(ANN);
+    assert.match(warnings.join(), /TIDEGATE_OTHER_VERSION .* in format v3/);
+  });
+  assert.equal(await client.get("tidegate:v3:{fixed:ann}"), "a newer value");
+  assert.match(
+    (await client.get("tidegate:{ping}:mark"))!,
+    /^1 \d+ v2$/,
+    "the other node finds it",
+  );
+});
+
+/** The third byte is the version. */
+const newerMessage = (text: string) => Buffer.from(text, "base64").fill(3, 2, 3);
+
+test("gossip in a newer format is rejected, with one warning", async (context) => {
+  const codes: string[] = [];
+  const b = openPeer(context, "b", undefined, { warned: ({ code }) => void codes.push(code) });
+  for (const message of readSample("gossip-messages")) await b.receive(newerMessage(message));
+  assert.deepEqual(codes, ["TIDEGATE_OTHER_VERSION"]);
+});
+
+test("saved counts of gossip in a newer format are skipped, with a warning", async (context) => {
+  const files = editCounts(readSample("gossip-files"), (line) =>
+    line.replace(/(?<=^g\d+ \w+ ).*/, (message) => newerMessage(message).toString("base64")),
+  );
+  const node = await startWith(context, files, await aloneWithGossip());
+  assert.match(
+    JSON.stringify(node.log.lines),
+    /counts of gossip are skipped, because another version/,
+  );
+  assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
+});
+
+test("a peer refuses a request of a newer kind", async () => {
+  const body = Buffer.from('{"kind":"transfer"}');
+  const signature = createHmac("sha256", SECRET).update("admin request").update(body).digest();
+  const { serve, asked } = openAdminPeer();
+  const response = Buffer.from(await serve(Buffer.concat([signature, body])));
+  assert.match(response.toString(), /"error":.*transfer.* needs a newer version/);
+  assert.deepEqual(asked, []);
+});
+
+const editChanges = (edit: Edit) => editFiles(readSample("data-files"), /changes\.jsonl$/, edit);
+
+test("a service does not start on a file of changes in a newer format", (context) => {
+  const files = editChanges((text) => text.replace('"format":2', '"format":3'));
+  return assert.rejects(
+    startWith(context, files),
+    /changes\.jsonl cannot be read.*a newer version/,
+  );
+});
+
+test("an override with a newer option is reported, and not applied in part", async (context) => {
+  const files = editChanges((text) => text.replace('"until":"2099', '"from":"2098","until":"2099'));
+  const node = await startWith(context, files);
+  assert.match((await node.status()).nodes[0]!.problems.join(), /#4 is not in force.*from/);
+  assert.equal((await node.check("eve", 1, "fixed")).allowed, true);
+});
+
+test("a change of a newer kind is reported, kept and passed on", {
+  skip: withoutRedis,
+}, async (context) => {
+  const files = editChanges((text) => text.replace('"kind":"plan"', '"kind":"credit"'));
+  const settings = withRedis((await redisWith(context)).url);
+  // The first node has the change from its file, and the second through Redis.
+  for (const own of [files, {}]) {
+    const node = await startWith(context, own, settings);
+    await eventually(() =>
+      assert.match(
+        JSON.stringify(node.log.lines),
+        /#3 has no effect.*credit.* needs a newer version/,
+      ),
+    );
+    assert.equal((await node.client.usage({ policy: "saas", key: "bob" })).plan, undefined);
+    await eventually(() => assert.rejects(node.undo({ id: "3" }), /409 .*a newer version/));
+  }
+});
+
+test("a step of history in a newer format is skipped, reported, and not replaced", async (context) => {
+  const bytes = brotliCompressSync('{"format":2,"tallies":[{"policy":"added","allowed":[1,2]}]}');
+  const newer = hash("sha256", bytes).slice(0, VERSION_LENGTH) + bytes.toString("base64");
+  const files = editFiles(readSample("data-files"), /\.history\//, () => newer);
+  const node = await startWith(context, files);
+  const { policies, gaps } = await node.history();
+  assert.deepEqual(policies, []);
+  assert.match(gaps.join(), /skipped, because a newer version of Tidegate wrote them/);
+  const steps = Object.entries(await node.stop()).filter(([path]) => path.includes(".history"));
+  assert.deepEqual(new Set(steps.map(([, text]) => text)), new Set([newer]));
+});
+
+test("the status leaves out a node with a newer report, and says so", {
+  skip: withoutRedis,
+}, async (context) => {
+  const dump = readSample("redis-of-services");
+  const redis = await redisWith(context, dump);
+  const node = await startWith(context, {}, withRedis(redis.url));
+  await eventually(async () => {
+    await redis.client.set((await listNodeOf(redis, dump)).key, '{"format":2,"state":{}}');
+    assert.match((await node.status()).degraded.join(), /runs a newer version of Tidegate/);
+  });
+});
+
+test("the service refuses a field or a call of a newer client, and takes nothing", async (context) => {
+  const { http, client } = await startWith(context);
+  const calls = [
+    { method: "check", body: { ...ANN, discount: 1 } },
+    { method: "transfer", body: ANN },
+  ];
+  const { text } = await http("POST", "/v1/batch", { calls });
+  assert.match(text, /"status":400.*unknown field \\"discount.*"status":400.*transfer/);
+  assert.equal((await client.usage(ANN)).limits[0]!.used, 0);
+});
+
+test("the client ignores new fields of an answer, and warns about policies that it cannot read", async () => {
+  const responses = readSample("client-calls").map(([, response]) => response);
+  await expectClientReads(
+    responses.map((text) => text.replaceAll('"result":', '"new":1,"result":')),
+  );
+  const codes: string[] = [];
+  const client = createClient({
+    url: "http://service",
+    deadline: "1m",
+    localFallback,
+    onServiceFailure: "local",
+    fetch: async () => new Response(responses[0]!.replaceAll("sliding-window", "new")),
+    telemetry: { warned: ({ code }) => void codes.push(code) },
+  });
+  assert.equal((await client.check({ policy: "bucket", key: "ann", cost: 3 })).remaining, 7);
+  assert.deepEqual(codes, ["TIDEGATE_CLIENT_OUTDATED"]);
+  await client.close();
+});

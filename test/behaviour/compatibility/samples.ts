@@ -1,0 +1,47 @@
+// The samples in test/fixtures/formats: a folder for each version, with a file for each format.
+
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { StoredFormat } from "./format.ts";
+import { gossipMessages, objectCalls, redisValues, rows } from "./library-formats.ts";
+import {
+  clientCalls,
+  dataFiles,
+  gossipFiles,
+  grpcCalls,
+  peerRequests,
+  redisOfServices,
+} from "./service-formats.ts";
+
+export const SAMPLES = fileURLToPath(new URL("../../fixtures/formats", import.meta.url));
+
+export const FORMATS = {
+  "redis-values": redisValues,
+  "redis-of-services": redisOfServices,
+  rows,
+  "object-calls": objectCalls,
+  "data-files": dataFiles,
+  "gossip-files": gossipFiles,
+  "gossip-messages": gossipMessages,
+  "peer-requests": peerRequests,
+  "client-calls": clientCalls,
+  "grpc-calls": grpcCalls,
+};
+
+export type FormatName = keyof typeof FORMATS;
+type SampleOf<Name extends FormatName> =
+  (typeof FORMATS)[Name] extends StoredFormat<infer Sample> ? Sample : never;
+
+export function listSamples(): { version: string; name: FormatName }[] {
+  return readdirSync(SAMPLES).flatMap((version) =>
+    readdirSync(join(SAMPLES, version)).map((file) => ({
+      version,
+      name: file.replace(/\.sample$/, "") as FormatName,
+    })),
+  );
+}
+
+export function readSample<Name extends FormatName>(name: Name, version = "0.1.0"): SampleOf<Name> {
+  return JSON.parse(readFileSync(join(SAMPLES, version, `${name}.sample`), "utf8"));
+}

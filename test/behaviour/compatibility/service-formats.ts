@@ -1,0 +1,318 @@
+// The formats of the service: its files, its changes and history in Redis, and the calls of clients and peers.
+
+import assert from "node:assert/strict";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { TestContext } from "node:test";
+import { manualClock } from "tidegate";
+import { createClient } from "tidegate-client";
+import { systemTimers } from "../../../packages/server/src/base/timers.ts";
+import { createConfiguration } from "../../../packages/server/src/configuration.ts";
+import type { OwnNode } from "../../../packages/server/src/node/cluster/cluster.ts";
+import { throughPeers } from "../../../packages/server/src/node/cluster/through-peers.ts";
+import type { History } from "../../../packages/server/src/node/history-resources.ts";
+import {
+  adminOf,
+  startNode,
+  temporaryDirectory,
+} from "../../../packages/server/test/doors/admin/support.ts";
+import { createClock } from "../../../packages/server/test/node/history/support.ts";
+import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { ACCESS, TOKEN } from "../combinations/service-world.ts";
+import type { StoredFormat } from "./format.ts";
+import { dumpRedis, type RedisDump, redisWith, SECRET } from "./library-formats.ts";
+import {
+  DIVISIBLE,
+  expectCounts,
+  expectStory,
+  POLICIES,
+  runningClock,
+  START,
+  writeCounts,
+  writeStory,
+} from "./story.ts";
+
+/** Texts by path, below the data directory. The history of a peer has the port for peers in its path. */
+export type DataFiles = Record<string, string>;
+
+export async function startWith(context: TestContext, files: DataFiles = {}, settings = {}) {
+  const directory = temporaryDirectory(context);
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), text);
+  }
+  const configuration = await createConfiguration({
+    ports: { http: 0, grpc: 0, admin: 0 },
+    data: { directory },
+    access: { ...ACCESS, anonymous: { rights: ["check", "hold", "choose", "reset", "block"] } },
+    policies: POLICIES,
+    ...settings,
+  });
+  const clock = configuration.peers ? runningClock() : manualClock(new Date(START));
+  const { timers } = createClock(START);
+  const started = await startNode(context, configuration, { clock, timers });
+  const node = { ...started, ...adminOf(started.service.addresses.admin.port, TOKEN) };
+  const url = `http://127.0.0.1:${node.service.addresses.http.port}`;
+  const client = createClient({ url, deadline: "1m" });
+  context.after(() => client.close());
+  const history = () => node.call<History>("GET", "/history");
+  /** Stops the service, and returns its files. */
+  async function stop(): Promise<DataFiles> {
+    await node.service.drain();
+    const paths = readdirSync(directory, { recursive: true, encoding: "utf8" })
+      .filter((path) => statSync(join(directory, path)).isFile() && !path.endsWith("owner"))
+      .sort();
+    return Object.fromEntries(
+      paths.map((path) => [path, readFileSync(join(directory, path), "utf8")]),
+    );
+  }
+  return { ...node, url, client, history, stop };
+}
+
+type Started = Awaited<ReturnType<typeof startWith>>;
+
+/** One change of each kind, and an undo. */
+async function writeChanges(node: Started): Promise<void> {
+  const limits = [{ algorithm: "fixed-window", limit: 77, window: "1d" }];
+  await node.call("PUT", "/policies/added", { definition: { limits } });
+  await node.override({ key: "vip:*", limits }, "fixed");
+  await node.override({ key: "bob", plan: "pro" }, "saas");
+  await node.override({ key: "eve", blocked: true, until: "2099-01-01T00:00:00Z" }, "fixed");
+  await node.undo(await node.override({ key: "sam", blocked: true }, "fixed"));
+  await node.call("POST", "/policies/fixed/reset", { key: "nobody" });
+  for (const cost of [70, 5, 3]) await node.check("ann", cost, "added");
+}
+
+async function expectChanges({ client, changes, history, status }: Started): Promise<void> {
+  await eventually(async () => {
+    const { policies, gaps } = await history();
+    const { allowed, denied } = policies.find(({ policy }) => policy === "added")!;
+    assert.deepEqual([allowed, denied, gaps], [2, 1, []]);
+  });
+  assert.equal((await changes()).length, 7);
+  const usage = (policy: string, key: string) => client.usage({ policy, key });
+  assert.equal((await usage("added", "k")).limits[0]!.limit, 77);
+  assert.equal((await usage("fixed", "vip:1")).limits[0]!.limit, 77);
+  assert.equal((await usage("saas", "bob")).plan, "pro");
+  assert.equal((await usage("fixed", "eve")).blocked, true);
+  assert.equal((await usage("fixed", "sam")).blocked, false);
+  assert.ok((await status()).nodes.length > 0);
+}
+
+/** Counts, the log of changes, and history. */
+export const dataFiles: StoredFormat<DataFiles> = {
+  async record(context) {
+    const node = await startWith(context);
+    await writeStory(node.client);
+    await writeChanges(node);
+    return node.stop();
+  },
+  async read(context, files) {
+    const node = await startWith(context, files);
+    await expectStory(node.client);
+    await expectChanges(node);
+  },
+};
+
+/** A node that is its only member. */
+export async function aloneWithGossip() {
+  const port = await freePort();
+  const peers = { port, members: [`127.0.0.1:${port}`], secret: SECRET };
+  return { coordination: "gossip", peers, policies: DIVISIBLE, history: { enabled: false } };
+}
+
+export const gossipFiles: StoredFormat<DataFiles> = {
+  async record(context) {
+    const node = await startWith(context, {}, await aloneWithGossip());
+    await writeCounts(node.client);
+    return node.stop();
+  },
+  read: async (context, files) =>
+    expectCounts((await startWith(context, files, await aloneWithGossip())).client),
+};
+
+/** The counts stay in the node, which has the clock of the samples. */
+export function withRedis(store: string) {
+  const central = { ...POLICIES.fixed, coordination: "central" };
+  return { store, coordination: "local", policies: { ...POLICIES, central } };
+}
+
+/** The log of changes, history, and the report of a node. */
+export const redisOfServices: StoredFormat<RedisDump> = {
+  async record(context) {
+    const redis = await redisWith(context);
+    const node = await startWith(context, {}, withRedis(redis.url));
+    await eventually(node.service.storeAnswers);
+    await writeChanges(node);
+    await node.status();
+    const live = await eventually(async () => {
+      const dump = await dumpRedis(redis, "*{admin}:*");
+      assert.match(Object.keys(dump).join(), /:nodes.*:report:/);
+      return dump;
+    });
+    await node.stop();
+    return { ...live, ...(await dumpRedis(redis, "*{admin}:history:*")) };
+  },
+  async read(context, dump) {
+    const redis = await redisWith(context, dump);
+    const node = await startWith(context, {}, withRedis(redis.url));
+    await expectChanges(node);
+    await expectReport(node, redis, dump);
+  },
+};
+
+/** The list of nodes drops one that has been silent for a minute. */
+export async function listNodeOf(
+  { client }: Awaited<ReturnType<typeof redisWith>>,
+  dump: RedisDump,
+) {
+  const key = Object.keys(dump).find((one) => one.includes(":report:"))!;
+  const name = key.split(":report:")[1]!;
+  await client.zadd("tidegate:{admin}:nodes", Date.now(), name);
+  return { key, name };
+}
+
+async function expectReport(
+  node: Started,
+  redis: Parameters<typeof listNodeOf>[0],
+  dump: RedisDump,
+) {
+  await eventually(async () => {
+    const { name } = await listNodeOf(redis, dump);
+    const { nodes } = await node.status();
+    assert.equal(nodes.find((one) => one.name === name)?.startedAt, START);
+  });
+}
+
+/** The bodies of `POST /v1/batch`, which the clients of all languages use. */
+export const clientCalls: StoredFormat<[request: string, response: string][]> = {
+  async record(context) {
+    const { url } = await startWith(context);
+    const calls: [string, string][] = [];
+    const fetchAndNote = async (address: string, init: RequestInit) => {
+      const response = await fetch(address, init);
+      calls.push([String(init.body), await response.clone().text()]);
+      return response;
+    };
+    const client = createClient({ url, deadline: "1m", fetch: fetchAndNote });
+    await writeStory(client);
+    await expectStory(client);
+    await client.close();
+    return calls;
+  },
+  async read(context, calls) {
+    // An earlier client and this service. An answer may gain fields.
+    const { http } = await startWith(context);
+    for (const [request, response] of calls) {
+      const { catalog: _, ...expected } = JSON.parse(response);
+      assert.partialDeepStrictEqual((await http("POST", "/v1/batch", request)).json, expected);
+    }
+    await expectClientReads(calls.map(([, response]) => response));
+  },
+};
+
+/** This client, and the responses of another version of the service. */
+export async function expectClientReads(responses: string[]): Promise<void> {
+  const replay = async () => new Response(responses.shift());
+  const client = createClient({ url: "http://service", deadline: "1m", fetch: replay });
+  await writeStory(client);
+  await expectStory(client);
+  await client.close();
+}
+
+const ANN = { policy: "fixed", key: "ann" };
+const HELD = { id: "job-1", ttl_ms: 60_000, requests: [{ ...ANN, cost: 2 }] };
+const GRPC_CALLS: Record<string, object> = {
+  CheckLimit: { ...ANN, cost: 3, id: "order-1" },
+  Reserve: HELD,
+  Extend: { reservation: HELD },
+  Settle: { reservation: HELD, used: [{ cost: 1 }] },
+  Refund: { ...ANN, cost: 2 },
+  GetUsage: { requests: [ANN] },
+  Block: { ...ANN, duration_ms: 60_000 },
+  GetStatus: ANN,
+  Reset: ANN,
+};
+
+function typesOf(method: string) {
+  const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });
+  const { requestType, responseType } = root.lookupService("RateLimiter").methods[method]!;
+  return [requestType, responseType].map((name) => root.lookupType(`tidegate.v1.${name}`));
+}
+
+/** The bytes of each request and response, in Base64, and the response with the names of its fields. */
+export const grpcCalls: StoredFormat<
+  [method: string, request: string, response: string, object][]
+> = {
+  async record(context) {
+    const { grpc } = await startWith(context);
+    const calls: [string, string, string, object][] = [];
+    for (const [method, fields] of Object.entries(GRPC_CALLS)) {
+      const [requestType, responseType] = typesOf(method);
+      const request = Buffer.from(requestType!.encode(fields).finish());
+      const response = await grpc.callBytes(method, request);
+      const decoded = responseType!.decode(response).toJSON();
+      calls.push([method, request.toString("base64"), response.toString("base64"), decoded]);
+    }
+    return calls;
+  },
+  async read(context, calls) {
+    const { grpc } = await startWith(context);
+    for (const [method, request, earlier, expected] of calls) {
+      const present = await grpc.callBytes(method, Buffer.from(request, "base64"));
+      for (const bytes of [Buffer.from(earlier, "base64"), present])
+        assert.partialDeepStrictEqual(typesOf(method)[1]!.decode(bytes).toJSON(), expected);
+    }
+  },
+};
+
+/** Returns a peer whose requests go to `request`, and the function that serves those of others. */
+export function openAdminPeer(request = async (_: Uint8Array): Promise<Uint8Array> => Buffer.of()) {
+  const asked: unknown[][] = [];
+  const noting =
+    (name: string) =>
+    async (...given: unknown[]) =>
+      asked.push([name, ...given]);
+  const replica = { read: noting("read"), write: noting("write") };
+  const node = { replica, steps: noting("steps"), report: noting("report") };
+  let serve!: typeof request;
+  const cluster = throughPeers(node as unknown as OwnNode, {
+    transport: {
+      address: "b",
+      request: (_, bytes) => request(bytes),
+      serve(handler) {
+        serve = handler;
+      },
+    },
+    peers: () => [{ address: "a", state: "reachable" }],
+    secret: SECRET,
+    timers: systemTimers,
+  });
+  return { cluster, serve, asked };
+}
+
+const PAGE = { stepMs: 60_000, starts: [0] };
+const WRITE = { added: [[1, "a change"] as const], removed: [] };
+
+/** The signed requests for changes, history and reports, in Base64. Their contents are those of the files. */
+export const peerRequests: StoredFormat<string[]> = {
+  async record() {
+    const requests: string[] = [];
+    const { cluster } = openAdminPeer((bytes) => {
+      requests.push(Buffer.from(bytes).toString("base64"));
+      return openAdminPeer().serve(bytes);
+    });
+    await cluster.primary().read(5, 7);
+    await cluster.primary().write(WRITE);
+    await cluster.peerSteps!(PAGE, new Set());
+    await cluster.reports();
+    return requests;
+  },
+  async read(_, requests) {
+    const { serve, asked } = openAdminPeer();
+    for (const request of requests) await serve(Buffer.from(request, "base64"));
+    assert.deepEqual(asked, [["read", 5, 7], ["write", WRITE], ["steps", PAGE], ["report"]]);
+  },
+};
