@@ -17,9 +17,8 @@ const FLIGHT_US = 2_000_000;
 interface CachedDenial {
   readonly policy: Policy;
   readonly cost: number;
-  /** Undefined after a change of the key. Denials from calls that began before the change are then not cached. */
-  readonly decision: Decision | undefined;
-  /** When the store was called, or the key changed, on this node's clock. */
+  readonly decision: Decision;
+  /** When the store was called, on this node's clock. */
   readonly askedAt: number;
   /** When the limit admits the cost, unless a refund or reset comes first. Infinity: never. */
   readonly until: number;
@@ -36,6 +35,10 @@ export class DenialCache {
   #young: Denials = new Map();
   #old: Denials = new Map();
   #youngSize = 0;
+  /** When keys changed, by "policy:key", in two halves too. They are apart, so that they push no denial out. */
+  #changes = new Map<string, number>();
+  #oldChanges = new Map<string, number>();
+  #changesSince = 0;
 
   constructor(maxDenials = MAX_DENIALS) {
     this.#half = Math.ceil(maxDenials / 2);
@@ -56,11 +59,12 @@ export class DenialCache {
     const until = askedAt + (EARLIEST_US.get(decision) ?? retryMs * 1_000);
     // The keys of a list can exceed a fair share together, although each of them fits.
     if (retryMs === Number.POSITIVE_INFINITY && policy.fairShare) return;
-    const known = this.#get(policy.name, key);
-    if (known !== undefined && known.decision === undefined) {
+    const name = `${policy.name}:${key}`;
+    const changedAt = this.#changes.get(name) ?? this.#oldChanges.get(name);
+    if (changedAt !== undefined) {
       // The call began before the key changed, so its denial may be out of date. If the difference is longer than a
       // call can take, the clock was stepped back.
-      const ageUs = known.askedAt - askedAt;
+      const ageUs = changedAt - askedAt;
       if (ageUs >= 0 && ageUs < FLIGHT_US) return;
     }
     const own = ownCopy(key);
@@ -88,7 +92,6 @@ export class DenialCache {
     const denial = this.#get(policy.name, key);
     if (denial === undefined || denial.policy !== policy) return undefined;
     const { askedAt, until, decision } = denial;
-    if (decision === undefined) return undefined;
     // A smaller cost may be admitted, unless the key is blocked. The limit of a blocked key is reported as 0.
     if (cost < denial.cost && decision.limit > 0) return undefined;
     // A look changes no answer: the limits may have a longer wait than the block that it found.
@@ -111,9 +114,13 @@ export class DenialCache {
 
   /** Drops the denial of a key that has changed, as by a refund, and ignores answers to calls made before `now`. */
   drop(policy: Policy, key: string, now: number): void {
-    // Nothing is cached for these policies, and their frequent releases would push all denials out.
+    // Nothing is cached for these policies.
     if (policy.hasPermits) return;
-    this.#set(ownCopy(key), { policy, cost: 0, decision: undefined, askedAt: now, until: now });
+    if (this.#young.get(policy.name)?.delete(key)) this.#youngSize -= 1;
+    this.#old.get(policy.name)?.delete(key);
+    if (this.#changes.size >= this.#half || Math.abs(now - this.#changesSince) >= FLIGHT_US)
+      [this.#oldChanges, this.#changes, this.#changesSince] = [this.#changes, new Map(), now];
+    this.#changes.set(`${policy.name}:${ownCopy(key)}`, now);
   }
 
   clear(): void {
