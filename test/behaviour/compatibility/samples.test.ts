@@ -1,5 +1,5 @@
 // This version reads the samples of all versions so far. Never change a sample to make this pass. To add those of a new
-// release: `TIDEGATE_TEST_RECORD=0.2.0 npm test -- test/behaviour/compatibility/samples.test.ts`.
+// release: `TIDEGATE_TEST_RECORD=0.2 npm test -- test/behaviour/compatibility/samples.test.ts`.
 
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";

@@ -42,6 +42,6 @@ export function listSamples(): { version: string; name: FormatName }[] {
   );
 }
 
-export function readSample<Name extends FormatName>(name: Name, version = "0.1.0"): SampleOf<Name> {
+export function readSample<Name extends FormatName>(name: Name, version = "0.1"): SampleOf<Name> {
   return JSON.parse(readFileSync(join(SAMPLES, version, `${name}.sample`), "utf8"));
 }

@@ -1,12 +1,12 @@
 // Pauses and failovers of a Redis with a replica and a Sentinel.
 
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import { startWatched } from "../../support/sentinel.ts";
 import { monotonicMs } from "../faults/orders.ts";
+import { pass } from "../faults/run-fault.ts";
 import type { SoakEvent } from "./audit.ts";
 
 /** The Sentinel starts no failover by itself, neither in a pause nor on a busy machine. */
@@ -21,7 +21,7 @@ export async function startFailingRedis(random: SeededRandom) {
   /** Shorter or longer than the deadline of a second. */
   const pause: SoakEvent = async () => {
     process.kill(master.pid, "SIGSTOP");
-    await sleep(random.between(300, 3_000));
+    await pass(random.between(300, 3_000));
     process.kill(master.pid, "SIGCONT");
     return { paused: true };
   };

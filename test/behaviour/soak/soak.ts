@@ -1,9 +1,9 @@
 // The soak: three services on Redis and three with gossip, under traffic, while random events hit them.
 
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createSeededRandom, type SeededRandom } from "../../support/seeded-random.ts";
 import { monotonicMs } from "../faults/orders.ts";
+import { pass } from "../faults/run-fault.ts";
 import { Auditor, type SoakEvent } from "./audit.ts";
 import { type Gauges, readGauges } from "./growth.ts";
 import { startFailingRedis } from "./redis-events.ts";
@@ -71,7 +71,7 @@ function nodeEvents(services: Services, random: SeededRandom): Record<string, So
     await services.end(place, how);
     const ended = { place, atMs: monotonicMs() };
     // Short enough to go unnoticed, or long enough to count as away.
-    await sleep(random.below(2_000));
+    await pass(random.below(2_000));
     await services.start(place);
     return ended;
   };

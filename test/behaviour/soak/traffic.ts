@@ -1,13 +1,14 @@
 // Callers that send mixed calls through all doors of all running services, and book each answer.
 
 import { randomUUID } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import { isCounted, type Source } from "tidegate";
 import type { ReadinessAnswer } from "../../../packages/server/src/node/resources.ts";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import type { Request } from "../combinations/draw-history.ts";
 import type { Door } from "../combinations/world.ts";
 import { monotonicMs } from "../faults/orders.ts";
+import { pass } from "../faults/run-fault.ts";
 import type { Booking } from "./accounts.ts";
 import { AUDITED, type Member, PLACES, type Services } from "./services.ts";
 
@@ -84,7 +85,7 @@ export class Traffic {
       await this.#random.pick(kinds).call(this, { round, member });
       round.busy -= 1;
       round.finished += 1;
-      await sleep(PAUSE_MS);
+      await pass(PAUSE_MS);
     }
   }
 
@@ -188,7 +189,7 @@ export class Traffic {
     this.calls.set(door.name, (this.calls.get(door.name) ?? 0) + 1);
     const sentMs = monotonicMs();
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
-    const timer = setTimeout(() => reject(new Error("the call hangs")), HANG_MS);
+    const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
     member.inFlight.add(reject);
     if (this.#services.at(member.place) === member) call().then(resolve, reject);
     else reject(new Error("the service has ended"));
@@ -198,7 +199,7 @@ export class Traffic {
         this.problems.push(`${door.name} of node ${member.place} failed: ${text}`);
       return undefined;
     });
-    clearTimeout(timer);
+    cancel();
     member.inFlight.delete(reject);
     const endedMs = monotonicMs();
     if (!member.isEnding) round.slowestMs = Math.max(round.slowestMs, endedMs - sentMs);
