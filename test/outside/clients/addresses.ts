@@ -10,6 +10,7 @@ import { text } from "node:stream/consumers";
 import { startService } from "tidegate-server";
 import { loadConfiguration } from "../../../packages/server/src/configuration.ts";
 import { accepted } from "../../../packages/server/test/config/support.ts";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { freePort } from "../../support/free-port.ts";
 import { restartTidegate, startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
@@ -98,7 +99,7 @@ function createObstacles(service: string) {
   const listeners: Record<string, RequestListener> = {
     counted: forward(false),
     lossy: forward(true),
-    slow: (request, response) => setTimeout(forward(false), 100, request, response),
+    slow: (request, response) => systemTimer.after(100, () => forward(false)(request, response)),
     "stranger-200": (_request, response) => response.end('{"allowed":true}'),
     "stranger-401": (_request, response) => response.writeHead(401).end(),
     "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),
