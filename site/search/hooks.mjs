@@ -11,7 +11,7 @@ const WEIGHT_OF_REFERENCE = 0.3;
 let loading;
 
 function load() {
-  loading ??= import("../dist/search-index.json").then(
+  loading ??= import(/* webpackPrefetch: true */ "../dist/search-index.json").then(
     ({ default: { index, sections } }) => ({ index: MiniSearch.loadJS(index, OPTIONS), sections }),
     (error) => {
       loading = undefined;
@@ -21,7 +21,8 @@ function load() {
   return loading;
 }
 
-// Loads the index while the user types the first word. If that fails, the search tries again, and shows the error.
+// The browser downloads the index when it is idle. This reads it while the user types the first word.
+// If that fails, the search tries again, and shows the error.
 globalThis.document?.addEventListener("focusin", ({ target }) => {
   if (target.matches(".rp-search-panel__input")) load().catch(() => {});
 });
@@ -52,7 +53,7 @@ function suggestionOf({ title, heading, page, anchor, text }, terms) {
     [...part.matchAll(WORD)].filter(([word]) => terms.includes(termOf(word)));
   const first = matchesIn(text)[0]?.index ?? 0;
   const start = first < EXCERPT / 2 ? 0 : text.indexOf(" ", first - EXCERPT / 3) + 1;
-  const end = start + EXCERPT;
+  const end = `${text} `.lastIndexOf(" ", start + EXCERPT);
   const statement = `${start > 0 ? "… " : ""}${text.slice(start, end)}${end < text.length ? " …" : ""}`;
   return {
     type: "content",

@@ -134,6 +134,8 @@ test("the search answers questions", async (t) => {
     await page.getByText("For Koa 2.14").waitFor();
     await page.locator(".tabs > h2", { hasText: "Hono" }).click();
     await page.getByText("For Hono 4").waitFor();
+    await page.reload();
+    await page.getByText("For Hono 4").waitFor();
     assert.equal(await page.locator(".tab:visible").count(), 1);
   });
 });
