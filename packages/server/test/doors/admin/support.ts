@@ -24,6 +24,9 @@ export const OPENAPI: {
 } = JSON.parse(readFileSync(new URL("../../../admin-openapi.json", import.meta.url), "utf8"));
 const ajv = new Ajv2020({ strict: false, validateFormats: false }).addSchema(OPENAPI, "admin");
 
+/** In the test of an upgrade, earlier versions answer too. They lack the fields that were added since. */
+const IS_UPGRADE = process.env.TIDEGATE_TEST_UPGRADE_FROM !== undefined;
+
 export function assertValid({ content }: Content, value: unknown): void {
   assert.ok(
     ajv.validate(`admin${content["application/json"]!.schema.$ref}`, value),
@@ -51,7 +54,7 @@ export function adminOf(port: number, token?: string) {
       .replace(/(?<=policies\/)[^/]+/, "{policy}")
       .replace(/(?<=changes\/)[^/]+/, "{id}");
     const { responses, requestBody } = OPENAPI.paths[template]![method.toLowerCase()]!;
-    if (json !== undefined) assertValid(responses[200], json);
+    if (json !== undefined && !IS_UPGRADE) assertValid(responses[200], json);
     if (body !== undefined) assertValid(requestBody!, body);
     return (json ?? text) as Body;
   }
