@@ -7,6 +7,7 @@ import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/red
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
+import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patiently } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
@@ -165,8 +166,12 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a serverless limiter reports an outage and recovers, with no timer between its calls", async (t) => {
-    let isAway = false;
-    const client = upstashOver((...call) => (isAway ? Promise.reject("away") : send(...call)));
+    let [isAway, refused] = [false, 0];
+    const client = upstashOver((...call) => {
+      if (!isAway) return send(...call);
+      refused += 1;
+      return Promise.reject("away");
+    });
     const timers = new Set<unknown>();
     const timer: typeof systemTimer = {
       after(delayMs, work) {
@@ -185,8 +190,11 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.equal(warnings.length, 1);
     assert.match(warnings[0]!, /^1 call to the shared store failed \(away\)/);
     assert.equal(timers.size, 0);
+    assert.ok(refused < 30, "the circuit opens");
     isAway = false;
-    assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
+    await eventually(async () =>
+      assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 }),
+    );
   });
 
   test("a serverless limiter refuses hybrid", (t) => {

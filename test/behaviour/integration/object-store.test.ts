@@ -74,6 +74,41 @@ test("if its timers have ended with their request, a later request returns the l
   assert.equal(await left(), 900);
 });
 
+test("a failing object has a circuit of its own, which later calls close without any timer", async () => {
+  const clock = manualClock(Date.UTC(2026, 0, 1));
+  const working = createBinding(clock);
+  let [isDown, fetches] = [true, 0];
+  const getByName = (name: string) => {
+    if (name !== "tidegate-0" || !isDown) return working.getByName(name);
+    fetches += 1;
+    return { fetch: () => Promise.reject(new Error("overloaded")) };
+  };
+  const states: string[] = [];
+  const limiter = createLimiter({
+    store: durableObjectStore({ binding: { getByName }, waitUntil, objects: 2 }),
+    policies: { api: { limits } },
+    clock,
+    timer: { after: () => () => {} },
+    telemetry: { circuitChanged: ({ node, state }) => states.push(`${node} ${state}`) },
+  });
+  const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
+  for (let count = 0; count < 20; count += 1)
+    assert.deepEqual([await sourceOf("a"), await sourceOf("b")], ["fail-open", "store"]);
+  assert.equal(fetches, 5);
+  for (const ms of [2_000, 2_000, -3_600_000]) {
+    clock.advanceMs(ms);
+    for (let count = 0; count < 3; count += 1) await sourceOf("a");
+  }
+  assert.equal(fetches, 8, "one call after each pause, also if the clock steps back");
+  isDown = false;
+  clock.advanceMs(2_000);
+  assert.equal(await sourceOf("a"), "store");
+  assert.deepEqual(
+    states.slice(-3),
+    ["open", "half-open", "closed"].map((one) => `tidegate-0 ${one}`),
+  );
+});
+
 test("wrong options are refused, and a failing object gives the policy's answer", async () => {
   const fetch = async () => new Response("", { status: 404 });
   const options = { binding: { getByName: () => ({ fetch }) }, waitUntil };

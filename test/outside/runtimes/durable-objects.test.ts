@@ -6,6 +6,7 @@ import { spawn } from "node:child_process";
 import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import type { Decision } from "tidegate";
 import { durableObjectStore } from "tidegate/cloudflare";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
@@ -137,6 +138,43 @@ test("a reservation and its permit outlast an eviction", async () => {
     assert.ok((await call<{ settled: boolean }>(2, "settle", reservation)).settled);
   });
   await eventually(async () => assert.equal((await call(3, "peek", request)).allowed, true));
+});
+
+test("isolates race while the objects are killed, and nothing passes the limit", async (t) => {
+  let [isOver, kills] = [false, 0];
+  const killing = (async () => {
+    for (; !isOver; kills += 1) {
+      await fetch(`${urls[0]}/object/tidegate-${kills % 2}`, { method: "DELETE" });
+      await setTimeout(20);
+    }
+  })();
+  const total = await flood("central", "killed", 500).finally(() => {
+    isOver = true;
+  });
+  await killing;
+  const { remaining } = await eventually(async () => {
+    const status = await call(0, "peek", { policy: "central", key: "killed" });
+    assert.equal(status.source, "store");
+    return status;
+  });
+  t.diagnostic(`${kills} kills, ${JSON.stringify(total)}, ${remaining} remain`);
+  // A call that was killed may have been charged.
+  const unexplained = 600 - remaining - total.admitted;
+  assert.ok(kills > 2 && unexplained >= 0 && unexplained <= total.failed, `${unexplained} units`);
+});
+
+test("an isolate stops calling an object that fails, and returns to it", async () => {
+  const request = { policy: "central", key: "outage" };
+  const own = async () => Number(await (await fetch(urls[1]!)).text());
+  await fetch(`${urls[0]}/fails/true`);
+  await eventually(async () => {
+    const before = await own();
+    assert.equal((await call(1, "check", request)).source, "fail-closed");
+    assert.equal(await own(), before);
+  });
+  await fetch(`${urls[0]}/fails/false`);
+  for (const at of urls.keys())
+    await eventually(async () => assert.equal((await call(at, "check", request)).source, "store"));
 });
 
 // The limiters run in this process. A stub keeps the order of its requests.

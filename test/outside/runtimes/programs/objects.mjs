@@ -4,6 +4,9 @@ import { env, waitUntil } from "cloudflare:workers";
 import { concurrency, createLimiter, fixedWindow } from "tidegate";
 import { TidegateCounts as Counts, durableObjectStore } from "tidegate/cloudflare";
 
+/** The objects run in the first isolate. */
+let fails = false;
+
 export class TidegateCounts extends Counts {
   constructor(state) {
     super(state);
@@ -11,6 +14,7 @@ export class TidegateCounts extends Counts {
   }
 
   fetch(request) {
+    if (fails) return new Response("", { status: 503 });
     return request.method === "DELETE" ? this.state.abort() : super.fetch(request);
   }
 }
@@ -37,6 +41,7 @@ const limiter = createLimiter({
 export default {
   async fetch(request) {
     const [, route, name] = new URL(request.url).pathname.split("/");
+    if (route === "fails") fails = name === "true";
     if (route === "object") return env.COUNTS.getByName(name).fetch(request);
     if (route === "call") return Response.json(await limiter[name](...(await request.json())));
     return Response.json(fetches);

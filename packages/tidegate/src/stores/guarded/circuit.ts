@@ -31,6 +31,8 @@ const SPAN_US = 5_000_000;
 /** Longest delay before the first probe, and before any later one. A recovery goes unnoticed for about the latter. */
 const PROBE_MS_MIN = 100;
 const PROBE_MS_MAX = 500;
+/** With a serverless store, callers wait for the probes. So the delay grows to this many deadlines, if that is longer. */
+const TRIAL_DEADLINES = 4;
 
 /**
  * Number of unanswered probes at which most others are skipped. A client that the application provides may queue them
@@ -74,8 +76,11 @@ export class Circuit implements ResultCounter {
   #span = { good: 0, bad: 0 };
   #spanBefore = { good: 0, bad: 0 };
   #spanStartUs = 0;
-  /** Probes since the last successful call. The delay grows with each, up to PROBE_MS_MAX. */
+  /** Probes since the last successful call. The delay grows with each, up to #maxDelayMs. */
   #probes = 0;
+  readonly #maxDelayMs: number;
+  /** Whether the next result of a call decides the state. */
+  #isTrial = false;
   #probeAtUs = 0;
   #cancelProbe: (() => void) | undefined;
   #probe: TimedCall<void> | undefined;
@@ -93,6 +98,8 @@ export class Circuit implements ResultCounter {
     this.node = node;
     this.deadlineMs = deadlineMs;
     this.#options = options;
+    const trialMs = options.store.isServerless ? TRIAL_DEADLINES * deadlineMs : 0;
+    this.#maxDelayMs = Math.max(PROBE_MS_MAX, trialMs);
     this.#failures = new FailureReport(node, options);
     this.deadline = new Deadline(deadlineMs, options, this);
     this.queue = queue ?? this.#createQueue();
@@ -109,12 +116,22 @@ export class Circuit implements ResultCounter {
     this.queue = this.#createQueue();
   }
 
+  /** A serverless store has no timer for a probe. So when one is due, calls are sent again until one has a result. */
+  beginTrialIfDue(): void {
+    if (this.state !== "open") return;
+    const leftUs = this.#probeAtUs - this.#options.clock.now();
+    if (leftUs > 0 && leftUs <= 1_000 * this.#maxDelayMs) return;
+    this.#change("half-open", undefined);
+    this.state = "closed";
+    this.#isTrial = true;
+  }
+
   /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
   get untilProbeMs(): number {
     if (this.state !== "open") return 0;
     const leftUs = this.#probeAtUs - this.#options.clock.now();
     // If the clock was stepped back, the difference is too large.
-    return Math.min(Math.max(Math.ceil(leftUs / 1_000), 0), PROBE_MS_MAX);
+    return Math.min(Math.max(Math.ceil(leftUs / 1_000), 0), this.#maxDelayMs);
   }
 
   /** Creates the error for a call that is not sent, because the node is unavailable. */
@@ -128,6 +145,7 @@ export class Circuit implements ResultCounter {
   /** Counts a call that the node answered. */
   succeeded(generation: number, startedAt = this.#options.clock.now()): void {
     if (generation !== this.generation) return;
+    if (this.#isTrial) this.#close();
     this.#consecutive = 0;
     this.#late = 0;
     this.#probes = 0;
@@ -144,7 +162,7 @@ export class Circuit implements ResultCounter {
     const age = this.#options.clock.now() - this.#spanStartUs;
     if (age >= SPAN_US || age < 0) this.#beginSpan(age);
     this.#span.bad += 1;
-    if (this.#consecutive >= CONSECUTIVE || this.#hasFailed(SHARE))
+    if (this.#isTrial || this.#consecutive >= CONSECUTIVE || this.#hasFailed(SHARE))
       this.#open(this.#failures.reason ?? reason);
   }
 
@@ -206,19 +224,20 @@ export class Circuit implements ResultCounter {
   }
 
   #open(reason: string): void {
-    // Without a timer for its probes, the circuit would never close again.
-    if (this.#stopped || this.#options.store.isServerless) return;
+    // Without probes, the circuit would never close again.
+    if (this.#stopped) return;
     this.generation += 1;
     this.#failures.opened(reason);
     this.reason = reason;
-    const { clock, random, timer } = this.#options;
-    const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), PROBE_MS_MAX);
+    const { clock, random, timer, store } = this.#options;
+    const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), this.#maxDelayMs);
     const delayMs = Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
     this.#probes += 1;
     this.#probeAtUs = clock.now() + delayMs * 1_000;
     this.#change("open", reason);
     // The delay counts from the report, also if the process stalls. A hook may have closed the limiter.
-    if (!this.#stopped) this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe());
+    if (!this.#stopped && !store.isServerless)
+      this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe());
   }
 
   async #sendProbe(): Promise<void> {
@@ -238,7 +257,11 @@ export class Circuit implements ResultCounter {
       this.#open(error instanceof DeadlineError ? this.reason : reasonOf(error));
       return;
     }
-    if (this.#stopped) return;
+    if (!this.#stopped) this.#close();
+  }
+
+  #close(): void {
+    this.#isTrial = false;
     this.#consecutive = 0;
     this.#late = 0;
     this.#span = { good: 0, bad: 0 };
@@ -279,7 +302,7 @@ export class Circuits {
   readonly #options: CircuitOptions;
   #all: Circuit[] = [];
   #byNode = new Map<string, Circuit[]>();
-  /** The circuit of the last look-up, if the store has a single node. */
+  /** The circuit of the last look-up. */
   #last: Circuit | undefined;
   #stopped = false;
 
@@ -289,14 +312,16 @@ export class Circuits {
 
   /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
   get away(): Circuit | undefined {
+    if (this.#options.store.isServerless) for (const one of this.#all) one.beginTrialIfDue();
     return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
   }
 
   /** Returns the circuit for calls about a key. */
   of(policy: Policy, key: string, deadlineMs = policy.deadlineMs): Circuit {
     const { store } = this.#options;
-    if (store.nodeOf !== undefined) return this.#find(store.nodeOf(policy, key), deadlineMs);
-    if (this.#last?.deadlineMs !== deadlineMs) this.#last = this.#find("", deadlineMs);
+    if (store.nodeOf !== undefined || this.#last?.deadlineMs !== deadlineMs)
+      this.#last = this.#find(store.nodeOf?.(policy, key) ?? "", deadlineMs);
+    if (store.isServerless) this.#last.beginTrialIfDue();
     if (IS_WORKER) this.#last.separate();
     return this.#last;
   }

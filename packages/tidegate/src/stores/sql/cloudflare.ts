@@ -54,7 +54,7 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
   positiveInteger("objects", objects, 10_000);
   const store = shareStore(
     new InObjects(objects, (object, body) => {
-      const text = post(binding, `tidegate-${object}`, body);
+      const text = post(binding, object, body);
       waitUntil(text.catch(() => undefined));
       return text;
     }),

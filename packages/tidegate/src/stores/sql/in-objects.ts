@@ -10,15 +10,17 @@ import { createSystemId, microtaskScheduler } from "../../runtime/system.ts";
 import type { RowCall, RowResult } from "../rows/row-batch.ts";
 import { readWire, writeWire } from "./object-wire.ts";
 
-/** Sends a body to the object with this number, and returns the body of its response. */
-type SendToObject = (object: number, body: string) => Promise<string>;
+/** Sends a body to the object with this name, and returns the body of its response. */
+type SendToObject = (object: string, body: string) => Promise<string>;
+
+const OBJECT_PREFIX = "tidegate-";
 
 export class InObjects implements Store {
   readonly isServerless = true;
   readonly #objects: number;
   readonly #send: SendToObject;
   /** By object: the calls that have not been sent yet, and their results. */
-  readonly #batches = new Map<number, { calls: RowCall[]; results: Promise<RowResult[]> }>();
+  readonly #batches = new Map<string, { calls: RowCall[]; results: Promise<RowResult[]> }>();
   #limiters = 0;
   /** Created with the first lease: a Worker has no random numbers while it loads. */
   #id: string | undefined;
@@ -30,11 +32,12 @@ export class InObjects implements Store {
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
     const part = { policy, key, cost };
-    return this.#add(this.#objectOf(part), { kind: "decide", part, consume });
+    return this.#add(this.nodeOf(policy, key), { kind: "decide", part, consume });
   }
 
   run(command: Command): Promise<Outcome> {
-    const object = this.#objectOf(partsOf(command)[0]!);
+    const { policy, key } = partsOf(command)[0]!;
+    const object = this.nodeOf(policy, key);
     if (command.kind !== "lease") return this.#add(object, command);
     this.#id ??= createSystemId();
     const ask = { ...command.ask, node: `${this.#id}-${command.ask.node}` };
@@ -47,11 +50,11 @@ export class InObjects implements Store {
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
-    return [...Map.groupBy(parts, (part) => this.#objectOf(part)).values()];
+    return [...Map.groupBy(parts, ({ policy, key }) => this.nodeOf(policy, key)).values()];
   }
 
   ping(): Promise<void> {
-    return this.#add(0, { kind: "ping" });
+    return this.#add(`${OBJECT_PREFIX}0`, { kind: "ping" });
   }
 
   attach(): void {}
@@ -59,15 +62,15 @@ export class InObjects implements Store {
   detach(): void {}
 
   /** A key has one object under all policies, except that a fair share has one for all keys. The hash is FNV-1a. */
-  #objectOf({ policy, key }: Part): number {
+  nodeOf(policy: Policy, key: string): string {
     const name = policy.fairShare ? policy.name : key;
     let hash = 0x811c9dc5;
     for (let index = 0; index < name.length; index += 1)
       hash = Math.imul(hash ^ name.charCodeAt(index), 0x01000193);
-    return ((hash ^ (hash >>> 16)) >>> 0) % this.#objects;
+    return OBJECT_PREFIX + (((hash ^ (hash >>> 16)) >>> 0) % this.#objects);
   }
 
-  async #add<Value>(object: number, call: RowCall): Promise<Value> {
+  async #add<Value>(object: string, call: RowCall): Promise<Value> {
     let batch = this.#batches.get(object);
     if (batch === undefined) {
       const calls: RowCall[] = [];
@@ -80,7 +83,7 @@ export class InObjects implements Store {
     return result.value as Value;
   }
 
-  async #sendSoon(object: number, calls: readonly RowCall[]): Promise<RowResult[]> {
+  async #sendSoon(object: string, calls: readonly RowCall[]): Promise<RowResult[]> {
     await new Promise<void>((resolve) => microtaskScheduler.afterTurn(resolve));
     this.#batches.delete(object);
     try {

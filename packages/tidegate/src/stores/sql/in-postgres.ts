@@ -26,7 +26,7 @@ export interface PostgresClient {
 }
 
 interface PostgresResult {
-  readonly rows: readonly { readonly name: string; readonly state: string }[];
+  readonly rows: readonly Readonly<Record<"name" | "state" | "time", string>>[];
 }
 
 /** The server takes the locks from a node that is silent for this long. It doubles for a node that is only slow. */
@@ -34,6 +34,10 @@ const LEAST_HOLD_MS = 100;
 const MOST_HOLD_MS = 1_000;
 /** The server may not notice that the store has given up, as while it waits for a lock. */
 const STATEMENT_MS = 5_000;
+
+/** In microseconds. Not now(): that is the time before the wait for the locks. */
+const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint AS time";
+const NEVER = Number.MAX_SAFE_INTEGER;
 
 const [NO_TABLE, NO_RIGHT, HELD_TOO_LONG] = ["42P01", "42501", "25P03"];
 
@@ -112,16 +116,15 @@ export class InPostgres implements RowDatabase {
     // One order prevents deadlocks. A missing row is locked by inserting an empty one.
     const lock = `BEGIN ISOLATION LEVEL READ COMMITTED;
       SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS};
-      INSERT INTO ${table} SELECT unnest(${listOf(locked.toSorted())}), '', ${Number.MAX_SAFE_INTEGER}
+      INSERT INTO ${table} VALUES ${locked.toSorted().map((name) => `(${literal(name)}, '', ${NEVER})`)}
         ON CONFLICT (name) DO UPDATE SET state = '' WHERE false;`;
-    // Not now(): that is the time before the wait for the locks.
-    const read = `SELECT name, state FROM ${table} WHERE name = ANY(${listOf(names)}) AND state <> ''
-      UNION ALL SELECT '', (extract(epoch FROM clock_timestamp()) * 1000000)::bigint::text`;
-    const results = [await session.query(locked.length > 0 ? lock + read : read)].flat();
-    const { rows } = results.at(-1) as PostgresResult;
-    const texts = new Map(rows.map(({ name, state }) => [name, state]));
-    const now = Number(texts.get(""));
-    texts.delete("");
+    const read = `SELECT name, state, ${CLOCK} FROM ${table} WHERE name = ANY(${listOf(names)})`;
+    // A look may find no row, and needs the time all the same.
+    const sql = locked.length > 0 ? lock + read : `${read} UNION ALL SELECT '', '', ${CLOCK}`;
+    const { rows } = [await session.query(sql)].flat().at(-1) as PostgresResult;
+    const texts = new Map<string, string>();
+    for (const { name, state } of rows) if (state !== "") texts.set(name, state);
+    const now = Number(rows.at(-1)!.time);
     const { changes, sweep } = work(texts, now);
     if (changes.length === 0) {
       if (locked.length > 0) await session.query("ROLLBACK");
@@ -181,9 +184,10 @@ class PostgresSession {
 
 /** All rows exist. An upsert finds them by the index, whatever the statistics of the table are. */
 function writeRows(table: string, changes: readonly RowChange[]): string {
-  const [names, texts] = [changes.map(({ name }) => name), changes.map(({ text }) => text)];
-  const ends = `'{${changes.map(({ expires }) => expires)}}'::bigint[]`;
-  return `INSERT INTO ${table} SELECT * FROM unnest(${listOf(names)}, ${listOf(texts)}, ${ends})
+  const rows = changes.map(
+    ({ name, text, expires }) => `(${literal(name)}, ${literal(text)}, ${expires})`,
+  );
+  return `INSERT INTO ${table} VALUES ${rows}
     ON CONFLICT (name) DO UPDATE SET state = excluded.state, expires = excluded.expires`;
 }
 
@@ -192,9 +196,14 @@ function sweepRows(table: string, most: number, now: number): string {
     WHERE expires < ${Math.floor(now / 1_000_000)} ORDER BY expires LIMIT ${most} FOR UPDATE SKIP LOCKED))`;
 }
 
-/** Returns a literal for texts of printable ASCII. JSON quotes those as an array of PostgreSQL does. */
+/** For printable ASCII. With the E, it means the same under any `standard_conforming_strings`. */
+function literal(text: string): string {
+  return `E'${text.replace(/['\\]/g, "$&$&")}'`;
+}
+
+/** JSON quotes printable ASCII as an array of PostgreSQL does. */
 function listOf(texts: readonly string[]): string {
-  return `E'{${JSON.stringify(texts).slice(1, -1).replace(/['\\]/g, "$&$&")}}'::text[]`;
+  return `${literal(`{${JSON.stringify(texts).slice(1, -1)}}`)}::text[]`;
 }
 
 function quoted(table: string): string {
