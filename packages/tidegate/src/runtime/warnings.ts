@@ -23,7 +23,7 @@ const TEXTS = {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
     return (
       `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it answers, ` +
-      "onStoreFailure of each policy decides; the default admits all requests. Check that Redis runs, and its " +
+      "onStoreFailure of each policy decides; the default admits all requests. Check that it runs, and its " +
       "address, password and permissions."
     );
   },
