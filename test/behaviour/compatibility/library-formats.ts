@@ -94,7 +94,9 @@ export function openObjects(saved: readonly ObjectRow[] = []) {
         .toArray()
         .map((row) => [object, ...Object.values(row)] as ObjectRow),
     );
-  const store = new InObjects(storages.length, async (object, body) => answer(object, body));
+  const store = new InObjects(storages.length, async (name, body) =>
+    answer(Number(name.split("-")[1]), body),
+  );
   return { store, calls, answer, rows };
 }
 

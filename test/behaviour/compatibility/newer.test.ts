@@ -83,8 +83,8 @@ test("a Worker and a Durable Object of different versions refuse each other", as
   const newer: Edit = (text) => text.replace(/^\[1,/, "[2,");
   const objects = openObjects();
   const stores = [
-    new InObjects(1, async (object, body) => objects.answer(object, newer(body))),
-    new InObjects(1, async (object, body) => newer(objects.answer(object, body))),
+    new InObjects(1, async (_, body) => objects.answer(0, newer(body))),
+    new InObjects(1, async (_, body) => newer(objects.answer(0, body))),
   ];
   for (const store of stores)
     await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);

@@ -6,7 +6,6 @@ import { spawn } from "node:child_process";
 import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { setTimeout } from "node:timers/promises";
 import type { Decision } from "tidegate";
 import { durableObjectStore } from "tidegate/cloudflare";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
@@ -145,7 +144,7 @@ test("isolates race while the objects are killed, and nothing passes the limit",
   const killing = (async () => {
     for (; !isOver; kills += 1) {
       await fetch(`${urls[0]}/object/tidegate-${kills % 2}`, { method: "DELETE" });
-      await setTimeout(20);
+      await flood("central", "between kills", 8);
     }
   })();
   const total = await flood("central", "killed", 500).finally(() => {

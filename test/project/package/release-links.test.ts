@@ -2,7 +2,15 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -26,8 +34,16 @@ function run(file: string, args: readonly string[], extra = {}): string {
 
 before(() => {
   for (const file of allFiles()) cpSync(join(ROOT, file), join(clone, file));
-  for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists))
-    symlinkSync(join(ROOT, folder), join(clone, folder));
+  for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists)) {
+    mkdirSync(join(clone, folder));
+    for (const entry of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
+      const path = join(ROOT, folder, entry.name);
+      // The link to a workspace is relative, and must lead to its copy.
+      const target =
+        entry.isSymbolicLink() && entry.name.startsWith("tidegate") ? readlinkSync(path) : path;
+      symlinkSync(target, join(clone, folder, entry.name));
+    }
+  }
   for (const name of PACKAGE_NAMES) {
     const address = "repository.url=git+https://git.example/owner/name.git";
     run("npm", ["pkg", "set", address, "--workspace", `packages/${name}`]);
