@@ -38,16 +38,11 @@ export function goalsPage(sections: readonly Section[], origin: string): string 
   return `${blocks.join("\n\n")}\n`;
 }
 
-/** Returns two items of a list, with links to the page at `path`. */
-export function summarizeGoals(sections: readonly Section[], path: string): string[] {
-  const { goals, promises } = verdictsOf(sections);
-  const metOf = (verdicts: typeof goals) => verdicts.filter(({ met }) => met).length;
-  return [
-    `- **[Promises](${path}#promises)**, such as "never over the limit": ${metOf(promises)} of ${promises.length} ` +
-      "checks passed.",
-    `- **[Our own goals](${path}#goals)** of speed and size: ${metOf(goals)} met, ` +
-      `${goals.length - metOf(goals)} missed, ${UNMEASURED.length} not measured in this run.`,
-  ];
+/** Returns an item of a list, with a link to the page at `path`. */
+export function summarizePromises(sections: readonly Section[], path: string): string {
+  const { promises } = verdictsOf(sections);
+  const passed = `${promises.filter(({ met }) => met).length} of ${promises.length} checks passed`;
+  return `- **[Promises](${path}#promises)**, such as "never over the limit": ${passed}.`;
 }
 
 function verdictsOf(sections: readonly Section[]) {

@@ -36,7 +36,6 @@ test("the summary counts wins, and names every other result", () => {
   assert.match(page, /Level.*: ?\*\* 0\.97 × X \(c\)\.\n/);
   assert.match(page, /Behind:\*\* 0\.50 × X \(a\)\.\n/);
   assert.match(page, /0 of 1 checks passed/);
-  assert.match(page, /1 met, 1 missed/);
   assert.match(page, /\(measurements\/tables\.md#some-measured\)/);
   assert.doesNotMatch(mainPage(RUN, answersOf({ b: 4 }), []), /Level|Behind/);
 });

@@ -31,7 +31,7 @@ const SPAN_US = 5_000_000;
 /** Longest delay before the first probe, and before any later one. A recovery goes unnoticed for about the latter. */
 const PROBE_MS_MIN = 100;
 const PROBE_MS_MAX = 500;
-/** With a serverless store, callers wait for the probes. So the delay grows to this many deadlines, if that is longer. */
+/** With a serverless store, callers wait for the probes. So the delay may grow to this many deadlines. */
 const TRIAL_DEADLINES = 4;
 
 /**
