@@ -2,4 +2,4 @@
 
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
-runWithRedis("test/behaviour/soak/main.ts");
+runWithRedis("test/behaviour/soak/main.ts", "The soak");

@@ -1,29 +1,31 @@
-// Runs a program of the tests on the pinned Node, with a redis-server that it can start.
+// Runs a program that starts redis-server itself, from the sources and on the pinned Node. Installs missing packages,
+// and passes the path of redis-server. Forwards signals, and exits with the program's code.
 
 import { spawn } from "node:child_process";
+import { constants } from "node:os";
 import { join } from "node:path";
 import { ensureRedisServer } from "../programs/redis-server.mjs";
 import { ensurePackages, root } from "../setup/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "../setup/pinned-node.mjs";
 
-/** Passes on the arguments of this process, and ends it with the status of the program at `path`. */
-export function runWithRedis(path) {
+/** Runs `program`, a path from the repository's directory, with this script's arguments. Messages call it `what`. */
+export function runWithRedis(program, what) {
   ensurePackages();
-  const server = ensureRedisServer();
+  const server = ensureRedisServer(what);
   if (server === undefined) process.exit(1);
   const child = spawn(
     pinnedNode(),
-    [SOURCE_CONDITION, join(root, path), ...process.argv.slice(2)],
+    [SOURCE_CONDITION, join(root, program), ...process.argv.slice(2)],
     {
       cwd: root,
       env: { ...process.env, TIDEGATE_REDIS_SERVER: server },
       stdio: "inherit",
     },
   );
-  process.on("SIGTERM", () => child.kill());
+  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(name, () => child.kill(name));
   child.on("error", (error) => {
-    console.error(`${path} could not be run: ${error.message}`);
+    console.error(`${what} could not be run: ${error.message}`);
     process.exit(1);
   });
-  child.on("exit", (code) => process.exit(code ?? 1));
+  child.on("exit", (code, signal) => process.exit(code ?? 128 + constants.signals[signal]));
 }
