@@ -4,4 +4,4 @@
 
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
-runWithRedis("test/behaviour/faults/main.ts");
+runWithRedis("test/behaviour/faults/main.ts", "The faults");
