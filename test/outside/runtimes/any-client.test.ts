@@ -197,7 +197,8 @@ test("workerd: calls that end with their request do not block later ones", async
   for (let times = 0; times < 11; times += 1) await running.call("abandon", 10_000);
   await running.turn("refuse");
   await running.turn("pass");
-  await running.call("ping");
+  // The failures may have opened the circuit.
+  await eventually(() => running.call("ping"));
   await assertExact(running, "log");
   await assert.rejects(
     running.call("redisStore", { url: "redis://127.0.0.1" }),
