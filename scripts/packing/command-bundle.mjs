@@ -59,7 +59,7 @@ export const listLicences = {
   },
 };
 
-/** The simulator is in the bundle, so its scenarios and their JSON Schema go to dist/, where it then finds them. */
+/** Copies the scenarios and their JSON Schema to dist/, and points the bundled simulator to that folder. */
 export const shipScenarios = {
   name: "ship-scenarios",
   transform(code, id) {

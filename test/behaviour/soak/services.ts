@@ -45,7 +45,7 @@ export interface Member {
   readonly process: TidegateProcess;
   readonly doors: readonly Door[];
   readonly admin: ReturnType<typeof adminOf>;
-  /** Whether it was told to end. Its calls may fail from then on. */
+  /** Whether the soak has begun to stop or kill this service. If so, calls to the service may fail. */
   isEnding: boolean;
   /** Rejects each call in flight. A client may wait for a reconnection instead. */
   readonly inFlight: Set<(error: Error) => void>;

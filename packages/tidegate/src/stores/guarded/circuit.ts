@@ -1,6 +1,7 @@
 // Circuit breakers: a circuit stops the calls to a store node that does not answer, and probes the node until it does.
-// Probes are separate calls on a timer, so no request waits for one. There is a circuit for each node and deadline, so
-// neither a failed shard nor a policy with a short deadline affects the others. Source: M. Nygard, "Release It!", 2007.
+// Probes are separate calls on a timer, so no request waits for one; only with a serverless store are requests the
+// probes. There is a circuit for each node and deadline, so neither a failed shard nor a policy with a short deadline
+// affects the others. Source: M. Nygard, "Release It!", 2007.
 
 import { reasonOf, type TidegateError, unavailable } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
