@@ -1,7 +1,8 @@
-// `npm run test:release`: the tests that take too long for CI. Run it before a release. It runs Python's hosts with
-// every kind of limit, on the oldest and the newest Python, more histories on PostgreSQL, and an upgrade.
+// `npm run test:release -- [FILE…]`: the tests that take too long for each commit. These are the files that ask
+// test/support/size.ts for a release, and an upgrade. The release workflow runs it.
 
 import { spawnSync } from "node:child_process";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { condaDirectory, installCondaProgram } from "./programs/conda-programs.mjs";
 import { cacheDirectory, installOnce } from "./programs/install-once.mjs";
@@ -36,14 +37,24 @@ const env = {
   TIDEGATE_TEST_RELEASE: "1",
   TIDEGATE_TEST_PYTHONS: JSON.stringify(pythons),
 };
-const command = [
-  join(root, "scripts", "test-outside.mjs"),
-  "test/outside/hosts/python.test.ts",
-  "test/outside/hosts/javascript.test.ts",
-  "test/outside/stores/postgres.test.ts",
-  ...process.argv.slice(2),
+const given = process.argv.slice(2);
+const hasMore = (file) => /\b(is|only)Release\b/.test(readFileSync(join(root, file), "utf8"));
+const files =
+  given.length > 0
+    ? given
+    : globSync(["packages/*/test/**/*.test.ts", "test/**/*.test.ts"], { cwd: root }).filter(
+        hasMore,
+      );
+const { inside, outside } = Object.groupBy(files, (file) =>
+  file.includes("test/outside/") ? "outside" : "inside",
+);
+const passes = (script, ...args) => {
+  const command = [join(root, "scripts", script), ...args];
+  return spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status === 0;
+};
+const results = [
+  inside === undefined || passes("test.mjs", "--long", ...inside),
+  outside === undefined || passes("test-outside.mjs", ...outside),
+  given.length > 0 || passes("test-upgrade.mjs"),
 ];
-const run = (args) =>
-  spawnSync(process.execPath, args, { cwd: root, env, stdio: "inherit" }).status;
-const statuses = [run(command), run([join(root, "scripts", "test-upgrade.mjs")])];
-process.exit(statuses.every((status) => status === 0) ? 0 : 1);
+process.exit(results.every(Boolean) ? 0 : 1);

@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and before each release.
+# Runs .ci/run for each change. Before a release, it also runs the tests that take too long for that.
 name: CI
 
 on:
@@ -6,6 +6,9 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      release:
+        type: boolean
 
 permissions:
   contents: read
@@ -13,7 +16,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 120
     container:
       # The tests download Debian's packages. Ubuntu has Chromium only as a snap.
       image: node:24-bookworm
@@ -23,6 +26,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The test of an upgrade needs the last release.
+          fetch-depth: 0
       - name: Install the installers
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -36,3 +41,5 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
+      - if: inputs.release
+        run: npm run test:release

@@ -35,6 +35,8 @@ jobs:
   ci:
     needs: check
     uses: ./.github/workflows/ci.yml
+    with:
+      release: true
 
   image:
     needs: ci

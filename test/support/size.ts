@@ -11,3 +11,9 @@ export const onlyLong = !isLong && "only in npm run test:long";
 export function sized(full: number, short = Math.ceil(full / 10)): number {
   return isLong ? full : short;
 }
+
+/** Whether `npm run test:release` runs the test. It takes each file that uses this, or `onlyRelease`. */
+export const isRelease = process.env.TIDEGATE_TEST_RELEASE === "1";
+
+/** The reason to skip a test that is too slow for each commit, or false. */
+export const onlyRelease = !isRelease && "only in npm run test:release";

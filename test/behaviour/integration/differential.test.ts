@@ -17,9 +17,9 @@ import {
 import { holdEqual } from "../../support/hold-equal.ts";
 import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong, sized } from "../../support/size.ts";
+import { isRelease, onlyLong, sized } from "../../support/size.ts";
 
-const HISTORIES = sized(2_000, 40);
+const HISTORIES = isRelease ? 2_000 : sized(400, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
 ) as { algorithm: Algorithm; seed: number; restarts: boolean; numRuns?: number }[];

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../../support/seed.ts";
-import { onlyLong, sized } from "../../support/size.ts";
+import { isRelease, onlyLong, sized } from "../../support/size.ts";
 import { runSeed } from "./run-seed.ts";
 
-const SEEDS = sized(500, 8);
+const SEEDS = isRelease ? 500 : sized(100, 8);
 /** A test has a time limit, so each runs a part of the seeds. */
 const SEEDS_IN_TEST = sized(50, 4);
 const checks = new Set<string>();

@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { userEnvironment } from "../../support/packed.ts";
+import { onlyRelease } from "../../support/size.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 const OLDEST = {
@@ -66,7 +67,10 @@ function install(t: TestContext, packages: readonly string[]): string {
   return directory;
 }
 
-test("the oldest versions in peerDependencies keep the contracts", { timeout: 600_000 }, (t) => {
+test("the oldest versions in peerDependencies keep the contracts", {
+  skip: onlyRelease,
+  timeout: 600_000,
+}, (t) => {
   const { peerDependencies } = JSON.parse(read("packages/tidegate/package.json"));
   const pins = Object.entries(OLDEST);
   for (const [name, version] of pins)
@@ -82,6 +86,7 @@ test("the oldest versions in peerDependencies keep the contracts", { timeout: 60
 
 for (const [version, proxy] of Object.entries(NEXT)) {
   test(`Next.js ${version} keeps the contract, and runs its start page`, {
+    skip: proxy === "middleware" && onlyRelease,
     timeout: 600_000,
   }, (t) => {
     const library = join(ROOT, "packages/tidegate");

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { cpSync, rmSync } from "node:fs";
 import { after, type TestContext, test } from "node:test";
+import { isRelease } from "../../support/size.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 import { install, project, run, serve, serveWorker, WORKERD } from "../runtimes/project.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
@@ -17,7 +18,7 @@ const LIBRARIES = [
 
 /** A limiter in memory decides at once, and a client of the service later. `npm run test:release` runs all. */
 const KINDS = ["memory refund", "client permits"];
-if (process.env.TIDEGATE_TEST_RELEASE) KINDS.push("memory rate", "memory permits", "client queue");
+if (isRelease) KINDS.push("memory rate", "memory permits", "client queue");
 
 /** By host: the ways to mount the middleware. */
 const HOSTS: Record<string, Record<string, Omit<Limited, "url" | "holdsPermits">>> = {

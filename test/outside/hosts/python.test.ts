@@ -6,13 +6,14 @@ import { after, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
+import { isRelease } from "../../support/size.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
 import { type FeatureName, send } from "./features.ts";
 import { startUpstream } from "./upstream.ts";
 
-const release = process.env.TIDEGATE_TEST_PYTHONS;
+const release = isRelease ? process.env.TIDEGATE_TEST_PYTHONS : undefined;
 const PYTHONS: { name: string; program: string; directory: string | undefined }[] = release
   ? JSON.parse(release)
   : [{ name: "python", program: "python3", directory: process.env.PYTHONPATH }];

@@ -15,6 +15,7 @@ import { promisify } from "node:util";
 import { parse } from "yaml";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { PACKAGES, userEnvironment } from "../../support/packed.ts";
+import { onlyRelease } from "../../support/size.ts";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
 const { version: FORMER } = JSON.parse(read("package.json"));
@@ -111,7 +112,9 @@ test("the published chart names the published image", async () => {
   assert.ok(objects.includes(`image: ${host}/some-owner/limiter:${NEXT}\n`), objects);
 });
 
-test("the packages are published with their repository, dependencies first; a second run skips them", async () => {
+test("the packages are published with their repository, dependencies first; a second run skips them", {
+  skip: onlyRelease,
+}, async () => {
   await step("install");
   const env = {
     NPM_TOKEN: "a-token",

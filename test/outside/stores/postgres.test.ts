@@ -16,8 +16,9 @@ import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { extendDeadlines } from "../../support/patient.ts";
 import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
 import { SEED } from "../../support/seed.ts";
+import { isRelease } from "../../support/size.ts";
 
-const HISTORIES = process.env.TIDEGATE_TEST_RELEASE ? 100 : 5;
+const HISTORIES = isRelease ? 100 : 5;
 
 extendDeadlines();
 // The store must not depend on these defaults.

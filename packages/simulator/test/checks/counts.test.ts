@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { calendarWindow, fixedWindow, type Limit } from "tidegate";
 import { type Scenario, simulate } from "tidegate-simulator";
 import { SEED } from "../../../../test/support/seed.ts";
-import { sized } from "../../../../test/support/size.ts";
+import { isRelease, sized } from "../../../../test/support/size.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 
@@ -13,7 +13,7 @@ const read = readScenario("gossip-restarts", loadShippedScenario("gossip-restart
 assert.ok("scenario" in read);
 const shipped = read.scenario;
 
-for (let number = 0; number < sized(3, 1); number += 1) {
+for (let number = 0; number < (isRelease ? 3 : 1); number += 1) {
   test(`sequence ${number + 1}: all nodes end with the exact counts`, async () => {
     const duration = `${sized(180, 40)}m`;
     const { faults, configurations } = await simulate({

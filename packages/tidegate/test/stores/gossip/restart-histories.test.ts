@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../../../../../test/support/seed.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { isRelease, sized } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import {
   calendarWindow,
@@ -210,7 +210,7 @@ class History {
   }
 }
 
-const HISTORIES = sized(60, 4);
+const HISTORIES = isRelease ? 60 : sized(20, 4);
 
 for (let number = 0; number < HISTORIES; number += 1) {
   test(`history ${number + 1}: all nodes end with the exact counts`, async () => {
