@@ -196,6 +196,9 @@ class Runner {
       // A cached denial may know only one of the limits. Without a source, it may be one.
       const { coordination } = this.#kind;
       isDue = coordination === "local" || (coordination === "central" && answer.source === "store");
+      // The first request with a guarantee begins the reserve of a fair share, also if its list is denied.
+      if (requests.length > 1 && /"guaranteed"/.test(JSON.stringify([ask, this.#model.policies])))
+        isDue = false;
       await this.#world.pass(waitMs);
     }
   }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../../support/seed.ts";
-import { isRelease, onlyLong, sized } from "../../support/size.ts";
+import { isRelease, onlyRelease, sized } from "../../support/size.ts";
 import { runSeed } from "./run-seed.ts";
 
 const SEEDS = isRelease ? 500 : sized(100, 8);
@@ -22,7 +22,7 @@ for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
   });
 }
 
-test("the seeds exercised every check", { skip: onlyLong }, () => {
+test("the seeds exercised every check", { skip: onlyRelease }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
     for (const check of ["bound", "fairness", "answers"]) {
       assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);

@@ -3,7 +3,13 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { createState } from "../../algorithms/state.ts";
-import { createHinted, type Decision, withCrossed, withLimits } from "../../decision.ts";
+import {
+  createDecision,
+  createHinted,
+  type Decision,
+  withCrossed,
+  withLimits,
+} from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
@@ -308,8 +314,9 @@ function readCheck(
   if (!taken && wait === 0 && consume)
     throw new Error("the script denied a request within the limits");
   const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
-  const decision = createHinted(policy, key, state, verdict, held);
+  const decision = (hasNote ? createHinted : createDecision)(policy, key, state, verdict, held);
   const crossed =
     policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
-  return consume ? withCrossed(decision, crossed) : withLimits(decision, policy, state, chosen);
+  if (!consume) return withLimits(decision, policy, state, chosen);
+  return crossed === undefined ? decision : withCrossed(decision, crossed);
 }
