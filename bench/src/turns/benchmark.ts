@@ -18,6 +18,19 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   "1 permit, 10 ms, 1 caller": { permits: 1, jobMs: 10, callers: 1 },
   "1 permit, 20 ms, 2 callers": { permits: 1, jobMs: 20, callers: 2 },
   "1 permit, 100 ms, 2 callers": { permits: 1, jobMs: 100, callers: 2 },
+  "5 permits and 10 a second, 100 ms, 2 callers": {
+    permits: 5,
+    perSecond: 10,
+    jobMs: 100,
+    callers: 2,
+  },
+  "5 permits, 100 ms, 5 callers": { permits: 5, jobMs: 100, callers: 5 },
+  "the same, but one process has a single caller with a cost of 5": {
+    permits: 5,
+    jobMs: 100,
+    callers: 5,
+    cost: 5,
+  },
   "5 permits, 10 ms, 10 callers": { permits: 5, jobMs: 10, callers: 10 },
 };
 
@@ -50,7 +63,7 @@ export const turnsBenchmark: Benchmark = {
     }
     yield {
       title: "Four busy processes",
-      how: "A row names the permits, the length of a job, and the callers in each process.",
+      how: "A row names the permits, the length of a job, and the callers in each process. With a rate, only the permits count that it lets the jobs use.",
       valuesTitle: "permits in use",
       measurements: rows.map(({ contender, values, waitsMs }) => ({
         contender,
@@ -67,16 +80,26 @@ async function measure(workers: readonly Contender[], workload: Workload, forMs:
   const fromMs = Date.now() + 300;
   const orders = { ...workload, fromMs, untilMs: fromMs + forMs };
   const chosen = workload.permits === 0 ? workers.slice(0, 1) : workers;
-  const results = await Promise.all(chosen.map((worker) => worker.measure(orders)));
+  const results = await Promise.all(
+    chosen.map((worker, index) => {
+      if (workload.cost === undefined) return worker.measure(orders);
+      return worker.measure({ ...orders, ...(index === 0 ? { callers: 1 } : { cost: 1 }) });
+    }),
+  );
   const busyMs = results.reduce((sum, one) => sum + one.busyMs!, 0);
   return {
-    used: busyMs / forMs / Math.max(workload.permits, 1),
+    used: busyMs / forMs / usableOf(workload),
     waitMs: Math.max(...results.map((one) => one.longestWaitMs!)),
   };
 }
 
-function goalsOf(contender: string, { permits, jobMs, callers }: Workload): Goal[] {
-  const commonQueueMs = ((PROCESSES * callers) / permits - 1) * jobMs;
+/** Returns the number of permits that the limits let the jobs use. */
+function usableOf({ permits, perSecond = Number.POSITIVE_INFINITY, jobMs }: Workload): number {
+  return Math.max(Math.min(permits, (perSecond * jobMs) / 1_000) || 0, 1);
+}
+
+function goalsOf(contender: string, workload: Workload): Goal[] {
+  const commonQueueMs = ((PROCESSES * workload.callers) / usableOf(workload) - 1) * workload.jobMs;
   const atMost = Math.max(3 * commonQueueMs, 500);
   return [
     { title: `${contender}: permits in use`, contender, atLeast: 0.9 },

@@ -2,32 +2,37 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import { concurrency, createLimiter } from "tidegate";
+import { concurrency, createLimiter, type Limit, leakyBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 
 /** All processes measure between the same two dates. With 0 permits, a job waits only for the answer to a PING. */
 export type JobOrders = Readonly<
-  Record<"permits" | "jobMs" | "callers" | "fromMs" | "untilMs", number>
+  Record<"permits" | "jobMs" | "callers" | "fromMs" | "untilMs", number> &
+    Partial<Record<"cost" | "perSecond", number>>
 >;
 
 const client = new Redis(process.argv[2]!);
-const limitsOf = (limit: number) => ({ limits: [concurrency({ limit, ttl: "30s" })] });
-const limiter = createLimiter({
-  store: redisStore({ url: process.argv[2]! }),
-  policies: patient({ "permits-1": limitsOf(1), "permits-5": limitsOf(5) }),
-});
+const store = redisStore({ url: process.argv[2]! });
+const limiter = createLimiter({ store, policies: patient({ jobs: { limits: limitsOf(1) } }) });
 const nowMs = () => performance.timeOrigin + performance.now();
 
+function limitsOf(permits: number, perSecond?: number): Limit[] {
+  const rate = perSecond ? [leakyBucket({ rate: `${perSecond}/s`, queue: 100 })] : [];
+  return [...rate, concurrency({ limit: permits, ttl: "30s" })];
+}
+
 answerMeasurements(async (orders) => {
-  const { permits, jobMs, callers, fromMs, untilMs } = orders as JobOrders;
-  const request = { policy: `permits-${permits as 1 | 5}`, key: String(fromMs) } as const;
+  const { permits, perSecond, cost = 1, jobMs, callers, fromMs, untilMs } = orders as JobOrders;
+  if (permits > 0)
+    limiter.setPolicy("jobs", patient({ jobs: { limits: limitsOf(permits, perSecond) } }).jobs);
+  const request = { policy: "jobs", key: String(fromMs), cost } as const;
   const result = { busyMs: 0, longestWaitMs: 0 };
   const runJob = async (calledMs: number) => {
     const startMs = nowMs();
     await sleep(jobMs);
-    result.busyMs += Math.max(Math.min(nowMs(), untilMs) - Math.max(startMs, fromMs), 0);
+    result.busyMs += cost * Math.max(Math.min(nowMs(), untilMs) - Math.max(startMs, fromMs), 0);
     result.longestWaitMs = Math.max(result.longestWaitMs, startMs - calledMs);
   };
   const call = async () => {
