@@ -251,7 +251,8 @@ export interface Limiter<Name extends string = string> {
    * Releases the permits of a reservation, and replaces its estimate by `used`. It gives back the difference, except
    * for units that the limit has restored by itself since; or it charges the excess. A window counts all of it, and a
    * bucket goes into debt by its capacity at most. Settling again has no effect. A `check` with an `id` can be settled
-   * in the same way, within the policy's `idTtl`.
+   * in the same way, within the policy's `idTtl`. If the key has got a limit with another algorithm, window or refill
+   * meanwhile, that limit keeps the estimate.
    */
   settle(reservation: Held, used?: Used, options?: SettleOptions): Promise<Settlement>;
   /** Restarts the ttl of a reservation and of its permits. Returns false if it was no longer held. */
