@@ -5,7 +5,7 @@ import { judge, type Section } from "../report/section.ts";
 
 /** Goals that a run cannot measure, and the reasons. */
 const UNMEASURED = [
-  ["a key under gossip, on each of three nodes", "≤ 500 bytes", "no benchmark yet"],
+  ["a key under gossip, on each of three nodes", "≤ 500 bytes", "the mean, by a test"],
   [
     "speed in memory and on Redis: a check, unary gRPC, hybrid; the start ÷ an earlier commit",
     "≥ 0.95 ×",
