@@ -2,16 +2,16 @@
 
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { brotliCompressSync, crc32 } from "node:zlib";
 import { createLimiter } from "tidegate";
-import { redisStore } from "tidegate/redis";
+import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
 import { VERSION_LENGTH } from "../../../packages/server/src/node/cluster/cluster.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patient } from "../../support/patient.ts";
-import { withoutRedis } from "../../support/redis-server.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import {
   limiterOn,
   type ObjectRow,
@@ -90,29 +90,78 @@ test("a Worker and a Durable Object of different versions refuse each other", as
     await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);
 });
 
-test("a limiter warns if another format has counts in its Redis", {
-  skip: withoutRedis,
-}, async (context) => {
-  const { client, url } = await redisWith(context);
-  await client.set("tidegate:{ping}:mark", "1 1 v3");
-  await client.set("tidegate:v3:{fixed:ann}", "a newer value");
+/** Returns a limiter on a Redis, and its warnings. */
+function watchedLimiter(context: TestContext, options: RedisStoreOptions) {
   const warnings: string[] = [];
   const limiter = createLimiter({
-    store: redisStore({ url }),
+    store: redisStore(options),
     policies: patient(DIVISIBLE),
     telemetry: { warned: ({ code, message }) => void warnings.push(`${code} ${message}`) },
   });
   context.after(() => limiter.close());
-  await eventually(async () => {
-    await limiter.check(ANN);
-    assert.match(warnings.join(), /TIDEGATE_OTHER_VERSION .* in format v3/);
+  return { limiter, warnings };
+}
+
+/** The part of a client of @upstash/redis that the store uses. */
+const upstashOver = ({ client }: RedisServer) => ({
+  readYourWritesSyncToken: "",
+  client: {
+    request: async ({ body }: { body: string[] }) => ({
+      result: await client.call(body[0]!, body.slice(1)),
+    }),
+  },
+});
+
+for (const kind of ["limiter", "serverless limiter"]) {
+  test(`a ${kind} warns if another format has counts in its Redis`, {
+    skip: withoutRedis,
+  }, async (context) => {
+    const redis = await redisWith(context);
+    const { client, url } = redis;
+    await client.set("tidegate:{ping}:mark", "1 1 v3");
+    await client.set("tidegate:v3:{fixed:ann}", "a newer value");
+    const options = kind === "limiter" ? { url } : { client: upstashOver(redis) };
+    const { limiter, warnings } = watchedLimiter(context, options);
+    await eventually(async () => {
+      await limiter.check(ANN);
+      assert.match(warnings.join(), /TIDEGATE_OTHER_VERSION .* in format v3/);
+    });
+    assert.equal(await client.get("tidegate:v3:{fixed:ann}"), "a newer value");
+    assert.match(
+      (await client.get("tidegate:{ping}:mark"))!,
+      /^1 \d+ v2$/,
+      "the other node finds it",
+    );
   });
-  assert.equal(await client.get("tidegate:v3:{fixed:ann}"), "a newer value");
-  assert.match(
-    (await client.get("tidegate:{ping}:mark"))!,
-    /^1 \d+ v2$/,
-    "the other node finds it",
-  );
+}
+
+test("a count of a newer algorithm in Redis starts anew, with one warning", {
+  skip: withoutRedis,
+}, async (context) => {
+  const { client, url } = await redisWith(context);
+  const name = "tidegate:v2:{fixed:ann}";
+  const number = Buffer.from(new Float64Array([7]).buffer);
+  // An announced kind has its count of numbers, so the other limits of its key can be read.
+  for (const [rule, used] of [
+    ["1xy,5", 3],
+    ["xy,5", 0],
+  ] as const) {
+    const { limiter, warnings } = watchedLimiter(context, { url });
+    const found = () =>
+      warnings.filter((one) => /^TIDEGATE_OTHER_VERSION .*newer algorithm/.test(one));
+    await client.del(name);
+    await limiter.check({ ...ANN, cost: 3 });
+    await limiter.usage(ANN);
+    assert.deepEqual(found(), []);
+    const value = (await client.getBuffer(name))!;
+    const bar = value.indexOf("|");
+    const parts = [value.subarray(0, bar), Buffer.from(`;${rule}`), value.subarray(bar), number];
+    await client.set(name, Buffer.concat(parts));
+    assert.equal((await limiter.usage(ANN)).limits[0]!.used, used);
+    assert.equal((await limiter.check(ANN)).source, "store");
+    assert.equal((await limiter.usage(ANN)).limits[0]!.used, used + 1);
+    assert.equal(found().length, 1, rule);
+  }
 });
 
 /** The third byte is the version. */

@@ -54,6 +54,17 @@ const otherVersion = (format: string): Warning => ({
     "so each version admits the whole limit. Run one version on all nodes.",
 });
 
+/** In place of a watch, a serverless store writes one mark in each process. Never rejects. */
+export async function findOtherVersion(
+  commands: RedisCommands,
+  prefix: string,
+): Promise<Warning | undefined> {
+  const key = `${prefix}:{ping}:mark`;
+  const mark = await commands.send(key, ["EVAL", MARK, "1", key], CALL_TIMEOUT_MS).catch(() => "");
+  const [, , format] = String(mark).split(" ");
+  return format && format !== KEY_VERSION ? otherVersion(format) : undefined;
+}
+
 export interface DataWatchOptions {
   readonly commands: RedisCommands;
   readonly shards: Pick<Shards, "isKnown" | "groupOf">;

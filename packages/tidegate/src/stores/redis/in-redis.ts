@@ -26,7 +26,8 @@ import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
-import { DataWatch, type DataWatchOptions } from "./data-watch.ts";
+import { DataWatch, type DataWatchOptions, findOtherVersion } from "./data-watch.ts";
+import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
 import type { KeyNames } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -121,6 +122,11 @@ export class InRedis implements Store {
       listeners,
       warn,
       data: this.#data,
+      afterFirst(key) {
+        void findEviction(commands, key, warn);
+        if (commands.isServerless)
+          findOtherVersion(commands, prefix).then((one) => one && warn(one));
+      },
     });
     this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);
     if (commands.cluster && commands.nodeOf !== undefined) {

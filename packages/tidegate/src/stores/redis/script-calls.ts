@@ -5,7 +5,6 @@ import type { Warning } from "../../ports/telemetry.ts";
 import type { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { DataWatch } from "./data-watch.ts";
-import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -15,6 +14,13 @@ import type { Script } from "./script.ts";
 const CALENDAR_TRIES = 3;
 /** Maximum of servers whose last load of the script is remembered. */
 const MAX_SERVERS = 1_000;
+
+const SKIPPED: Warning = {
+  code: "TIDEGATE_OTHER_VERSION",
+  message:
+    "Redis has a count that this version of Tidegate cannot read, such as one of a newer algorithm. It starts anew. " +
+    "Run one version on all nodes, and let no other program write under this prefix.",
+};
 
 interface ScriptCall {
   /** Its name in the telemetry. */
@@ -31,6 +37,8 @@ export interface ScriptCallsOptions {
   readonly listeners: Listeners;
   readonly warn: (warning: Warning) => void;
   readonly data: DataWatch | undefined;
+  /** Called after the first answer, with a key of its server. */
+  readonly afterFirst: (key: string) => void;
 }
 
 export class ScriptCalls {
@@ -47,15 +55,17 @@ export class ScriptCalls {
   readonly #lastLoads = new Map<string, number>();
   /** Redis' clock minus this node's clock, as of the last reply. */
   #aheadUs = 0;
-  #hasCheckedEviction = false;
+  #afterFirst: ScriptCallsOptions["afterFirst"] | undefined;
+  #hasSkipped = false;
 
-  constructor({ commands, script, clock, listeners, warn, data }: ScriptCallsOptions) {
+  constructor({ commands, script, clock, listeners, warn, data, afterFirst }: ScriptCallsOptions) {
     this.#commands = commands;
     this.#script = script;
     this.#clock = clock;
     this.#listeners = listeners;
     this.#warn = warn;
     this.#data = data;
+    this.#afterFirst = afterFirst;
   }
 
   /** Calls the script for a batch, and returns its reply: numbers, which begin with the time. */
@@ -72,7 +82,10 @@ export class ScriptCalls {
       if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
       this.#aheadUs = reply[0]! - call.askedAt;
     }
-    return reply;
+    if ((reply[reply.length - 1] as unknown) !== "!?") return reply;
+    if (!this.#hasSkipped) this.#warn(SKIPPED);
+    this.#hasSkipped = true;
+    return reply.slice(0, -1);
   }
 
   /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
@@ -86,8 +99,8 @@ export class ScriptCalls {
     try {
       const reply = await this.#commands.send(args[3]!, args, deadlineMs);
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
-      if (!this.#hasCheckedEviction) void findEviction(this.#commands, args[3]!, this.#warn);
-      this.#hasCheckedEviction = true;
+      this.#afterFirst?.(args[3]!);
+      this.#afterFirst = undefined;
       this.isFailing = false;
       return reply;
     } catch (error) {

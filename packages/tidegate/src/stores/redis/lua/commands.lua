@@ -150,6 +150,7 @@ local function runCommands()
     if states[position] then writeState(states[position]) end
   end
   if commons then writeCommons() end
+  if reply.hasSkipped then push('!?') end
 end
 
 return runCommands

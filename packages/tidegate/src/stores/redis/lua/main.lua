@@ -56,6 +56,7 @@
 --         units and the remaining us of the permit, or 0.
 --       With "watch", levels follow each answer of the second stage: "!", then a number for each limit of each such
 --         part before the command, and the same after it. See policy/crossings.ts.
+--       "!?" ends the reply if a key had a count that this version cannot read.
 --       If now is more than an hour from the second argument, the script returns only now and changes nothing.
 --
 -- Redis runs a script from its first line in each call, and defining a function takes as long as running it several

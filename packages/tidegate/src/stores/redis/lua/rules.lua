@@ -1,7 +1,7 @@
 -- Reads the rules of stored values, which are needed if the limits of a key have changed. Twin of
 -- algorithms/limit-base.ts.
 
-local find, match, sub, LARGEST, kindOf = ...
+local find, match, sub, LARGEST, kindOf, reply = ...
 
 local function isRuleNumber(number) return number > 0 and number < LARGEST end
 
@@ -27,7 +27,7 @@ local function limitOf(text)
   elseif find(rule, '^c[wp],%l+,[%w/_+-]+$') then limit = kindOf(sub(rule, 1, 2)).create(0, 0, 0, 0)
   elseif rule == 'cc' then limit = kindOf('cc').create(0)
   elseif rule == '10fs' then limit = { kind = 'fs' }
-  elseif find(rule, '^%d%d?%l') then limit = { width = tonumber(match(rule, '^%d+')) }
+  elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(match(rule, '^%d+')) }, true
   end
   if limit and limit.kind then limit.width = kindOf(limit.kind).width end
   return limit and named(limit, text)

@@ -3,7 +3,7 @@
 -- `before` that its expiry covers, or 0; its `extras`; and its `history`, if it has one.
 
 local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, headOf, carryOver,
-  CLAIM_SIZE, loadHistory, refundsText = ...
+  CLAIM_SIZE, loadHistory, refundsText, reply = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for looks.
 local states, looks = { nil }, {}
@@ -56,6 +56,7 @@ local function readState(position, isLook)
     return state
   end
   if value and readUnusual(state) then return state end
+  if value then reply.hasSkipped = true end
   state.s, state.extras = {}, NO_EXTRAS
   for i = 1, policy.width do state.s[i] = 0 end
   for i = 1, policy.hasEntries and not isLook and #limits or 0 do
