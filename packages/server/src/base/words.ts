@@ -48,7 +48,7 @@ export function sayCost(cost: Cost): string {
     .join(" and ");
 }
 
-/** The names of denials that no limit has decided, in words. The dashboard has the same in format.js. */
+/** The names of denials that no limit has decided, in words. The dashboard imports them from "#words". */
 export const DENIAL_WORDS: ReadonlyMap<string, string> = new Map([
   ["blocked", "blocked"],
   ["(fail-closed)", "store outage"],

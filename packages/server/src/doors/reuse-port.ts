@@ -5,10 +5,11 @@ import type { Feature } from "../config/loading.ts";
 import type { ProposedPolicy } from "../node/control/policy-rules.ts";
 import { allLimitsOf } from "../node/policy-settings.ts";
 import { needsStore } from "../node/store/store-settings.ts";
+import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
 import type { CommonSettings } from "./door.ts";
 
 /** Services cannot share these paths. */
-const OWN_PATHS = ["socket", "changes.file", "log.denials.file"];
+const OWN_PATHS = ["socket", "changes.file"];
 
 /** Returns a problem if the policy counts in one process. */
 export function reusePortProblems({ name, options, coordination }: ProposedPolicy): FieldProblem[] {
@@ -22,8 +23,8 @@ export function reusePortProblems({ name, options, coordination }: ProposedPolic
   return [{ path: ["reusePort"], wrong, remedy }];
 }
 
-export const reusePortFeature: Feature<CommonSettings> = {
-  check({ reusePort, ports }, loading) {
+export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySettings>> = {
+  check({ reusePort, ports, log }, loading) {
     if (!reusePort) return;
     const refuse = (path: string, remedy: string) =>
       loading.report(path, { wrong: "does not work with reusePort", remedy });
@@ -37,7 +38,8 @@ export const reusePortFeature: Feature<CommonSettings> = {
         "envoy.xds",
         "a new service would get requests before its limits; let Envoy balance the ports",
       );
-    for (const path of OWN_PATHS.filter((one) => loading.isSet(one) && !loading.variables.has(one)))
+    const paths = log?.denials?.file === "stdout" ? OWN_PATHS : [...OWN_PATHS, "log.denials.file"];
+    for (const path of paths.filter((one) => loading.isSet(one) && !loading.variables.has(one)))
       refuse(path, "each service needs a path of its own; set it by its environment variable");
   },
 };

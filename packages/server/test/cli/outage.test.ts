@@ -102,3 +102,31 @@ test("an outage", { skip: withoutRedis }, async (context) => {
     assert.equal((await node.check("raised")).allowed, true);
   });
 });
+
+test("neither a batch nor an undo lifts a later block of the file", async (context) => {
+  const { api } = PATIENT_POLICIES;
+  const node = await startNode(context, { policies: { api: api! } });
+  const raise = (capacity: number) =>
+    node.batch({ set: [{ key: "ann", limits: bucket(capacity) }], author: "billing" });
+  const limitOf = async () => (await node.check("ann")).limit;
+  const undoLast = async () => node.undo((await node.changes())[0]!);
+  const write = async (overrides: object[]) => {
+    const settings = { ports: TEST_CONFIGURATION.ports, policies: { api: { ...api, overrides } } };
+    await node.service.reload({ configuration: await createConfiguration(settings) });
+  };
+  await raise(200);
+  await raise(500);
+  await write([{ key: "ann", blocked: true }]);
+  assert.match((await raise(600)).conflicts[0]!.detail, /from the configuration file/);
+  assert.equal(await limitOf(), 0);
+  await undoLast();
+  assert.equal(await limitOf(), 0, "the undo of an earlier change");
+
+  const { revision } = await node.overrides();
+  await node.override({ key: "ann", limits: bucket(900), revision });
+  assert.equal(await limitOf(), 900);
+  await undoLast();
+  assert.equal(await limitOf(), 0, "the undo of the change that replaced the block");
+  await write([]);
+  assert.equal(await limitOf(), 200);
+});

@@ -41,6 +41,11 @@ for (const [settings, message] of [
   });
 }
 
+test("reusePort allows a log of denials on standard output", async () => {
+  const log = { denials: { file: "stdout" } };
+  await createConfiguration({ reusePort: true, store: "redis://a:1", policies: { api }, log });
+});
+
 /** Checks on a new connection each. The bytes are a CheckLimitRequest with the policy and the key. */
 const CHECKS = {
   http: async (port: number, key: string) => {
@@ -145,6 +150,7 @@ test("two services share their data ports", { skip }, async (context) => {
         first.call("PUT", "/policies/own", { definition: own }),
         /400 reusePort/,
       );
+      await assert.rejects(first.override({ key: "a", limits: [adaptive] }), /400 reusePort/);
       write({ own });
       for (const node of nodes) {
         await eventually(() =>

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Limit } from "tidegate";
-import { DENIAL_WORDS } from "../../src/base/words.ts";
 import { parseTime } from "../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import type { Explanation } from "../../src/node/resources.ts";
@@ -130,11 +129,6 @@ test("commands print times in the time zone in which they read them, and leave k
     assert.doesNotMatch(await run(line), /\dZ/, line);
   }
   assert.match(await run("changes --json"), /"2027-02-02T12:00:00.000Z"/);
-});
-
-test("the dashboard and the commands have the same words for denials without a limit", async () => {
-  const file = new URL("../../src/doors/admin/dashboard/page/format.js", import.meta.url);
-  assert.deepEqual((await import(file.href)).DENIAL_WORDS, DENIAL_WORDS);
 });
 
 test("denials for several reasons are not all blamed on one", async (context) => {

@@ -8,6 +8,7 @@ import type { Steps } from "../../base/timers.ts";
 import type { Change, ChangeLog } from "../../node/control/change-log.ts";
 import { defineOverride, isPlanOnly, untilOf } from "../../node/control/definitions.ts";
 import { type Authorship, type Edit, subjectOf } from "../../node/control/edits.ts";
+import { isBlockedSince } from "../../node/control/layers.ts";
 import type { LivePolicies } from "../../node/control/live-policies.ts";
 import type { RecentBatch } from "../../node/control/recent-batches.ts";
 import type { BatchResult, OverrideDefinition } from "../../node/resources.ts";
@@ -62,9 +63,11 @@ export function* editsOf(
     // Also if it has ended: that must not take the key's plan away.
     if (wanted !== undefined && !isPlanOnly(wanted)) {
       if (isDeepStrictEqual(other?.after ?? (value && written), value)) continue;
-      const isFree = other ? isOwn(other, by) : written === null || isPlanOnly(written);
+      const top =
+        other && isBlockedSince(other, written) && untilOf(written!) > nowMs ? undefined : other;
+      const isFree = top ? isOwn(top, by) : written === null || isPlanOnly(written);
       if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
-      else keep(`${sayOrigin(other)}. To replace it, pass the revision that you have seen`);
+      else keep(`${sayOrigin(top)}. To replace it, pass the revision that you have seen`);
       continue;
     }
     // A key that gets a plan, or leaves, loses the limits that this author gave it before.

@@ -27,6 +27,8 @@ export interface Edit extends ChangeTarget {
   /** For a reset: the numbers of the key. */
   readonly before?: Change["before"];
   readonly undoes?: string;
+  /** For an undo: that of the change that it restores, so that a later block in the file stays in force. */
+  readonly fileDigest?: string | undefined;
 }
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
@@ -90,9 +92,9 @@ function draftOf(
   refuseConflict(log, edit, last, wasSet);
   return {
     id,
+    fileDigest: digestOf(inFile),
     ...fields,
     summary: summarize(edit, written, policies) + but,
-    fileDigest: digestOf(inFile),
     before: current?.after ?? written,
     after: value ?? written,
     wasSet,
@@ -163,14 +165,9 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
   const last = log.latest(change)!;
   if (!canUndo(change, last)) throw conflict(last, "Undo that change first.");
   const value = wasSet ? (before as Change["after"]) : null;
-  return {
-    kind,
-    policy,
-    key,
-    value,
-    revision: log.revision,
-    undoes: id,
-  };
+  const edit = { kind, policy, key, value, revision: log.revision, undoes: id };
+  const earlier = wasSet ? log.find(change.replaces ?? "") : undefined;
+  return earlier ? { ...edit, fileDigest: earlier.fileDigest } : edit;
 }
 
 /** Returns a change as the API shows it. */

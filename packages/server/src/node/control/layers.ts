@@ -45,8 +45,7 @@ export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<stri
 }
 
 /** Whether the file has blocked the key after this change. That block wins: without Redis, no change can be removed. */
-export function isBlockedSince({ key, fileDigest }: Change, file: FilePolicy | undefined): boolean {
-  const written = definitionIn(file, key);
+export function isBlockedSince({ fileDigest }: Change, written: Change["after"]): boolean {
   return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
 }
 

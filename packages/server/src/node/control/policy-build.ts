@@ -5,7 +5,7 @@ import { canonicalKey, messageOf } from "tidegate/validation";
 import type { Steps } from "../../base/timers.ts";
 import type { PolicyDefinition } from "../resources.ts";
 import { type Change, type ChangeLog, endOf } from "./change-log.ts";
-import { untilOf } from "./definitions.ts";
+import { defineOverride, untilOf } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
 import {
   findHidden,
@@ -178,7 +178,8 @@ export class PolicyBuild {
   /** Returns the override that results from the file's and from those changes that fit. */
   #join(written: OverrideOptions | undefined, changes: KeyChanges): OverrideOptions | undefined {
     const plan = changes.plan && this.#overrideOf(changes.plan);
-    const isBlocked = written && changes.other && isBlockedSince(changes.other, this.file);
+    const isBlocked =
+      written && changes.other && isBlockedSince(changes.other, defineOverride(written));
     const other = isBlocked ? undefined : changes.other && this.#overrideOf(changes.other);
     const joined = layered(written, plan, other);
     try {

@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { ALGORITHMS, MAX_LIMITS } from "tidegate/validation";
+import { DENIAL_WORDS } from "../../../base/words.ts";
 
 const MAIN = new URL("./page/main.js", import.meta.url);
 
@@ -31,17 +32,17 @@ const FILES = new Map<string, string | URL>([
 ]);
 
 const IMPORT_MAP = JSON.stringify({
-  imports: Object.fromEntries(
-    [...Object.keys(LIBRARIES), "tidegate/validation"].map((name) => [
-      name,
-      `./dashboard/${name}.js`,
-    ]),
-  ),
+  imports: {
+    ...Object.fromEntries(Object.keys(LIBRARIES).map((name) => [name, `./dashboard/${name}.js`])),
+    "tidegate/validation": "./dashboard/constants.js",
+    "#words": "./dashboard/constants.js",
+  },
 });
 
-/** The data of "tidegate/validation" that the forms are made from, as a module for the browser. */
-const VALIDATION = `export const ALGORITHMS = ${JSON.stringify(ALGORITHMS)};
+/** The constants that the pages import from our TypeScript, as a module for the browser. */
+const CONSTANTS = `export const ALGORITHMS = ${JSON.stringify(ALGORITHMS)};
 export const MAX_LIMITS = ${MAX_LIMITS};
+export const DENIAL_WORDS = new Map(${JSON.stringify([...DENIAL_WORDS])});
 `;
 
 const STYLE_LINKS = Object.keys(STYLES).map(
@@ -92,10 +93,7 @@ const answer = (status: number, type: string, body: string) => {
 const ANSWERS = new Map([
   ["/", Promise.resolve(answer(200, "text/html", DOCUMENT))],
   ["/dashboard/icon.svg", Promise.resolve(answer(200, "image/svg+xml", ICON))],
-  [
-    "/dashboard/tidegate/validation.js",
-    Promise.resolve(answer(200, "text/javascript", VALIDATION)),
-  ],
+  ["/dashboard/constants.js", Promise.resolve(answer(200, "text/javascript", CONSTANTS))],
 ]);
 
 /** Returns the answer to a GET of "/" or of a path below "/dashboard/". */

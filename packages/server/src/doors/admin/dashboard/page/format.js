@@ -44,15 +44,6 @@ export function localTime(iso) {
 export const withLocalTimes = (sentence) =>
   sentence.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, localTime);
 
-/** The names of denials that no limit has decided, in words. The commands have the same in base/words.ts. */
-export const DENIAL_WORDS = new Map([
-  ["blocked", "blocked"],
-  ["(fail-closed)", "store outage"],
-  ["(overload)", "overload"],
-  ["(quota)", "Envoy quota"],
-  ["(other)", "other limits"],
-]);
-
 /** Splits the fragment of a URL. @param {string} hash */
 export function pageOf(hash) {
   const [path = ""] = hash.split("?", 1);

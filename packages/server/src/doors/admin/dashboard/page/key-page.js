@@ -1,5 +1,6 @@
 // A key of a policy: its denials, its next decision, and the buttons that change it.
 
+import { DENIAL_WORDS } from "#words";
 import { useResource } from "./api.js";
 import { Chart, outcomeLines } from "./chart.js";
 import {
@@ -14,15 +15,7 @@ import {
   ProblemNotice,
   withFields,
 } from "./components.js";
-import {
-  DENIAL_WORDS,
-  duration,
-  exact,
-  linkTo,
-  localTime,
-  plural,
-  withLocalTimes,
-} from "./format.js";
+import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";

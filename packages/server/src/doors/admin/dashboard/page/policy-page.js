@@ -1,5 +1,6 @@
 // A policy: its limits and candidate, its traffic, its top keys and its overrides.
 
+import { DENIAL_WORDS } from "#words";
 import { Chart, outcomeLines } from "./chart.js";
 import {
   Byline,
@@ -11,7 +12,7 @@ import {
   trafficFacts,
   useSearch,
 } from "./components.js";
-import { DENIAL_WORDS, exact, percent, plural, withLocalTimes } from "./format.js";
+import { exact, percent, plural, withLocalTimes } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm } from "./key-forms.js";

@@ -1,8 +1,9 @@
 // A ranking of keys. It pauses under the pointer or the focus, so that a click never hits another key.
 
 import { useRef } from "preact/hooks";
+import { DENIAL_WORDS } from "#words";
 import { Bar, Card, Key, KeyLink, Rows } from "./components.js";
-import { DENIAL_WORDS, exact, plural } from "./format.js";
+import { exact, plural } from "./format.js";
 import { html } from "./html.js";
 
 /** @typedef {{ key: string, count: number, policy?: string, limitName?: string }} Ranked */
