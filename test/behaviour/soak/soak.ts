@@ -12,6 +12,9 @@ import { Services } from "./services.ts";
 /** This node runs from the start to the end, because a restart would hide a leak. */
 const ELDER = 2;
 
+/** Of each service, after a failure. Enough for the stack of a crash. */
+const LOG_LINES = 25;
+
 export interface SoakOptions {
   readonly sharing: "redis" | "gossip";
   /** The run goes on until each kind of event has happened. */
@@ -47,7 +50,7 @@ export async function soak({ sharing, durationMs, seed, progress }: SoakOptions)
       );
       await auditor.run(event).catch((error) => {
         const log = services.running
-          .flatMap(({ process }) => process.log().split("\n").slice(-6))
+          .flatMap(({ process }) => process.log().split("\n").slice(-LOG_LINES))
           .join("\n");
         throw new Error(`${sharing}, after "${name}": ${error.message}\n${log}`, { cause: error });
       });
