@@ -110,6 +110,9 @@ const QUESTIONS = {
   "helm chart": "kubernetes",
   "change a limit without restarting": "policies",
   "is it ready for production": "production",
+  timeout: "failures",
+  "skip health checks": "middleware",
+  "reset a user's counter": "calls",
 };
 
 test("the search answers questions", async (t) => {
