@@ -96,7 +96,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
           // PostgreSQL would delete rows by its own clock.
           return database.name === "SQLite" ? done : { ...done, sweep: 0 };
         };
-        inFlight = database.transact(transaction);
+        inFlight = (async () => database.transact(transaction))();
         return inFlight;
       },
     });

@@ -1,9 +1,9 @@
-// The store in SQLite with a busy file, a killed writer, a full disk, and rows that have expired or are damaged.
+// The store in SQLite with a busy file, a stopped or killed writer, a full disk, and expired or damaged rows.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
@@ -39,6 +39,19 @@ function query(file: string, sql: string) {
   return rows;
 }
 
+/** Starts a process that deletes all rows, and never commits. */
+async function startWriter(context: TestContext, file: string) {
+  const program = `
+    const database = new (require("node:sqlite").DatabaseSync)(process.argv[1]);
+    database.exec("BEGIN IMMEDIATE; DELETE FROM tidegate_counts");
+    console.log("locked");
+    process.stdin.on("data", () => database);`;
+  const writer = spawn(process.execPath, ["--eval", program, file]);
+  context.after(() => writer.kill("SIGKILL"));
+  await once(writer.stdout, "data");
+  return writer;
+}
+
 test("a wrong file is refused at once", () => {
   for (const file of ["", ":memory:", join(tmpdir(), "no", "such", "folder.db"), undefined])
     assert.throws(() => sqliteStore({ file: file! }), { code: "INVALID_OPTION", field: "file" });
@@ -60,20 +73,31 @@ test("a busy file blocks neither the event loop nor a look, and a killed writer 
   const [limiter, looker] = [1, 2].map(() => open(context, sqliteStore({ file })));
   await limiter!.check(request);
   await looker!.peek(request);
-  const program = `
-    const database = new (require("node:sqlite").DatabaseSync)(process.argv[1]);
-    database.exec("BEGIN IMMEDIATE; DELETE FROM tidegate_counts");
-    console.log("locked");
-    process.stdin.on("data", () => database);`;
-  const writer = spawn(process.execPath, ["--eval", program, file]);
-  context.after(() => writer.kill("SIGKILL"));
-  await once(writer.stdout, "data");
+  const writer = await startWriter(context, file);
   const waiting = limiter!.check(request);
   assert.equal((await looker!.peek(request)).source, "store");
   assert.equal(await Promise.race([waiting, "waits"]), "waits");
   writer.kill("SIGKILL");
   const { source, remaining } = await waiting;
   assert.deepEqual([source, remaining], ["store", 98]);
+});
+
+test("while a writer is stopped, the policy answers at the deadline", async (context) => {
+  const file = createFile(context);
+  const reasons: unknown[] = [];
+  const limiter = createLimiter({
+    store: sqliteStore({ file }),
+    policies: { api: { limits } },
+    telemetry: { circuitChanged: ({ reason }) => reasons.push(reason) },
+  });
+  context.after(() => limiter.close());
+  await limiter.ping();
+  const writer = await startWriter(context, file);
+  writer.kill("SIGSTOP");
+  while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fail-open");
+  assert.match(`${reasons[0]}`, /deadline of 250 ms/);
+  writer.kill("SIGKILL");
+  await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
 });
 
 test("the default deadline is 250 ms, and local policies get none", async (context) => {
@@ -113,6 +137,25 @@ test("a full disk fails calls with its reason, and counts only those that were a
   assert.match(reason, /disk I\/O error|database or disk is full/);
   const { remaining } = await open(context, sqliteStore({ file })).check(request);
   assert.equal(remaining, 99 - admitted);
+});
+
+test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
+  const file = createFile(context);
+  const store = new InRows(new InSqlite(file, manualClock()));
+  context.after(() => store.detach());
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
+  const logBytes = () => statSync(`${file}-wal`).size;
+  await store.ping();
+  const reader = new DatabaseSync(file);
+  context.after(() => reader.close());
+  reader.exec("BEGIN; SELECT * FROM tidegate_counts");
+  let left = 1e6;
+  const take = async () =>
+    assert.equal((await store.decide(policy, "k", 1, true)).remaining, --left);
+  while (logBytes() < 5e6) await take();
+  reader.exec("COMMIT");
+  for (let count = 0; count < 20; count += 1) await take();
+  assert.ok(logBytes() <= 4e6, `${logBytes()} bytes`);
 });
 
 test("a damaged row fails only the calls that need it", async (context) => {

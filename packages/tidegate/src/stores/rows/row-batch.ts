@@ -45,6 +45,11 @@ const HOUR_US = 3_600_000_000;
 const limitsByText = new Map<string, readonly CompiledLimit[]>();
 const MAX_LIMIT_TEXTS = 1_000;
 
+/** The store of the last batch, emptied. To create one takes a tenth of the time of a single check in SQLite. */
+let spare: InMemory | undefined;
+const MAX_SPARE_TABLES = 16;
+const clock = { us: 0, now: (): number => clock.us, steady: (): number => clock.us, steppedUs: 0 };
+
 /** Calls that share a transaction. */
 export class RowBatch {
   readonly calls: RowCall[] = [];
@@ -76,8 +81,7 @@ export class RowBatch {
     texts: ReadonlyMap<string, string>,
     now: number,
   ): { results: RowResult[]; changes: RowChange[] } {
-    const clock = { now: () => now, steady: () => now, steppedUs: 0 };
-    const memory = sharedMemory({ clock, sweepSlots: 0, maxBytes: 2 ** 29 });
+    const memory = emptyMemory(now);
     const damaged = load(memory, texts);
     const own = new Map<string, string>();
     const results = this.calls.map((call): RowResult => {
@@ -98,13 +102,31 @@ export class RowBatch {
     for (const [name, save] of this.#written) {
       if (damaged.has(name)) continue;
       const end = save === undefined ? now + HOUR_US : save(memory, writer, now);
-      const page = end === undefined ? "" : (own.get(name) ?? writer.pages().next().value!);
+      const page = end === undefined ? "" : (own.get(name) ?? JSON.stringify(writer.page()));
       const text = page.replace(/[^ -~]/g, escapeUnit);
       const expires = 60 * Math.ceil(Math.min(end ?? 0, 2 ** 53) / 60_000_000);
       if (text !== (texts.get(name) ?? "")) changes.push({ name, text, expires });
     }
+    recycle(memory);
     return { results, changes };
   }
+}
+
+function emptyMemory(now: number): InMemory {
+  const memory = spare ?? sharedMemory({ clock, sweepSlots: 0, maxBytes: 2 ** 29 });
+  spare = undefined;
+  clock.us = now;
+  return memory;
+}
+
+/** Empties a store for the next batch, if it has nothing but keys in a few tables. */
+function recycle(memory: InMemory): void {
+  const { histories, commons, waiters } = memory.commands.keys;
+  const others = [memory.commands.records, histories.records, commons.byName, waiters!.records];
+  const tables = [...memory.keys.tables()];
+  if (tables.length > MAX_SPARE_TABLES || others.some(({ size }) => size > 0)) return;
+  for (const { table } of tables) for (let slot = 1; table.size > 0; slot += 1) table.remove(slot);
+  spare = memory;
 }
 
 /** Returns an error for each row that cannot be read. Only the calls that need it fail. */

@@ -82,20 +82,24 @@ export class RowWriter {
 
   /** Returns the rows so far as texts without line breaks, and begins anew. The store may be used between two. */
   *pages(): Generator<string, void> {
-    const page: Page = [
-      VERSION,
-      Array.from(this.#limits.keys(), (limits) => textOfLimits(limits)),
-      this.#rows,
-      this.#pieces.length,
-    ];
     for (const [index, create] of this.#pieces.entries())
       this.#queue.push(() =>
         JSON.stringify([VERSION, [], [["e", create()]], index] satisfies Page),
       );
+    const page = this.page();
     this.#queue.push(() => JSON.stringify(page));
-    this.#limits.clear();
-    [this.#rows, this.#pieces, this.#weight] = [[], [], 0];
     while (this.#queue.length > 0) yield this.#queue.shift()!();
+  }
+
+  /** Returns the rows so far without their pieces, and begins anew. It takes a fraction of the time of pages(). */
+  page(): Page {
+    const page: Page = [VERSION, [], this.#rows, this.#pieces.length];
+    for (const limits of this.#limits.keys()) page[1].push(textOfLimits(limits));
+    this.#limits.clear();
+    this.#rows = [];
+    this.#pieces = [];
+    this.#weight = 0;
+    return page;
   }
 
   /** Adds the state of a key, or its absence. Also adds the count that it shares if the store is full. */

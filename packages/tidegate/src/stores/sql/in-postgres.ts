@@ -37,7 +37,8 @@ const STATEMENT_MS = 5_000;
 
 /** In microseconds. Not now(): that is the time before the wait for the locks. */
 const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint AS time";
-const NEVER = Number.MAX_SAFE_INTEGER;
+/** RETURNING spares a statement, and a fifth of the server's time for one row. But it writes each row once more. */
+const MAX_RETURNED = 8;
 
 const [NO_TABLE, NO_RIGHT, HELD_TOO_LONG] = ["42P01", "42501", "25P03"];
 
@@ -46,7 +47,7 @@ export function schemaOf(table: string): string {
   name text COLLATE "C" PRIMARY KEY,
   state text NOT NULL,
   expires bigint NOT NULL
-) WITH (fillfactor = 70);
+) WITH (fillfactor = 50);
 CREATE INDEX IF NOT EXISTS "${table.split(".").at(-1)}_expires" ON ${quoted(table)} (expires);`;
 }
 
@@ -56,6 +57,8 @@ export class InPostgres implements RowDatabase {
   readonly #pool: PostgresPool;
   readonly #table: string;
   #holdMs = LEAST_HOLD_MS;
+  /** Of the last row written. If a new row is inserted with its final expiry, its update leaves the indexes alone. */
+  #expires = 0;
   /** The request for a connection. The next transaction takes it over, so an outage never fills the pool. */
   #connecting: Promise<PostgresClient> | undefined;
   #newest: RowTransaction | undefined;
@@ -111,16 +114,25 @@ export class InPostgres implements RowDatabase {
     });
   }
 
-  async #run(session: PostgresSession, { names, locked, work }: RowTransaction): Promise<void> {
+  /** Returns the statements that lock and read the rows. The last one returns them, each with the time. */
+  #readRows({ names, locked }: RowTransaction): string {
     const table = quoted(this.#table);
-    // One order prevents deadlocks. A missing row is locked by inserting an empty one.
-    const lock = `BEGIN ISOLATION LEVEL READ COMMITTED;
-      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS};
-      INSERT INTO ${table} VALUES ${locked.toSorted().map((name) => `(${literal(name)}, '', ${NEVER})`)}
-        ON CONFLICT (name) DO UPDATE SET state = '' WHERE false;`;
     const read = `SELECT name, state, ${CLOCK} FROM ${table} WHERE name = ANY(${listOf(names)})`;
     // A look may find no row, and needs the time all the same.
-    const sql = locked.length > 0 ? lock + read : `${read} UNION ALL SELECT '', '', ${CLOCK}`;
+    if (locked.length === 0) return `${read} UNION ALL SELECT '', '', ${CLOCK}`;
+    // One order prevents deadlocks. A missing row is locked by inserting an empty one, which is never committed.
+    const lock = `BEGIN ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS};
+      INSERT INTO ${table} AS t VALUES ${locked.toSorted().map((name) => `(${literal(name)}, '', ${this.#expires})`)}
+        ON CONFLICT (name) DO UPDATE SET state = t.state`;
+    const isShort = names.length === locked.length && names.length <= MAX_RETURNED;
+    return isShort ? `${lock} RETURNING name, state, ${CLOCK}` : `${lock} WHERE false; ${read}`;
+  }
+
+  async #run(session: PostgresSession, transaction: RowTransaction): Promise<void> {
+    const { locked, work } = transaction;
+    const table = quoted(this.#table);
+    const sql = this.#readRows(transaction);
     const { rows } = [await session.query(sql)].flat().at(-1) as PostgresResult;
     const texts = new Map<string, string>();
     for (const { name, state } of rows) if (state !== "") texts.set(name, state);
@@ -130,6 +142,7 @@ export class InPostgres implements RowDatabase {
       if (locked.length > 0) await session.query("ROLLBACK");
       return;
     }
+    this.#expires = changes[0]!.expires;
     for (const { name, text } of changes) texts.set(name, text);
     const empty = locked.filter((name) => !texts.get(name));
     const statements = [

@@ -1,6 +1,7 @@
 // Transactions in SQLite. It has one writer at a time. Its own timeout would block the event loop, so a timer waits
 // while the file is busy.
 
+import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
@@ -14,10 +15,16 @@ import {
   UPDATE_ROW,
 } from "./sqlite-statements.ts";
 
+/** The write-ahead log begins anew at this size. Every 16th transaction that writes reads the size. */
+const LOG_BYTES = 4_000_000;
+const WRITES_PER_READING = 16;
+
 /** With NORMAL, a commit outlasts a crash of the process. A loss of power may undo the last ones. */
 const SET_UP = `
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = NORMAL;
+  PRAGMA wal_autocheckpoint = 0;
+  PRAGMA journal_size_limit = ${LOG_BYTES};
   ${SQLITE_TABLE}`;
 
 const SQLITE_BUSY = 5;
@@ -29,6 +36,7 @@ export class InSqlite implements RowDatabase {
   readonly #clock: Clock;
   #database: DatabaseSync | undefined;
   #statements: ReturnType<typeof prepare> | undefined;
+  #writes = 0;
 
   constructor(file: string, clock: Clock) {
     this.#file = file;
@@ -36,15 +44,24 @@ export class InSqlite implements RowDatabase {
     this.#database = new DatabaseSync(file);
   }
 
-  async transact(transaction: RowTransaction): Promise<void> {
-    while (!transaction.isOver) {
-      try {
-        return this.#run(transaction);
-      } catch (error) {
-        if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-        if (((error as { errcode: number }).errcode & 255) !== SQLITE_BUSY) throw error;
-      }
-      await new Promise<void>((resolve) => systemTimer.after(1, resolve));
+  transact(transaction: RowTransaction): Promise<void> | undefined {
+    return this.#try(transaction) ? undefined : this.#retry(transaction);
+  }
+
+  async #retry(transaction: RowTransaction): Promise<void> {
+    do await new Promise<void>((resolve) => systemTimer.after(1, resolve));
+    while (!transaction.isOver && !this.#try(transaction));
+  }
+
+  /** Returns false if the file is busy. */
+  #try(transaction: RowTransaction): boolean {
+    try {
+      this.#run(transaction);
+      return true;
+    } catch (error) {
+      if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
+      if (((error as { errcode: number }).errcode & 255) !== SQLITE_BUSY) throw error;
+      return false;
     }
   }
 
@@ -67,11 +84,25 @@ export class InSqlite implements RowDatabase {
     }
     if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);
     sql.commit.run();
+    if (changes.length > 0 && this.#writes++ % WRITES_PER_READING === 0) restartLog(this.#database);
   }
 
   close(): void {
     this.#database?.close();
     [this.#database, this.#statements] = [undefined, undefined];
+  }
+}
+
+/**
+ * SQLite's own checkpoints let other processes write meanwhile, and then cannot restart the log. With four busy
+ * processes, it grew by 10 MB a second. This one keeps them out.
+ */
+function restartLog(database: DatabaseSync): void {
+  try {
+    if (statSync(`${database.location()}-wal`).size > LOG_BYTES)
+      database.exec("PRAGMA wal_checkpoint(RESTART)");
+  } catch {
+    // The transaction is committed, so it must not fail. If the disk is full, a later one does.
   }
 }
 

@@ -34,7 +34,8 @@ export interface RowDatabase {
   readonly name: string;
   /** The `deadline` of a policy that sets none. */
   readonly deadlineMs: number;
-  transact(transaction: RowTransaction): Promise<void>;
+  /** Returns no promise if it has ended already. That spares a timer. */
+  transact(transaction: RowTransaction): Promise<void> | undefined;
   /** Called after the last limiter was closed. A later transaction opens the database again. */
   close?(): void;
 }
@@ -181,8 +182,10 @@ export class InRows implements Store {
         return { changes, sweep: sweeps ? 2 * Math.max(added, SWEEP_AFTER_ROWS) : 0 };
       },
     };
-    await inTime(transaction, this.#database.transact(transaction));
+    const done = this.#database.transact(transaction);
+    if (done !== undefined) await inTime(transaction, done);
     [this.#newRows, this.#sweptAt] = [newRows, sweptAt];
+    this.#hasConnected = true;
     return results;
   }
 }
