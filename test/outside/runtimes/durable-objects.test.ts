@@ -1,19 +1,28 @@
-// The store in Durable Objects, in the real workerd: the example, the contract of all stores, several isolates, and
-// evictions.
+// The store in Durable Objects, in the real workerd: the example, the contract of all stores, random histories, several
+// isolates, and evictions. `npm run test:release` runs more histories.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { after, test } from "node:test";
-import type { Decision } from "tidegate";
-import { durableObjectStore } from "tidegate/cloudflare";
+import type { Clock, Decision } from "tidegate";
+import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
+import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
+import { findFault } from "../../behaviour/combinations/run-history.ts";
+import { equalsMemory } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { extendDeadlines } from "../../support/patient.ts";
+import { SEED } from "../../support/seed.ts";
+import { isRelease } from "../../support/size.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import { bin, install, project, run, WORKERD } from "./project.ts";
+
+const HISTORIES = isRelease ? 50 : 1;
 
 const wrangler = JSON.parse(read("examples/cloudflare/wrangler.json"));
 const [{ name: BINDING, class_name: CLASS }] = wrangler.durable_objects.bindings;
@@ -21,7 +30,7 @@ const ends: (() => void)[] = [];
 
 /** Serves a Worker in several isolates, as the example's wrangler file says. Returns the URL of each. */
 async function serveIsolates(file: string, count: number, flags = ""): Promise<string[]> {
-  const name = file.replace(/\W/g, "-");
+  const name = basename(file).replace(/\W/g, "-");
   const options = ["--bundle", "--format=esm", "--external:cloudflare:*", `--outfile=${name}.js`];
   await run(bin("esbuild"), file, ...options);
   mkdirSync(join(project, name));
@@ -60,6 +69,7 @@ process.on("exit", () => {
 });
 await install(WORKERD, []);
 const urls = await serveIsolates("objects.mjs", 4, '"no_nodejs_compat", "no_nodejs_compat_v2"');
+const [clocked] = await serveIsolates(join(ROOT, "test/support/clocked-objects.ts"), 1);
 after(() => {
   for (const end of ends) end();
 });
@@ -191,3 +201,55 @@ const createStore = () =>
 storeContract("Durable Objects", async () => ({ createStore, close: async () => {} }), {
   skip: false,
 });
+
+let histories = 0;
+
+/** Returns empty objects that decide by a manual clock, and a function that waits for all their answers. */
+function openClocked(clock: Clock) {
+  const prefix = `${clocked}/${++histories}-`;
+  let last: Promise<unknown> = Promise.resolve();
+  function post(name: string, init: RequestInit): Promise<Response> {
+    const headers = { now: `${clock.now()}` };
+    const response = last.then(async () => {
+      const own = await fetch(prefix + name, { ...init, headers });
+      const text = await own.text();
+      return { ok: own.ok, text: async () => text } as Response;
+    });
+    last = response;
+    return response;
+  }
+  async function idle() {
+    for (let seen: unknown; seen !== last; ) {
+      seen = last;
+      await last;
+      await settled();
+    }
+  }
+  return { post, idle };
+}
+
+equalsMemory(HISTORIES, (clock) => {
+  let objects: ReturnType<typeof openClocked>;
+  const send = async (name: string, body: string) =>
+    (await objects.post(name, { method: "POST", body })).text();
+  return {
+    open: () => new InObjects(1, send),
+    async clear() {
+      objects = openClocked(clock);
+    },
+  };
+});
+
+for (const coordination of ["central", "hybrid"] as const) {
+  test(`random histories match the model: ${coordination}`, async () => {
+    const world = libraryWorld(coordination, 2, async (clock) => {
+      const { post, idle } = openClocked(clock);
+      const binding: ObjectBinding = {
+        getByName: (name) => ({ fetch: (_url, init) => post(name, init) }),
+      };
+      return { store: durableObjectStore({ binding, waitUntil() {}, objects: 4 }), idle };
+    });
+    for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
+      assert.equal(await findFault(`${coordination}-slots`, world, seed), undefined);
+  });
+}

@@ -48,7 +48,8 @@ export async function serve(t: TestContext, program: string, args: (port: number
     env,
     stdio: ["ignore", "ignore", "inherit"],
   });
-  t.after(() => child.kill("SIGKILL"));
+  // After SIGKILL, the processes that wrangler has started would stay.
+  t.after(() => child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL"));
   const url = `http://127.0.0.1:${port}`;
   const get = (path: string, address: string) =>
     fetch(url + path, { headers: { "cf-connecting-ip": address } });
