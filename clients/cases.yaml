@@ -282,6 +282,8 @@ cases:
     - open: { url: [counted], deadlineMs: 500 }
     - { check: { policy: many }, eventually: true, expect: { source: local } }
     - service: freeze
+    # On a starved machine, a client may take a timeout for its own overload, and deny.
+    - { check: { policy: api }, eventually: true, times: 5, expect: { source: fail-open } }
     - { check: { policy: closed }, times: 40, expect: { allowed: false, source: fail-closed } }
     - calls: { atMost: 7, plusEachSecond: 1 }
     - { check: { policy: api }, expect: { allowed: true, source: fail-open } }

@@ -114,6 +114,10 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 	body := decisionBody(method, requests, hint)
 	return detach(ctx, func() (*Reservation, error) {
 		reservation, err := c.remote.decide(call{method, body})
+		if errors.Is(err, errOverload) {
+			c.remote.warn(`This process is too busy to make its calls in time. Some are denied with the source ` +
+				`"overload". Make fewer calls at once, or raise the Deadline of the client.`)
+		}
 		if errors.Is(err, ErrUnavailable) {
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,8 +38,13 @@ func TestALateCallIsADenialIfNoCallHasFailed(t *testing.T) {
 			for range maxInFlight {
 				client.remote.takeTurn()
 			}
+			var log strings.Builder
+			client.remote.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			time.AfterFunc(wait, func() { <-client.remote.turns })
 			expectSource(t, client, "overload")
+			if !strings.Contains(log.String(), "too busy") {
+				t.Errorf("the log lacks the reason: %q", log.String())
+			}
 		})
 	}
 }

@@ -54,7 +54,7 @@ class Driver(logging.Handler):
         self.jobs = {}
 
     def emit(self, record):
-        self.count += 1
+        self.count += "too busy" not in record.msg
 
     async def do_open(self, url, deadlineMs, token=None, onServiceFailure=None, expectedClients=1, **files):
         await self.blocks.aclose()

@@ -12,7 +12,7 @@ from unittest import mock
 from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
-from tidegate_client import _connections, _guard, _keeper
+from tidegate_client import _client, _connections, _guard, _keeper
 from tidegate_client._remote import OverloadError, queued
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 from tidegate_client.flask import limit_requests
@@ -58,8 +58,9 @@ class Calls(unittest.TestCase):
 
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
         queued.since = time.monotonic() - 1.1
-        with self.assertNoLogs("tidegate_client"):
+        with self.assertLogs("tidegate_client") as logs:
             decision = Client(URL, deadline=1).check("api", "busy")
+        self.assertEqual([one.message for one in logs.records], [_client.SHED])
         self.assertEqual((decision.allowed, decision.source, decision.problem["status"]), (False, "overload", 503))
 
     def test_an_answer_that_has_arrived_is_read_after_the_deadline(self):

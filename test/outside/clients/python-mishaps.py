@@ -13,6 +13,7 @@ import unittest
 from unittest import mock
 
 from tidegate_client import AsyncClient, Client, TidegateError
+from tidegate_client._remote import MAX_IN_FLIGHT
 
 URL = os.environ["URL"]
 client = Client(URL, deadline=20)
@@ -93,6 +94,27 @@ class Mishaps(unittest.TestCase):
         del own
         gc.collect()
         self.assertIsNone(connection.sock)
+
+    def test_a_burst_that_hangs_after_its_first_answers_is_denied(self):
+        own = AsyncClient(URL, deadline=60)
+        own._sync.ping()
+        remote = own._sync._own.remote
+        in_flight, answered, post = threading.Barrier(MAX_IN_FLIGHT), threading.Event(), remote._post
+
+        def hang(*_):
+            if in_flight.wait(30) == 0:
+                remote._addresses[0].succeeded()
+                answered.set()
+            answered.wait(30)
+            raise TimeoutError
+
+        async def burst():
+            return await asyncio.gather(*(own.check("api", "hangs") for _ in range(MAX_IN_FLIGHT)))
+
+        remote._post = hang
+        self.assertEqual({one.source for one in asyncio.run(burst())}, {"overload"})
+        remote._post = post
+        self.assertEqual(own._sync.check("api", "hangs").source, "local")
 
     def test_the_settlement_of_a_cancelled_task_is_charged(self):
         own = AsyncClient(URL, deadline=20)

@@ -43,7 +43,9 @@ type job struct {
 type lineCounter struct{ atomic.Int64 }
 
 func (c *lineCounter) Write(line []byte) (int, error) {
-	c.Add(int64(bytes.Count(line, []byte("level=WARN"))))
+	if bytes.Contains(line, []byte("level=WARN")) && !bytes.Contains(line, []byte("too busy")) {
+		c.Add(1)
+	}
 	return len(line), nil
 }
 

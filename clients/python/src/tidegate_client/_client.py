@@ -42,6 +42,10 @@ Requests = str | Sequence[CheckRequest]
 
 HTTP_OVERLOAD = 429, 503, 504, 529
 UNUSED = {"used": 0, "outcome": "other"}
+SHED = (
+    'This process is too busy to make its calls in time. Some are denied with the source "overload". Make fewer calls '
+    "at once, or raise the deadline of the client."
+)
 
 
 class Process:
@@ -204,7 +208,9 @@ class Client:
         try:
             url, answer = own.remote.call(method, body)
         except UnavailableError as error:
-            return own.fallback.decide(own.remote.catalog, method, body, isinstance(error, OverloadError))
+            if is_overload := isinstance(error, OverloadError):
+                own.keeper.warn(SHED)
+            return own.fallback.decide(own.remote.catalog, method, body, is_overload)
         decision = read_decision(answer)
         if answer["result"].get("ttlMs"):
             decision._held.append(own.keeper.keep(url, answer["result"]))

@@ -108,7 +108,7 @@ class Remote:
         # flood would then keep permits from returning.
         with nullcontext() if first else self._turns:
             waited = 0 if first else monotonic() - started
-            if waited > self._deadline / 10:
+            if waited > self._deadline / 10 or not self._has_free_turn():
                 self._crowded_at = monotonic()
             for address in sorted(self._addresses, key=lambda one: one.url != first):
                 with self._lock:
@@ -143,6 +143,12 @@ class Remote:
     def close(self) -> None:
         for address in self._addresses:
             address.connections.close()
+
+    def _has_free_turn(self) -> bool:
+        """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""
+        if is_free := self._turns.acquire(blocking=False):
+            self._turns.release()
+        return is_free
 
     def _fail(self, address: Address, error: Exception) -> None:
         self._failed_at = monotonic()
