@@ -66,6 +66,28 @@ async function assertLimits(get: () => Promise<Response>, admitted: number): Pro
   );
 }
 
+/** Promise 12, with programs/bodies.mjs. Each request waits for the permit of the one before. */
+async function assertSameBodies(url: string, bodies: string): Promise<void> {
+  const see = async (path: string) => {
+    const response = await fetch(`${url}/${path}`);
+    const { byteLength } = await response.arrayBuffer();
+    const head = ["content-length", "content-type"].map((name) => response.headers.get(name));
+    return [response.status, byteLength, ...head];
+  };
+  for (const body of bodies.split(" ")) {
+    const expected = await see(`plain/${body}`);
+    assert.equal(expected[0], 200);
+    for (const path of [`wrapper/${body}`, `hono/${body}`]) {
+      const seen = await eventually(async () => {
+        const one = await see(path);
+        assert.notEqual(one[0], 429);
+        return one;
+      });
+      assert.deepEqual(seen, expected, path);
+    }
+  }
+}
+
 const PERMISSIONS = ["--allow-net", "--allow-env", "--allow-read", `--allow-write=${socket}`];
 for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISSIONS]] as const) {
   test(`${program} decides in memory, in Redis, over HTTP and over a Unix socket`, async () => {
@@ -82,7 +104,7 @@ for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISS
   });
 }
 
-for (const [program, ...command] of [
+for (const [program, ...verb] of [
   ["bun", "run"],
   ["deno", "serve", "--host=127.0.0.1"],
 ] as const) {
@@ -91,11 +113,22 @@ for (const [program, ...command] of [
       join(project, "server.ts"),
       SERVER!.replace("fetch:", 'hostname: "127.0.0.1", fetch:'),
     );
-    const get = await serve(t, bin(program), (port) => [...command, `--port=${port}`, "server.ts"]);
+    const get = await serve(t, bin(program), (port) => [...verb, `--port=${port}`, "server.ts"]);
     // The wait for the server has taken one unit. Outside Cloudflare, the header with another address has no effect.
     await assertLimits(() => get("/", "192.0.2.1"), 2);
   });
+
+  test(`in ${program}, a body with a permit keeps its length and its type`, async (t) => {
+    const command = (port: number) => [...verb, `--port=${port}`, "bodies.mjs"];
+    await assertSameBodies((await serve(t, bin(program), command)).url, "text bytes stream");
+  });
 }
+
+test("in workerd, a body with a permit keeps its length and its type", async (t) => {
+  const { url } = await serveWorker(t, "bodies.mjs");
+  const bodies = "text bytes stream large fixed fixed-large stale-header compressed encoded";
+  await assertSameBodies(url, bodies);
+});
 
 test("workerd runs the documented servers, with the modules of Node", async (t) => {
   const patient = WORKER!.replace(/"https:.*?"/, "SERVICE_URL").replace('"500ms"', '"1m"');

@@ -74,7 +74,10 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
         if (!c.finalized) c.res = answer ?? c.newResponse(denial.body, denial);
       }
       const response = await exchange.until(withHeaders(c.res, headersOf(c)));
-      if (response !== c.res) c.res = response;
+      if (response === c.res) return;
+      // Otherwise Hono copies the new response, and its body loses its length.
+      c.res = undefined;
+      c.res = response;
     } catch (error) {
       exchange.end({ status: 500, sent: true }, outcomeOfError(error));
       // For the response of app.onError.

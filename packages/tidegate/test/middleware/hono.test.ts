@@ -5,6 +5,7 @@ import { describe, it } from "node:test";
 import { getRequestListener } from "@hono/node-server";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
+import { streamText } from "hono/streaming";
 import { type RateLimitOptions, rateLimit } from "tidegate/hono";
 import { errorBody, listen, seenInWeb, translator } from "./adapter.ts";
 import { createSetup } from "./contract-setup.ts";
@@ -46,6 +47,21 @@ describe("rateLimit on Hono", () => {
       [status, headers.get("access-control-allow-origin"), headers.get("x-trace")],
       [429, "*", "7"],
     );
+  });
+
+  it("keeps Content-Length with a permit, and adds none to a stream", async (t) => {
+    const app = new Hono()
+      .use(rateLimit({ limiter: createSetup().limiter, policy: "exports", key: () => "all" }))
+      .get("/text", (c) => c.text("tide"))
+      .get("/stream", (c) => streamText(c, async (stream) => void stream.write("tide")));
+    const server = await listen(getRequestListener(app.fetch));
+    t.after(() => server.close());
+    const see = async (path: string) => {
+      const response = await fetch(server.url + path);
+      return [await response.text(), response.headers.get("content-length")];
+    };
+    assert.deepEqual(await see("/text"), ["tide", "4"]);
+    assert.deepEqual(await see("/stream"), ["tide", null]);
   });
 
   it("takes the address of a test from the third argument of app.request()", async () => {

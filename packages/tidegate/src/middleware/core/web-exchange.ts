@@ -2,8 +2,8 @@
 
 import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decision.ts";
-import { IS_WORKER } from "../../platform/node-module.ts";
-import { systemTimer } from "../../runtime/system.ts";
+import { IS_NODE, IS_WORKER } from "../../platform/node-module.ts";
+import { systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 import { HEADER_OPTIONS } from "./options.ts";
@@ -24,6 +24,8 @@ const UNREAD_MS = 1_000;
 
 /** The copy of a body is read at once, so the original waits in memory for a slow client. */
 const COPIED_BYTES = 4 * 2 ** 20;
+/** A chunk counts at least this much, so that many small ones do not block the process. */
+const MIN_CHUNK_BYTES = 1_024;
 
 /** Time for a client of the service to release a permit or to refund, after the response. */
 const LINGER_MS = 2_000;
@@ -66,46 +68,46 @@ export class WebExchange extends ManualExchange<WebOutcome> {
   /** Returns the response to send: the same one, unless a permit or a refund waits for its end. */
   until(response: Response): Response | Promise<Response> {
     if (!this.isWatched) return response;
-    // Headers first: Bun derives Content-Type from the body only until `body` is read.
-    const { status, statusText, headers, body } = response;
-    this.#status = status;
+    this.#status = response.status;
     this.answered?.();
-    if (body === null || this.#request.method === "HEAD") {
-      this.#finish(true);
-      return response;
-    }
-    return IS_WORKER
-      ? this.#copyOrPipe(response)
-      : this.#pipe(body, { status, statusText, headers });
+    // An upgrade cannot be copied. Node may cancel a body when its copy is collected.
+    const hasBody = response.status >= 200 && this.#request.method !== "HEAD";
+    const body = hasBody ? (IS_NODE ? response : response.clone()).body : null;
+    if (body !== null) return IS_NODE ? this.#pipe(response) : this.#copyOrPipe(response, body);
+    this.#finish(true);
+    return response;
   }
 
-  #pipe(body: ReadableStream, head: ResponseInit): Response {
-    // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
-    const { readable, writable } = new TransformStream({}, undefined, { highWaterMark: 2 });
-    this.#finishAfter(body.pipeTo(writable));
-    this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
-    return new Response(readable, head);
-  }
-
-  /** A Worker sends a piped body without Content-Length. So a body that has a length is watched through a copy. */
-  async #copyOrPipe(response: Response): Promise<Response> {
-    const copy = response.clone().body!.getReader();
+  /** A piped body loses Content-Length, and in Bun its default type. So a short body is watched through a copy. */
+  async #copyOrPipe(response: Response, body: ReadableStream): Promise<Response> {
+    const copy = body.getReader();
     const ended = readToEnd(copy);
-    // A body in memory has no such header yet, and ends before the next turn of the event loop.
-    const hasLength =
-      Number(response.headers.get("content-length") ?? Number.NaN) <= COPIED_BYTES ||
-      (await new Promise((resolve) => {
-        ended.then(resolve, () => resolve(false));
-        systemTimer.after(0, () => resolve(false));
-      }));
-    if (hasLength) {
+    // A Worker passes a compressed body on only if nobody reads the original.
+    const isShort =
+      IS_WORKER && Number(response.headers.get("content-length") ?? Number.NaN) <= COPIED_BYTES;
+    if (isShort || (await withinTurn(ended))) {
       const over = this.#finishAfter(ended);
       this.#waitUntil(() => over);
       return response;
     }
     copy.cancel().catch(() => {});
+    return this.#pipe(response);
+  }
+
+  /** In Node, a body that is complete at once is no stream afterwards, so that it gets Content-Length. */
+  async #pipe(response: Response): Promise<Response> {
+    // Headers first: Bun derives Content-Type from the body only until `body` is read.
+    const { status, statusText, headers, body } = response;
+    const { readable, writable } = createPipe(body!);
+    const sent = body!.pipeTo(writable).then(() => true);
+    this.#finishAfter(sent);
+    this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
+    const isWhole = IS_NODE && !headers.has("transfer-encoding") && (await withinTurn(sent));
+    const chunks: Uint8Array<ArrayBuffer>[] = [];
+    if (isWhole) for await (const chunk of readable) chunks.push(chunk);
+    const piped = isWhole ? new Blob(chunks) : readable;
     // As its own head, the response passes on `encodeBody`.
-    return this.#pipe(response.body!, response);
+    return new Response(piped, IS_WORKER ? response : { status, statusText, headers });
   }
 
   #finishAfter(sent: Promise<unknown>): Promise<void> {
@@ -127,13 +129,40 @@ export class WebExchange extends ManualExchange<WebOutcome> {
 
 /** Returns false if the body is longer than a copy may be. */
 async function readToEnd(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<boolean> {
-  for (let bytes = 0; bytes <= COPIED_BYTES; ) {
-    const { value } = await reader.read();
-    if (value === undefined) return true;
-    bytes += value.byteLength;
+  for (let bytes = 0; ; ) {
+    const { done, value } = await reader.read();
+    if (done) return true;
+    if (bytes > COPIED_BYTES) break;
+    bytes += Math.max(value.byteLength || 0, MIN_CHUNK_BYTES);
   }
   reader.cancel().catch(() => {});
   return false;
+}
+
+/** Returns undefined if the work fails, or outlasts this turn of the event loop. A body in memory ends before. */
+function withinTurn<Result>(work: Promise<Result>): Promise<Result | undefined> {
+  return new Promise((resolve) => {
+    work.then(resolve, () => resolve(undefined));
+    systemScheduler.afterTurn(() => resolve(undefined));
+  });
+}
+
+declare const FixedLengthStream: new (length: bigint) => TransformStream;
+
+/**
+ * Creates a pipe with the length of a body. A Worker takes Content-Length from the stream, and shows that length only
+ * under a symbol for `inspect`. The header is no substitute: it stays if a handler has changed the body.
+ */
+function createPipe(body: ReadableStream): Pick<TransformStream, "readable" | "writable"> {
+  // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
+  const pipe = new TransformStream({}, undefined, { highWaterMark: 2 });
+  const symbols = IS_WORKER ? Object.getOwnPropertySymbols(ReadableStream.prototype) : [];
+  const symbol = symbols.find(({ description }) => description === "length");
+  const length: unknown = symbol && Reflect.get(body, symbol);
+  if (typeof length !== "bigint") return pipe;
+  // A Worker cannot pipe one of its own transforms directly into another.
+  const readable = pipe.readable.pipeThrough(new FixedLengthStream(length));
+  return { readable, writable: pipe.writable };
 }
 
 /** The part of a `Framework` that these entry points share. */
