@@ -38,8 +38,8 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/go.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
-    const [token, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
-    await terminal.start(`${token}; echo $TIDEGATE_ADMIN_TOKEN > token\n${serve}`);
+    const [token, echo, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
+    await terminal.start(`${token}; ${echo} > token\n${serve}`);
     for (const [program, output] of [
       ["func logIn", "429 429"],
       ["spend :=", "pro 801"],

@@ -25,8 +25,8 @@ for name in "grace", "":
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/python.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
-    const [token, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
-    await terminal.start(`${token}; echo $TIDEGATE_ADMIN_TOKEN > token\n${serve}`);
+    const [token, echo, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
+    await terminal.start(`${token}; ${echo} > token\n${serve}`);
     await terminal.write("recipes.py", block("def log_in") + block("def spend"));
     assert.equal(await terminal.run(`${python} recipes.py`), block("429 429") + block("pro 801"));
     assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);

@@ -21,10 +21,12 @@ settings.configure(INSTALLED_APPS=["django.contrib.auth", "django.contrib.conten
 django.setup()
 
 from django.contrib.auth.models import User
+from django.utils.decorators import method_decorator
 from rest_framework.decorators import api_view, throttle_classes
 from rest_framework.response import Response
 from rest_framework.test import APIRequestFactory, force_authenticate
 from rest_framework.throttling import UserRateThrottle
+from rest_framework.views import APIView
 
 URL = os.environ["URL"]
 client = Client(URL, deadline=20)
@@ -83,6 +85,15 @@ class Rows(unittest.TestCase):
             self.assertEqual(admitted(throttle_classes([Throttle])), 10)
         self.assertEqual(admitted(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username)), 2)
         self.assertEqual(client.usage("throttle", "ada").limits[0].used, 2)
+
+    def test_a_view_that_is_a_class(self):
+        class Items(APIView):
+            @method_decorator(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username))
+            def get(self, _):
+                return Response()
+
+        force_authenticate(request := APIRequestFactory().get("/"), User(pk=2, username="grace"))
+        self.assertEqual([Items.as_view()(request).status_code for _ in range(3)], [200, 200, 429])
 
     def test_a_month(self):
         self.assertEqual(Throttle().parse_rate("1000/month"), (1000, 60))
