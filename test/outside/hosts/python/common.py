@@ -31,11 +31,18 @@ def stream(kind, id):
 
 
 async def async_endless(id):
+    def left():
+        urlopen(f"{UP}/left/{id}").close()
+
     try:
         while True:
-            yield await asyncio.sleep(0.01, "line\n")
+            await asyncio.sleep(0.01)
+            # Starlette drops a generator at its yield without closing it. Only the garbage collector would end it.
+            dropped = asyncio.get_running_loop().call_later(1, left)
+            yield "line\n"
+            dropped.cancel()
     finally:
-        urlopen(f"{UP}/left/{id}").close()
+        left()
 
 
 def proxy(path, body):
