@@ -81,7 +81,9 @@ export class RowBatch {
     texts: ReadonlyMap<string, string>,
     now: number,
   ): { results: RowResult[]; changes: RowChange[] } {
-    const memory = emptyMemory(now);
+    const memory = spare ?? sharedMemory({ clock, sweepSlots: 0, maxBytes: 2 ** 29 });
+    spare = undefined;
+    clock.us = now;
     const damaged = load(memory, texts);
     const own = new Map<string, string>();
     const results = this.calls.map((call): RowResult => {
@@ -110,13 +112,6 @@ export class RowBatch {
     recycle(memory);
     return { results, changes };
   }
-}
-
-function emptyMemory(now: number): InMemory {
-  const memory = spare ?? sharedMemory({ clock, sweepSlots: 0, maxBytes: 2 ** 29 });
-  spare = undefined;
-  clock.us = now;
-  return memory;
 }
 
 /** Empties a store for the next batch, if it has nothing but keys in a few tables. */

@@ -44,24 +44,16 @@ export class InSqlite implements RowDatabase {
     this.#database = new DatabaseSync(file);
   }
 
+  /** Returns a promise only if the file is busy. */
   transact(transaction: RowTransaction): Promise<void> | undefined {
-    return this.#try(transaction) ? undefined : this.#retry(transaction);
-  }
-
-  async #retry(transaction: RowTransaction): Promise<void> {
-    do await new Promise<void>((resolve) => systemTimer.after(1, resolve));
-    while (!transaction.isOver && !this.#try(transaction));
-  }
-
-  /** Returns false if the file is busy. */
-  #try(transaction: RowTransaction): boolean {
     try {
-      this.#run(transaction);
-      return true;
+      if (!transaction.isOver) this.#run(transaction);
+      return undefined;
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
       if (((error as { errcode: number }).errcode & 255) !== SQLITE_BUSY) throw error;
-      return false;
+      const pause = new Promise<void>((resolve) => systemTimer.after(1, resolve));
+      return pause.then(() => this.transact(transaction));
     }
   }
 
