@@ -69,12 +69,20 @@ export class Auditor {
     const { admin } = random.pick(this.#services.running);
     const name = `${policy} ${key}`;
     const limit = 2 * LARGE_LIMIT + this.#rounds;
-    if (this.#overrides.delete(name))
-      await admin.call("DELETE", `/policies/${policy}/overrides`, { key });
-    else {
-      await admin.override({ key, limits: totalOf(limit) }, policy);
-      this.#overrides.set(name, limit);
-    }
+    const isRemoval = this.#overrides.delete(name);
+    if (!isRemoval) this.#overrides.set(name, limit);
+    const change = (revision?: number) =>
+      isRemoval
+        ? admin.call("DELETE", `/policies/${policy}/overrides`, { key })
+        : admin.override({ key, limits: totalOf(limit), revision }, policy);
+    await change().catch(async (error) => {
+      // On a busy machine, the primary may miss its deadline, and may still store the change. So repeat that.
+      assert.match(error.message, /^503 .*no answer within/);
+      await eventually(async () => {
+        const { revision } = await admin.overrides();
+        await change(revision).catch(({ message }) => assert.match(message, /^404 /));
+      });
+    });
     return undefined;
   };
 
