@@ -26,7 +26,7 @@ export function entryPointOf(checkout: string, subpath: string, folder = "tidega
     readFileSync(new URL("package.json", directory), "utf8"),
   ) as Manifest;
   const targets = exports[subpath];
-  const source = typeof targets === "object" ? targets[SOURCE] : undefined;
+  const source = typeof targets === "object" ? targets[SOURCE] : targets;
   if (source === undefined)
     throw new Error(`${checkout} has no entry point "${subpath}" in packages/${folder}`);
   return new URL(source, directory).href;
