@@ -63,7 +63,9 @@ export const turnsBenchmark: Benchmark = {
     }
     yield {
       title: "Four busy processes",
-      how: "A row names the permits, the length of a job, and the callers in each process. With a rate, only the permits count that it lets the jobs use.",
+      how:
+        "A row names the permits, the length of a job, and the callers in each process. With a rate, only the " +
+        "permits count that it lets the jobs use.",
       valuesTitle: "permits in use",
       measurements: rows.map(({ contender, values, waitsMs }) => ({
         contender,
