@@ -78,6 +78,16 @@ export function inRedis(server: () => RedisServer) {
   };
 }
 
+/** Waits until the newest call has been answered, and no other has followed it. */
+export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
+  for (let seen: unknown; seen !== newest(); ) {
+    seen = newest();
+    await seen;
+    await settled();
+    await settled();
+  }
+}
+
 /** The store on rows, which decides by the manual clock. */
 export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
   return async (clock: ManualClock): Promise<Backend> => {
@@ -100,15 +110,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
         return inFlight;
       },
     });
-    async function idle() {
-      for (let last: unknown; last !== inFlight; ) {
-        last = inFlight;
-        await inFlight;
-        await settled();
-        await settled();
-      }
-    }
-    return { store, idle, countWrites: async () => writes };
+    return { store, idle: () => untilIdle(() => inFlight), countWrites: async () => writes };
   };
 }
 

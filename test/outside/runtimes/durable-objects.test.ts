@@ -9,8 +9,7 @@ import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
 import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
-import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
+import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
@@ -218,14 +217,7 @@ function openClocked(clock: Clock) {
     last = response;
     return response;
   }
-  async function idle() {
-    for (let seen: unknown; seen !== last; ) {
-      seen = last;
-      await last;
-      await settled();
-    }
-  }
-  return { post, idle };
+  return { post, idle: () => untilIdle(() => last) };
 }
 
 equalsMemory(HISTORIES, (clock) => {

@@ -99,6 +99,22 @@ test("a running pg_dump delays no check, not even that of a new node", async (co
   assert.equal(await copies(), 1);
 });
 
+test("a check of a busy key adds one version of its row, and survives its deletion", async (context) => {
+  context.after(extendDeadlines());
+  await server.query(`${postgresSchema("busy")}
+    CREATE FUNCTION count_version() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN INSERT INTO written VALUES (NEW.name); RETURN NEW; END';
+    CREATE TABLE written (name text);
+    CREATE TRIGGER counts AFTER UPDATE ON busy FOR EACH ROW EXECUTE FUNCTION count_version()`);
+  const { limiter } = open(context, { table: "busy" });
+  await limiter.ping();
+  for (let count = 0; count < 10; count += 1) await take(limiter, "k");
+  assert.equal((await server.query("SELECT FROM written WHERE name = 'k:api:k'")).length, 10);
+  await server.query("DELETE FROM busy");
+  assert.equal(await take(limiter, "k"), "store");
+  assert.equal(await used(limiter, "k"), 1);
+});
+
 test("expired rows are deleted in small steps", async (context) => {
   context.after(extendDeadlines());
   await server.query(`${postgresSchema("old")}

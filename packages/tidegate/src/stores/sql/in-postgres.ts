@@ -59,6 +59,8 @@ export class InPostgres implements RowDatabase {
   #holdMs = LEAST_HOLD_MS;
   /** Of the last row written. If a new row is inserted with its final expiry, its update leaves the indexes alone. */
   #expires = 0;
+  /** The row of the last transaction, if it locked only one and left it in the table. */
+  #busyRow: string | undefined;
   /** The request for a connection. The next transaction takes it over, so an outage never fills the pool. */
   #connecting: Promise<PostgresClient> | undefined;
   #newest: RowTransaction | undefined;
@@ -114,6 +116,11 @@ export class InPostgres implements RowDatabase {
     });
   }
 
+  #begin(): string {
+    return `BEGIN ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
+  }
+
   /** Returns the statements that lock and read the rows. The last one returns them, each with the time. */
   #readRows({ names, locked }: RowTransaction): string {
     const table = quoted(this.#table);
@@ -121,29 +128,43 @@ export class InPostgres implements RowDatabase {
     // A look may find no row, and needs the time all the same.
     if (locked.length === 0) return `${read} UNION ALL SELECT '', '', ${CLOCK}`;
     // One order prevents deadlocks. A missing row is locked by inserting an empty one, which is never committed.
-    const lock = `BEGIN ISOLATION LEVEL READ COMMITTED;
-      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS};
+    const lock = `${this.#begin()};
       INSERT INTO ${table} AS t VALUES ${locked.toSorted().map((name) => `(${literal(name)}, '', ${this.#expires})`)}
         ON CONFLICT (name) DO UPDATE SET state = t.state`;
     const isShort = names.length === locked.length && names.length <= MAX_RETURNED;
     return isShort ? `${lock} RETURNING name, state, ${CLOCK}` : `${lock} WHERE false; ${read}`;
   }
 
+  /** Unlike the upsert, it adds no version of the row. The outer query reads the clock after the wait for the lock. */
+  #readBusyRow(name: string): string {
+    return `${this.#begin()}; SELECT name, state, ${CLOCK}
+      FROM (SELECT name, state FROM ${quoted(this.#table)} WHERE name = ${literal(name)} FOR UPDATE) AS t`;
+  }
+
   async #run(session: PostgresSession, transaction: RowTransaction): Promise<void> {
-    const { locked, work } = transaction;
+    const { names, locked, work } = transaction;
     const table = quoted(this.#table);
-    const sql = this.#readRows(transaction);
+    const only = names.length === 1 ? locked[0] : undefined;
+    const isBusy = only !== undefined && only === this.#busyRow;
+    const sql = isBusy ? this.#readBusyRow(only) : this.#readRows(transaction);
     const { rows } = [await session.query(sql)].flat().at(-1) as PostgresResult;
+    this.#busyRow = undefined;
+    if (rows.length === 0) {
+      // The busy row was deleted meanwhile.
+      await session.query("ROLLBACK");
+      return this.#run(session, transaction);
+    }
     const texts = new Map<string, string>();
     for (const { name, state } of rows) if (state !== "") texts.set(name, state);
     const now = Number(rows.at(-1)!.time);
     const { changes, sweep } = work(texts, now);
+    for (const { name, text } of changes) texts.set(name, text);
+    if (only !== undefined && texts.get(only)) this.#busyRow = only;
     if (changes.length === 0) {
       if (locked.length > 0) await session.query("ROLLBACK");
       return;
     }
     this.#expires = changes[0]!.expires;
-    for (const { name, text } of changes) texts.set(name, text);
     const empty = locked.filter((name) => !texts.get(name));
     const statements = [
       writeRows(table, changes),
