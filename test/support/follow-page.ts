@@ -27,7 +27,7 @@ export async function followPage(page: string, steps: Steps, tries = 3): Promise
     if (tries === 1 || !/already listens|EADDRINUSE/.test(String(error))) throw error;
     return await followPage(page, steps, tries - 1);
   } finally {
-    await terminal.close();
+    await terminal.stop();
   }
   for (const { line } of unused) assert.fail(`${page}:${line}: no step uses this block`);
 }

@@ -1,10 +1,10 @@
 // A primary, its replica and a Sentinel that can promote it.
 
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "./eventually.ts";
 import { type RedisServer, startRedis } from "./redis-server.ts";
+import { temporaryFolder } from "./temporary-folder.ts";
 
 export interface Watched {
   readonly master: RedisServer;
@@ -22,7 +22,7 @@ export async function startWatched(downAfterMs: number): Promise<Watched> {
     const replication = await replica.client.info("replication");
     if (!replication.includes("master_link_status:up")) throw new Error(replication);
   });
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-sentinel-"));
+  const directory = temporaryFolder("sentinel");
   const file = join(directory, "sentinel.conf");
   writeFileSync(
     file,
@@ -39,7 +39,6 @@ sentinel failover-timeout main ${3 * downAfterMs}
   const stop = async () => {
     await sentinel.stop();
     await Promise.all([master.stop(), replica.stop()]);
-    rmSync(directory, { recursive: true, force: true });
   };
   return {
     master,

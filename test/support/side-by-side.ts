@@ -38,7 +38,7 @@ export function rowsOf(page: string, notRun: readonly string[] = []) {
 export function usePackages(...pins: string[]): NodeJS.Require {
   const terminal = new Terminal();
   before(() => terminal.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`));
-  after(() => terminal.close());
+  after(() => terminal.stop());
   return createRequire(join(terminal.directory, "package.json"));
 }
 

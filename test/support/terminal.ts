@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { ROOT } from "../tidy/repository-files.ts";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./free-port.ts";
 import { userEnvironment } from "./packed.ts";
+import { temporaryFolder } from "./temporary-folder.ts";
 
 /** The number in `--rate 3000` is no port. */
 const PORT = /(?<!--\w+ )\b(3000|6379|80[89][0-4]|810[0-3])\b/g;
@@ -29,7 +29,7 @@ const env = {
 };
 
 export class Terminal {
-  readonly directory = mkdtempSync(join(tmpdir(), "tidegate-page-"));
+  readonly directory = temporaryFolder("page");
   /** Real ports, by the ports of the page. */
   readonly ports: Record<string, number> = {};
   readonly #stops = new Set<() => Promise<unknown>>();
@@ -73,11 +73,6 @@ export class Terminal {
   /** Kills all commands that still run. */
   async stop(): Promise<void> {
     await Promise.all([...this.#stops].map((stop) => stop()));
-  }
-
-  async close(): Promise<void> {
-    await this.stop();
-    rmSync(this.directory, { recursive: true });
   }
 
   async #spawn(code: string) {

@@ -102,7 +102,7 @@ test("a reservation is settled after a reload has removed its plan", async (t) =
 
 for (const transport of ["node:http", "fetch", "a Unix socket"]) {
   test(`every call over ${transport} has the result of the library`, async (t) => {
-    const socket = socketPath(t);
+    const socket = socketPath();
     const { url } = await serve(
       t,
       { access, socket },

@@ -51,7 +51,7 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
 });
 
 test("a client that has never reached the service decides by its options", async (t) => {
-  const url = `unix:${socketPath(t)}`;
+  const url = `unix:${socketPath()}`;
   const client = connect(t, { url, initialPolicies: { shared: POLICIES.shared } });
   assert.equal(await decide(client), "fail-open admits");
   assert.equal(await decide(client, { ...SHARED, cost: 4 }), "fallback admits");
@@ -65,7 +65,7 @@ test("a client that has never reached the service decides by its options", async
 
 test("a list is degraded if the client lacks one of its policies", async (t) => {
   const initialPolicies = { api: POLICIES.api };
-  const client = connect(t, { url: `unix:${socketPath(t)}`, initialPolicies });
+  const client = connect(t, { url: `unix:${socketPath()}`, initialPolicies });
   const blocked = { ...API, key: "mallory" };
   assert.equal((await client.check([blocked])).source, "local");
   const { allowed, source } = await client.check([blocked, SHARED]);
@@ -185,7 +185,7 @@ test("a call that was not carried out goes to the next address", async (t) => {
   const stopped = await serve(t);
   await stopped.service.drain();
   assert.equal(
-    await decide(connect(t, { url: [`unix:${socketPath(t)}`, stopped.url, url] })),
+    await decide(connect(t, { url: [`unix:${socketPath()}`, stopped.url, url] })),
     "local admits",
   );
   const overloaded = Response.json(
@@ -319,7 +319,7 @@ test("trap 24: a wrong token causes an error and a warning at the first call", a
 test("each address has its own warning, so the loss of the last one is reported", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
   const client = createClient({
-    url: [`unix:${socketPath(t)}`, `unix:${socketPath(t)}`],
+    url: [`unix:${socketPath()}`, `unix:${socketPath()}`],
     deadline: "1m",
   });
   t.after(() => client.close());

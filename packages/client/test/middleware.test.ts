@@ -57,7 +57,7 @@ test("the first request of a key waits in the queue of its override", async (t) 
 });
 
 test("a middleware answers although the client has never reached the service", async (t) => {
-  const url = `unix:${socketPath(t)}`;
+  const url = `unix:${socketPath()}`;
   const admitted = await request(connect(t, { url }));
   assert.deepEqual([admitted.status, admitted.headers.get("ratelimit")], [200, null]);
   const denied = await request(connect(t, { url, onServiceFailure: "deny" }));

@@ -1,11 +1,8 @@
-// A real service in this process, and clients that are closed after the test.
-
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { concurrency, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
 import { type ClientOptions, createClient, localFallback } from "tidegate-client";
+import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
 import type { ServicePorts } from "../../server/src/service.ts";
 import { startTestService } from "../../server/test/service-support.ts";
@@ -58,8 +55,7 @@ export function connect(t: TestContext, options: ClientOptions): Limiter {
   return client;
 }
 
-export function socketPath(t: TestContext): string {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+export function socketPath(): string {
+  const directory = temporaryFolder("client");
   return join(directory, "http.sock");
 }

@@ -11,15 +11,12 @@ import { createConfiguration } from "../../../packages/server/src/configuration.
 import type { OwnNode } from "../../../packages/server/src/node/cluster/cluster.ts";
 import { throughPeers } from "../../../packages/server/src/node/cluster/through-peers.ts";
 import type { History } from "../../../packages/server/src/node/history-resources.ts";
-import {
-  adminOf,
-  startNode,
-  temporaryDirectory,
-} from "../../../packages/server/test/doors/admin/support.ts";
+import { adminOf, startNode } from "../../../packages/server/test/doors/admin/support.ts";
 import { createClock } from "../../../packages/server/test/node/history/support.ts";
 import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { ACCESS, TOKEN } from "../combinations/service-world.ts";
 import type { StoredFormat } from "./format.ts";
 import { dumpRedis, type RedisDump, redisWith, SECRET } from "./library-formats.ts";
@@ -38,7 +35,7 @@ import {
 export type DataFiles = Record<string, string>;
 
 export async function startWith(context: TestContext, files: DataFiles = {}, settings = {}) {
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), text);

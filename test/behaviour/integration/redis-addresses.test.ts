@@ -1,8 +1,7 @@
 // Each kind of address leads to a real Redis: sockets, databases, Sentinels with a password, and certificates.
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
@@ -12,6 +11,7 @@ import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 
 const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
@@ -29,7 +29,7 @@ async function count(options: RedisStoreOptions): Promise<string> {
 }
 
 describe("Redis addresses", { skip: withoutRedis }, () => {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-addresses-"));
+  const directory = temporaryFolder("addresses");
   const socket = join(directory, "redis.sock");
   let server: RedisServer;
   before(async () => {
@@ -37,7 +37,6 @@ describe("Redis addresses", { skip: withoutRedis }, () => {
   });
   after(async () => {
     await server.stop();
-    rmSync(directory, { recursive: true });
   });
 
   test("unix://, valkey://, ?db= and ?family=", async () => {

@@ -2,10 +2,8 @@
 // deadline, the queue is bounded, and calls that timed out do not run later. With one server, a Cluster, and Sentinels.
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClientPool, createSentinel } from "redis";
@@ -23,6 +21,7 @@ import {
   withoutRedis,
 } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const options = { skip: withoutRedis };
 const LIMIT = 1_000_000;
@@ -92,13 +91,12 @@ async function startForwarder(target: number) {
 }
 
 async function startSentinel(master: RedisServer) {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-sentinel-"));
+  const directory = temporaryFolder("sentinel");
   const configuration = `${directory}/sentinel.conf`;
   writeFileSync(configuration, `sentinel monitor main 127.0.0.1 ${master.port} 1\n`);
   const server = await startRedis({ first: [configuration, "--sentinel"] });
   const stop = async () => {
     await server.stop();
-    rmSync(directory, { recursive: true });
   };
   return { port: server.port, url: `redis+sentinel://127.0.0.1:${server.port}/main`, stop };
 }

@@ -3,9 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { Cluster } from "ioredis";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
@@ -23,6 +21,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "../../support/redis-server.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const policies = patient({
   api: { limits: [tokenBucket({ capacity: 100, refill: "1/m" })] },
@@ -329,7 +328,7 @@ async function moveSlot({ nodes }: RedisCluster, slot: number): Promise<void> {
 
 test("Sentinels lead to the master", { skip: withoutRedis }, async () => {
   const master = await startRedis();
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-sentinel-"));
+  const directory = temporaryFolder("sentinel");
   const configuration = `${directory}/sentinel.conf`;
   writeFileSync(configuration, `sentinel monitor main 127.0.0.1 ${master.port} 1\n`);
   const sentinel = await startRedis({ first: [configuration, "--sentinel"] });
@@ -341,7 +340,6 @@ test("Sentinels lead to the master", { skip: withoutRedis }, async () => {
   await limiter.close();
   await sentinel.stop();
   await master.stop();
-  rmSync(directory, { recursive: true });
 });
 
 test("rediss:// speaks TLS and checks the certificate", { skip: withoutRedis }, async () => {

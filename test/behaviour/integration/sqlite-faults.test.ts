@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
@@ -15,14 +15,14 @@ import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
 extendDeadlines();
 
-function createFile(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "tidegate-sqlite-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+function createFile(): string {
+  const folder = temporaryFolder("sqlite");
   return join(folder, "limits.db");
 }
 
@@ -58,7 +58,7 @@ test("a wrong file is refused at once", () => {
 });
 
 test("the file closes with its last limiter, and a later limiter finds the counts", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const store = sqliteStore({ file });
   for (const remaining of [99, 98]) {
     const limiter = open(context, store);
@@ -69,7 +69,7 @@ test("the file closes with its last limiter, and a later limiter finds the count
 });
 
 test("a busy file blocks neither the event loop nor a look, and a killed writer leaves nothing", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const [limiter, looker] = [1, 2].map(() => open(context, sqliteStore({ file })));
   await limiter!.check(request);
   await looker!.peek(request);
@@ -83,7 +83,7 @@ test("a busy file blocks neither the event loop nor a look, and a killed writer 
 });
 
 test("while a writer is stopped, the policy answers at the deadline", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const reasons: unknown[] = [];
   const limiter = createLimiter({
     store: sqliteStore({ file }),
@@ -101,7 +101,7 @@ test("while a writer is stopped, the policy answers at the deadline", async (con
 });
 
 test("the default deadline is 250 ms, and local policies get none", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const deadlines: number[] = [];
   const limiter = createLimiter({
     store: sqliteStore({ file }),
@@ -118,7 +118,7 @@ test("the default deadline is 250 ms, and local policies get none", async (conte
 });
 
 test("a full disk fails calls with its reason, and counts only those that were answered", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   // No file of the process can grow beyond the limit, as on a full disk.
   const program = `
     import { createLimiter } from "tidegate";
@@ -140,7 +140,7 @@ test("a full disk fails calls with its reason, and counts only those that were a
 });
 
 test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const store = new InRows(new InSqlite(file, manualClock()));
   context.after(() => store.detach());
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
@@ -159,7 +159,7 @@ test("a write-ahead log that other connections have kept from restarting returns
 });
 
 test("a damaged row fails only the calls that need it", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const limiter = open(context, sqliteStore({ file }));
   await limiter.check(request);
   query(file, "UPDATE tidegate_counts SET state = '[99,[],[]]' WHERE name = 'k:api:k'");
@@ -169,7 +169,7 @@ test("a damaged row fails only the calls that need it", async (context) => {
 });
 
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {
-  const file = createFile(context);
+  const file = createFile();
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new InRows(new InSqlite(file, clock));
   context.after(() => store.detach());
@@ -190,7 +190,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
 
 test("a long log stays whole, and limiters count each other", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new InRows(new InSqlite(createFile(context), clock));
+  const store = new InRows(new InSqlite(createFile(), clock));
   context.after(() => store.detach());
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
   for (let left = 1_099; left >= 0; left -= 1) {

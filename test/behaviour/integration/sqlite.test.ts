@@ -1,19 +1,17 @@
 // The store in SQLite keeps the contract of all stores, decides as memory does, and is exact across processes.
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { sqliteStore } from "tidegate/sqlite";
 import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
 import { extendDeadlines } from "../../support/patient.ts";
 import { onlyLong, sized } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { equalsMemory, onDatabase, raceWithKills } from "./database-suites.ts";
 import { storeContract } from "./store-contract.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "tidegate-sqlite-"));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder("sqlite");
 extendDeadlines();
 
 storeContract(

@@ -1,12 +1,12 @@
 // Three service processes that share their counts through Redis or by gossip, with a client for each of their doors.
 
 import { hash } from "node:crypto";
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createClient } from "tidegate-client";
 import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import {
   restartTidegate,
   TIDEGATE_COMMAND,
@@ -54,7 +54,7 @@ export interface Member {
 }
 
 export class Services {
-  readonly directory = mkdtempSync(join(tmpdir(), "tidegate-soak-"));
+  readonly directory = temporaryFolder("soak");
   /** The address of Redis. Without it, the services gossip. */
   readonly store: string | undefined;
   /** The limit of the keys "sum:*" in the file. */
@@ -139,7 +139,6 @@ export class Services {
 
   async stop(): Promise<void> {
     await Promise.all(this.running.map(({ place }) => this.end(place, "stop")));
-    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
   #file(place: number): string {

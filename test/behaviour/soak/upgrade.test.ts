@@ -3,15 +3,15 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, describe, test } from "node:test";
+import { before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { SEED } from "../../support/seed.ts";
 import { createSeededRandom } from "../../support/seeded-random.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
 import { Auditor } from "./audit.ts";
 import { PLACES, Services } from "./services.ts";
@@ -54,10 +54,9 @@ const skip = COMMIT === undefined && "only in npm run test:upgrade";
 describe(`three services of ${COMMIT ?? "a commit"}`, { concurrency: true, skip }, () => {
   let directory: string;
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "tidegate-upgrade-"));
+    directory = temporaryFolder("upgrade");
     unpack(COMMIT!, directory);
   });
-  after(() => rmSync(directory, { recursive: true }));
 
   for (const sharing of ["redis", "gossip"]) {
     test(`${sharing}: keep counts, overrides and history in an upgrade and a rollback`, async (context) => {

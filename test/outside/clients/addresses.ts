@@ -1,10 +1,9 @@
 // The addresses that clients/cases.yaml names: real services, and programs that stand in their way.
 
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { startService } from "tidegate-server";
@@ -12,6 +11,7 @@ import { loadConfiguration } from "../../../packages/server/src/configuration.ts
 import { accepted } from "../../../packages/server/test/config/support.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { restartTidegate, startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 
@@ -70,10 +70,9 @@ async function startSecure(policies: object) {
     ports: { http: 0, grpc: 0, admin: 0 },
     log: { level: "error" },
   };
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-secure-"));
+  const directory = temporaryFolder("secure");
   writeFileSync(join(directory, "tidegate.yaml"), JSON.stringify(settings));
   const configuration = accepted(await loadConfiguration({ environment: {}, directory }));
-  rmSync(directory, { recursive: true });
   return startService(configuration);
 }
 

@@ -2,11 +2,10 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 
@@ -24,8 +23,7 @@ const COMMANDS: Record<string, () => readonly string[]> = {
   "python-asgi": () => [...PYTHON, here("driver.py"), "asgi"],
   "python-fastapi": () => [...PYTHON, here("driver.py"), "fastapi"],
   go() {
-    const directory = mkdtempSync(join(tmpdir(), "tidegate-driver-"));
-    process.on("exit", () => rmSync(directory, { recursive: true }));
+    const directory = temporaryFolder("driver");
     const build = ["build", "-o", directory, "./internal/driver"];
     execFileSync("go", build, { cwd: here("../../../clients/go") });
     return ["env", "GORACE=halt_on_error=1", join(directory, "driver")];

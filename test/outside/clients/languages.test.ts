@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "../../support/code-blocks.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 
 const YAML =
@@ -19,9 +19,8 @@ const blocks = codeBlocks("docs/languages.md").filter(({ flags }) => flags.test 
 for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
   test(`the example in ${language} is allowed once, and then denied`, async (t) => {
     const service = await startTidegate(YAML);
-    const cwd = mkdtempSync(join(tmpdir(), "tidegate-language-"));
+    const cwd = temporaryFolder("language");
     t.after(() => service.stop());
-    t.after(() => rmSync(cwd, { recursive: true }));
     cpSync("packages/server/proto", join(cwd, "proto"), { recursive: true });
     if (language !== "curl") cpSync(`examples/${language}`, cwd, { recursive: true });
     const code = blocks[index]!.code.replace(":8080", `:${service.httpPort}`).replace(

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { before, test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 
 const TOKEN = "a-token-for-the-redis-clients";
@@ -27,7 +27,7 @@ const FIRST_DECISION = /\[\s*1\W+100\W+99\W+0\W+100\W+0\W/g;
 
 const blocks = codeBlocks("docs/redis-protocol.md");
 const programs = blocks.filter(({ flags }) => flags.test?.includes("redis-clients"));
-const cwd = mkdtempSync(join(tmpdir(), "tidegate-redis-clients-"));
+const cwd = temporaryFolder("redis-clients");
 const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { cwd });
 
 before(async () => {
@@ -38,7 +38,6 @@ before(async () => {
   );
   await run("npm", "install", "--prefix", cwd, "--no-audit", "ioredis@6.2.0", "redis@6.4.0");
 });
-after(() => rmSync(cwd, { recursive: true }));
 
 for (const [index, [name, [program, ...args], file, decisions]] of CLIENTS.entries()) {
   for (const hasToken of [false, true]) {

@@ -4,8 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { parse } from "yaml";
@@ -14,13 +13,13 @@ import { codeBlocks } from "../../support/code-blocks.ts";
 import { assertServesDashboard } from "../../support/dashboard-files.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis } from "../../support/redis-server.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { buildImage, REPOSITORY } from "./image-build.ts";
 import { type ContainerOptions, enterOwnNetwork, startContainer } from "./image-container.ts";
 
 enterOwnNetwork();
 
-const directory = mkdtempSync(join(tmpdir(), "tidegate-image-"));
-process.on("exit", () => rmSync(directory, { recursive: true }));
+const directory = temporaryFolder("image");
 const image = buildImage(directory);
 const find = ["!", "-type", "d", "-printf", "%P %s %m\\n"];
 const files = execFileSync("find", [image.root, ...find], { encoding: "utf8" })

@@ -2,8 +2,6 @@
 
 import assert from "node:assert/strict";
 import { type ChildProcess, spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { parse, stringify } from "yaml";
@@ -11,6 +9,7 @@ import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { type RedisServer, startRedis } from "../../support/redis-server.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
 import { anchorsOf } from "../../tidy/document-rules.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
@@ -41,7 +40,7 @@ test("each alert links to its runbook", () => {
 });
 
 describe("with a Prometheus", () => {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-monitoring-"));
+  const directory = temporaryFolder("monitoring");
   let redis: RedisServer;
   let services: readonly TidegateProcess[] = [];
   let prometheus: ChildProcess;
@@ -58,7 +57,6 @@ describe("with a Prometheus", () => {
   after(async () => {
     prometheus.kill("SIGKILL");
     await Promise.all([...services.map((service) => service.stop()), redis.stop()]);
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
 
   async function get<T>(path: string, query: Record<string, string> = {}): Promise<T> {

@@ -7,17 +7,15 @@ import {
   chmodSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readFileSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { codeBlocks } from "../../support/code-blocks.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { Terminal } from "../../support/terminal.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 
@@ -153,8 +151,7 @@ systemctl status --no-pager --full tidegate | grep 'policies must have at least 
 `;
 
 test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, async (context) => {
-  const root = mkdtempSync(join(tmpdir(), "tidegate-systemd-"));
-  context.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryFolder("systemd");
   chmodSync(root, 0o755);
   const write = (path: string, text: string) => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -168,7 +165,7 @@ test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, 
   write("steps.sh", STEPS);
 
   const clone = new Terminal();
-  context.after(() => clone.close());
+  context.after(() => clone.stop());
   clone.linkRepository();
   await clone.run(PACK!);
   // The container has no network. A first installation fills the cache of its npm.

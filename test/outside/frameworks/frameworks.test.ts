@@ -3,13 +3,13 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { userEnvironment } from "../../support/packed.ts";
 import { onlyRelease } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 const OLDEST = {
@@ -52,9 +52,8 @@ function runTests(t: TestContext, cwd: string, args: readonly string[]): void {
 }
 
 /** Creates a project outside the repository, because bundlers ignore source files below node_modules. */
-function install(t: TestContext, packages: readonly string[]): string {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-frameworks-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+function install(packages: readonly string[]): string {
+  const directory = temporaryFolder("frameworks");
   run(directory, [
     "npm",
     "install",
@@ -75,7 +74,7 @@ test("the oldest versions in peerDependencies keep the contracts", {
   const pins = Object.entries(OLDEST);
   for (const [name, version] of pins)
     assert.equal(peerDependencies[name], `>=${version.replace(/(\.0)+$/, "")}`);
-  const directory = install(t, [...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS]);
+  const directory = install([...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS]);
   const hook = `--import=${import.meta.resolve("./resolve-from-cwd.ts")}`;
   const names = ["express", "fastify", "hono", "koa", "nest", "socket-io", "ws", "grpc"];
   runTests(t, directory, [
@@ -90,7 +89,7 @@ for (const [version, proxy] of Object.entries(NEXT)) {
     timeout: 600_000,
   }, (t) => {
     const library = join(ROOT, "packages/tidegate");
-    const directory = install(t, [`next@${version}`, "react@19.2.0", "react-dom@19.2.0"]);
+    const directory = install([`next@${version}`, "react@19.2.0", "react-dom@19.2.0"]);
     run(library, ["npm", "run", "prepack"]);
     for (const name of ["package.json", "dist"]) {
       cpSync(join(library, name), join(directory, "node_modules/tidegate", name), {

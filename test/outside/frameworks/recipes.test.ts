@@ -52,7 +52,7 @@ before(async () => {
   await installed.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`);
   symlinkSync(join(ROOT, "packages/tidegate"), join(installed.directory, "node_modules/tidegate"));
 });
-after(() => Promise.all([installed.close(), redis.stop()]));
+after(() => Promise.all([installed.stop(), redis.stop()]));
 
 /** Gives an empty folder the packages that the page installs, saves its files, and checks their types. */
 async function setUp(page: string, terminal: Terminal, block: (text: string) => string, more = "") {

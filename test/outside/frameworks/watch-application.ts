@@ -1,9 +1,6 @@
 // A real Prometheus watches an application that has each coordination, and a client whose service is down.
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { adaptive, createLimiter, tokenBucket } from "tidegate";
 import { gossip, httpTransport } from "tidegate/gossip";
@@ -12,6 +9,7 @@ import { redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { read } from "../../tidy/repository-files.ts";
 import { alerts, fillIn, panels, startPrometheus, variables } from "../deploy/prometheus.ts";
 
@@ -57,11 +55,10 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
 
 export async function watchApplication(t: TestContext, application: Application): Promise<void> {
   const sendRequests = await start(t, application);
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-application-"));
+  const directory = temporaryFolder("application");
   const { prometheus, api } = await startPrometheus(directory, [{ adminPort: application.port }]);
   t.after(() => {
     prometheus.kill("SIGKILL");
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
   const hasData = async (query: string) => {
     const response = await fetch(`${api}/query?${new URLSearchParams({ query: fillIn(query) })}`);

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
 import { eventually } from "../../support/eventually.ts";
 import { runInModule } from "../../support/go.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 import { compare, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
@@ -17,9 +17,9 @@ import { startUpstream } from "./upstream.ts";
 const MODULE = "test/outside/hosts/go";
 const KINDS = ["rate", "queue", "permits"];
 
-const directory = mkdtempSync(join(tmpdir(), "tidegate-go-"));
+const directory = temporaryFolder("go");
 const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
-after(() => Promise.all([upstream.stop(), service.stop(), rmSync(directory, { recursive: true })]));
+after(() => Promise.all([upstream.stop(), service.stop()]));
 const variables = {
   UPSTREAM_URL: upstream.url,
   TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}`,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { cpSync, rmSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { after, type TestContext, test } from "node:test";
 import { isRelease } from "../../support/size.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
@@ -35,7 +35,7 @@ const [upstream, service] = await Promise.all([
   startTidegate(POLICIES),
   install(WORKERD, LIBRARIES),
 ]);
-after(() => Promise.all([upstream.stop(), service.stop(), rmSync(project, { recursive: true })]));
+after(() => Promise.all([upstream.stop(), service.stop()]));
 cpSync(new URL("javascript", import.meta.url), project, { recursive: true });
 
 for (const [host, mounts] of Object.entries(HOSTS)) {

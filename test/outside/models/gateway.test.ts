@@ -14,11 +14,11 @@ import { parse } from "yaml";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { policies } from "../../../examples/ai-gateway/policies.ts";
 import { readSettings, standInSettings } from "../../../examples/ai-gateway/settings.ts";
-import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
 import { listen } from "../../behaviour/ai/clients.ts";
 import { eventually } from "../../support/eventually.ts";
 import { followPage } from "../../support/follow-page.ts";
 import { startRedis } from "../../support/redis-server.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { MODEL, startLlamaCpp, startOllama } from "./model-servers.ts";
 import { createToolCaller, TURN } from "./tool-caller.ts";
@@ -109,7 +109,7 @@ test("each call of five libraries of Python passes, and pays the count of llama.
   holdToCount(context, "python3", join(import.meta.dirname, "gateway-calls.py")));
 
 test("so does each call of the Agents SDK for JavaScript", async (context) => {
-  const folder = writeFiles(context, {});
+  const folder = temporaryFolder("gateway");
   const packages = ["@openai/agents@0.20.0", "zod@4.6.7"];
   await promisify(execFile)("npm", ["install", "--prefix", folder, "--no-audit", ...packages]);
   copyFileSync(join(import.meta.dirname, "gateway-calls.mjs"), join(folder, "calls.mjs"));

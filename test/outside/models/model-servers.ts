@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, type SpawnOptions, spawn } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 export const MODEL = "tiny";
 
@@ -59,7 +59,7 @@ export async function startOllama({ context = 512 } = {}): Promise<ModelServer> 
 }
 
 function writeModel(): string {
-  const folder = mkdtempSync(join(tmpdir(), "tidegate-model-"));
+  const folder = temporaryFolder("model");
   execFileSync("python3", [join(import.meta.dirname, "tiny-model.py"), join(folder, "tiny.gguf")]);
   return folder;
 }
@@ -69,14 +69,13 @@ async function start(
   args: string[],
   port: number,
   healthPath: string,
-  options: SpawnOptions & { cwd: string },
+  options: SpawnOptions,
 ): Promise<ModelServer> {
   // In a group of its own, because Ollama runs the model in a second process.
   const child = spawn(program, args, { ...options, detached: true, stdio: "ignore" });
   const stop = () => {
     process.off("exit", stop);
     process.kill(-child.pid!, "SIGKILL");
-    rmSync(options.cwd, { recursive: true, force: true, maxRetries: 3 });
   };
   process.on("exit", stop);
   const url = `http://127.0.0.1:${port}`;

@@ -3,17 +3,16 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const { downloadPrograms } = await import(
   new URL("../../../scripts/programs/debian-programs.mjs", import.meta.url).href
 );
 
-const directory = mkdtempSync(join(tmpdir(), "tidegate-debian-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryFolder("debian");
 
 function write(path: string, text: string): string {
   mkdirSync(dirname(join(directory, path)), { recursive: true, mode: 0o755 });

@@ -24,7 +24,7 @@ before(async () => {
   clone.linkRepository();
   await clone.run(codeBlocks("docs/install.md")[0]!.code);
 });
-after(() => clone.close());
+after(() => clone.stop());
 
 /** Names the tarballs, as docs/install.md says. Other packages get the version that this repository uses. */
 function pinned(code: string): string {

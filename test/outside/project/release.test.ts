@@ -4,10 +4,9 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after, before, test } from "node:test";
@@ -16,6 +15,7 @@ import { parse } from "yaml";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { PACKAGES, userEnvironment } from "../../support/packed.ts";
 import { onlyRelease } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
 const { version: FORMER } = JSON.parse(read("package.json"));
@@ -23,7 +23,7 @@ const [major, minor] = FORMER.split(/[.-]/).map(Number);
 // After 1.2.0-rc.1, the next minor version is 1.2.0.
 const NEXT = `${major}.${FORMER.includes(".0-") ? minor : minor + 1}.0`;
 
-const temporary = mkdtempSync(join(tmpdir(), "tidegate-release-"));
+const temporary = temporaryFolder("release");
 const copy = join(temporary, "copy");
 /** The PUT requests, by path. */
 const stored = new Map<string, { body: Buffer; headers: IncomingHttpHeaders }>();
@@ -74,7 +74,6 @@ before(async () => {
 });
 after(() => {
   registry.close();
-  rmSync(temporary, { recursive: true, force: true });
 });
 
 test("actionlint and shellcheck accept the workflows", async () => {

@@ -3,23 +3,15 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import {
-  appendFileSync,
-  cpSync,
-  globSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-} from "node:fs";
+import { appendFileSync, cpSync, globSync, readFileSync, symlinkSync } from "node:fs";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
 import express from "express";
 import type { Page } from "playwright-core";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
@@ -158,9 +150,8 @@ test("a link to a measurement leads to its copy", async (t) => {
   assert.match(await (await opened).locator(":target").innerText(), /Typical figures/);
 });
 
-test("in a workflow, it leads to the repository", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-site-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+test("in a workflow, it leads to the repository", async () => {
+  const directory = temporaryFolder("site");
   const { copyPages } = await import(`${ROOT}site/pages.mjs`);
   const reference = { pageOf: (_: string, path: string) => /\.ts$/.exec(path)?.[0] };
   copyPages(directory, reference, {
@@ -232,9 +223,8 @@ test("the overview of the reference leads to each public entry point", async (t)
   assert.deepEqual(listed.sort(), [...names, "tidegate-client", "tidegate-simulator"].sort());
 });
 
-test("a missing docstring and a missing export fail the reference", (t) => {
-  const copy = mkdtempSync(join(tmpdir(), "tidegate-site-"));
-  t.after(() => rmSync(copy, { recursive: true }));
+test("a missing docstring and a missing export fail the reference", () => {
+  const copy = temporaryFolder("site");
   const needed = /^(packages\/[^/]+\/(src\/|package)|scripts\/|site\/|tsconfig|package)/;
   for (const file of allFiles().filter((path) => needed.test(path)))
     cpSync(ROOT + file, join(copy, file));

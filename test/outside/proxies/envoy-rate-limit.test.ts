@@ -248,7 +248,7 @@ test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wro
 
 test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
   const limit = "{ unit: year, unit_multiplier: 100, requests_per_unit: 2 }";
-  const directory = writeFiles(context, {
+  const directory = writeFiles({
     "config/edge.yaml": `{ domain: edge, descriptors: [{ key: user, value: a*, rate_limit: ${limit} }] }`,
   });
   const { code } = codeBlocks("docs/coming-from/envoy-ratelimit.md").find((one) =>

@@ -3,10 +3,9 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type RequestOptions, request } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
@@ -18,6 +17,7 @@ import { startTestService } from "../../../packages/server/test/service-support.
 import { parseCodeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/gates.md", import.meta.url), "utf8");
 const PROXIES = [
@@ -70,7 +70,7 @@ async function startProxy(
     edit(block).replace(/\b(8080|3000|8000)\b/g, (port) => `${ports[port]}`),
   );
   const command = blocks.pop();
-  const cwd = mkdtempSync(join(tmpdir(), "tidegate-gate-"));
+  const cwd = temporaryFolder("gate");
   for (const file of blocks) writeFileSync(join(cwd, /^\S+ (\S+)/.exec(file)![1]!), file);
   // The workers of nginx may run as another user.
   chmodSync(cwd, 0o755);
@@ -86,7 +86,6 @@ async function startProxy(
     // nginx must stop its workers. The others would wait for open connections.
     proxy.kill(name === "nginx" ? "SIGTERM" : "SIGKILL");
     await exited;
-    rmSync(cwd, { recursive: true });
   });
   const url = `http://127.0.0.1:${ports[8000]}`;
   await eventually(async () => {

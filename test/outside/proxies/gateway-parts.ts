@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { TestContext } from "node:test";
-import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startEnvoy, typed } from "./envoy-process.ts";
 
 export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>
@@ -18,7 +18,7 @@ export const DOMAIN = "default/eg/http";
 export const ROUTE = "httproute/default/shop/rule/0/match/0/*";
 
 export async function startXdsServer(context: TestContext, port: number) {
-  const program = join(writeFiles(context, {}), "xds-server");
+  const program = join(temporaryFolder("xds"), "xds-server");
   execFileSync("go", ["build", "-o", program], { cwd: "test/outside/proxies/xds-server" });
   const args = [`127.0.0.1:${port}`, "envoy-ratelimit", ca, cert, key];
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });

@@ -2,7 +2,7 @@
 // has no ioredis.
 
 import assert from "node:assert/strict";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
@@ -32,7 +32,6 @@ const save = (name: string, code: string) => writeFileSync(join(project, name), 
 
 before(() => install([BUN, ...WORKERD], LIBRARIES));
 after(extendDeadlines());
-after(() => rmSync(project, { recursive: true }));
 
 interface Setup {
   readonly runtime: "node" | "bun" | "workerd";

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
@@ -64,7 +64,6 @@ async function serveIsolates(file: string, count: number, flags = ""): Promise<s
 
 process.on("exit", () => {
   for (const end of ends) end();
-  rmSync(project, { recursive: true, force: true, maxRetries: 3 });
 });
 await install(WORKERD, []);
 const urls = await serveIsolates("objects.mjs", 4, '"no_nodejs_compat", "no_nodejs_compat_v2"');

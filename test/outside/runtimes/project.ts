@@ -1,19 +1,19 @@
 // A temporary project with the packed packages and the files of programs/, and the servers that run in it.
 
 import { execFile, spawn } from "node:child_process";
-import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { packPackages, userEnvironment } from "../../support/packed.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 export const BUN = "bun@1.5.0";
 export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
 
-export const project = mkdtempSync(join(tmpdir(), "tidegate-runtimes-"));
+export const project = temporaryFolder("runtimes");
 export const env: NodeJS.ProcessEnv = {
   ...userEnvironment,
   DENO_DIR: join(project, ".deno"),

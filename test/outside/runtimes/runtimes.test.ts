@@ -1,7 +1,7 @@
 // The packed library and client in other runtimes, and under Jest. The servers are those of docs/runtimes.md.
 
 import assert from "node:assert/strict";
-import { rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
@@ -46,7 +46,6 @@ policies:
 });
 after(async () => {
   await Promise.all([redis?.stop(), service?.stop()]);
-  rmSync(project, { recursive: true });
 });
 
 /** The result of the sources in this Node. */

@@ -1,7 +1,7 @@
 // The example for Cloudflare under the real wrangler, with the packed library. Only `npm run test:release` runs it.
 
 import assert from "node:assert/strict";
-import { cpSync, rmSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../support/eventually.ts";
@@ -11,7 +11,6 @@ import { bin, env, install, project, run, serve } from "./project.ts";
 
 const WRANGLER = "wrangler@4.173.1";
 
-process.on("exit", () => rmSync(project, { recursive: true, force: true, maxRetries: 3 }));
 Object.assign(env, { WRANGLER_SEND_METRICS: "false", XDG_CONFIG_HOME: project });
 
 test("wrangler bundles and serves the example", { skip: onlyRelease }, async (t) => {

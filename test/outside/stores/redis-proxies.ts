@@ -2,13 +2,13 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { typed } from "../proxies/envoy-process.ts";
 
 /** Returns a command line, and may write files into the directory. */
@@ -16,7 +16,7 @@ type Program = (port: number, directory: string) => string[] | Promise<string[]>
 
 /** Runs a program until the test ends. Returns its URL when it answers PING. */
 export async function startProgram(context: TestContext, program: Program): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-store-"));
+  const directory = temporaryFolder("store");
   const port = await freePort();
   const [command, ...args] = await program(port, directory);
   const child = spawn(command!, args, { cwd: directory, stdio: "ignore" });
@@ -27,7 +27,6 @@ export async function startProgram(context: TestContext, program: Program): Prom
     process.off("exit", kill);
     kill();
     await exited;
-    rmSync(directory, { recursive: true, force: true });
   });
   await eventually(async () => {
     const socket = connect(port, "127.0.0.1");

@@ -1,12 +1,10 @@
 // Runs or compiles every code block of every Markdown file. CONTRIBUTING.md has the rules.
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../../support/code-blocks.ts";
 import { onlyLong } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { allFiles } from "../../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";
@@ -37,8 +35,7 @@ const pages = allFiles()
   .map((page) => ({ page, blocks: codeBlocks(page) }))
   .filter(({ blocks }) => blocks.length > 0);
 const programs = [...pages, ...MISTAKES].flatMap(({ page, blocks }) => programsOf(page, blocks));
-const directory = mkdtempSync(join(tmpdir(), "tidegate-docs-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryFolder("docs");
 const typeErrors = compile(directory, programs);
 
 async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {

@@ -59,6 +59,6 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
       await run(`node --conditions=@tidegate/source programs/${file}`, output);
     for (const { code, output } of scripts) await run(code, output);
   } finally {
-    await Promise.all([terminal.close(), redis?.stop(), service?.stop()]);
+    await Promise.all([terminal.stop(), redis?.stop(), service?.stop()]);
   }
 }

@@ -2,19 +2,9 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import {
-  cpSync,
-  existsSync,
-  globSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { after, before, test } from "node:test";
+import { before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { assertServesDashboard } from "../../support/dashboard-files.ts";
@@ -25,6 +15,7 @@ import {
   packPackages,
 } from "../../support/packed.ts";
 import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 import { linkProblems } from "../../tidy/document-rules.ts";
 import { upgradeAndRollBack } from "./upgrade.ts";
@@ -32,7 +23,7 @@ import { upgradeAndRollBack } from "./upgrade.ts";
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const fixtures = join(root, "test", "project", "package", "consumer");
-const elsewhere = mkdtempSync(join(tmpdir(), "tidegate-package-"));
+const elsewhere = temporaryFolder("package");
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
 const MAX_FILES: Record<string, number> = { tidegate: 400, server: 300 };
@@ -53,7 +44,6 @@ before(async () => {
   await installedRun("npm", ["install", ...quiet, ...tarballs.values(), ...packages]);
   cpSync(fixtures, elsewhere, { recursive: true });
 });
-after(() => rmSync(elsewhere, { recursive: true, force: true }));
 
 async function filesIn(tarball: string): Promise<string[]> {
   const { stdout } = await run("tar", ["-tzf", tarball]);
@@ -210,10 +200,9 @@ test("trap 30: an application bundled into one file starts with Redis", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
-  const alone = mkdtempSync(join(tmpdir(), "tidegate-bundle-"));
+  const alone = temporaryFolder("bundle");
   t.after(async () => {
     await redis.stop();
-    rmSync(alone, { recursive: true });
   });
   await installedRun(process.execPath, ["bundle.mjs", alone]);
   const files = [`${alone}/esbuild.cjs`, `${alone}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];

@@ -2,19 +2,11 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readlinkSync,
-  rmSync,
-  symlinkSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync, readdirSync, readlinkSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { before, test } from "node:test";
 import { PACKAGE_NAMES, userEnvironment } from "../../support/packed.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { allFiles, exists, ROOT } from "../../tidy/repository-files.ts";
 
 const WORKFLOW = {
@@ -24,8 +16,7 @@ const WORKFLOW = {
 };
 const TAG = "https://git.example/owner/name/blob/v1.2.3/";
 
-const clone = mkdtempSync(join(tmpdir(), "tidegate-release-"));
-after(() => rmSync(clone, { recursive: true }));
+const clone = temporaryFolder("release");
 
 function run(file: string, args: readonly string[], extra = {}): string {
   const env = { ...userEnvironment, ...extra };

@@ -2,18 +2,17 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const { takeMarker } = await import(
   new URL("../../../scripts/setup/marker.mjs", import.meta.url).href
 );
 
-test("of the processes that find the marker of a killed one, only one takes over", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-marker-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+test("of the processes that find the marker of a killed one, only one takes over", async () => {
+  const directory = temporaryFolder("marker");
   const file = join(directory, "installing");
   const ended = String(spawnSync(process.execPath, ["-e", "0"]).pid);
   writeFileSync(file, ended);

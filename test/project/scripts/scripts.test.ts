@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { after, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../../support/eventually.ts";
 import { onlyLong } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const scripts = new URL("../../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
@@ -19,8 +19,7 @@ const { isNewEnough } = await load("setup/pinned-node.mjs");
 const { testRunnerArguments } = await load("testing/test-arguments.mjs");
 const { downloadPrograms, findOnPath } = await load("programs/debian-programs.mjs");
 
-const temporary = mkdtempSync(join(tmpdir(), "tidegate-scripts-"));
-after(() => rmSync(temporary, { recursive: true, force: true }));
+const temporary = temporaryFolder("scripts");
 
 function write(file: string, content: unknown): void {
   mkdirSync(dirname(file), { recursive: true });

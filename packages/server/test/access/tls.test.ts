@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { Agent, type RequestOptions, request } from "node:https";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
@@ -18,6 +17,7 @@ import { httpTransport } from "tidegate/gossip";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { hashToken } from "../../src/access/token.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { runHere } from "../cli/support.ts";
@@ -44,7 +44,7 @@ const mutual = (mode = "") => `tls: { cert: cert, key: key, clientCa: ca, ${mode
 
 /** Starts a service from files. It has the old certificate, and trusts the clients of `ca`. */
 async function start(context: TestContext, yaml: string, ca = NEW.ca) {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-tls-"));
+  const directory = temporaryFolder("tls");
   const write = (files: Record<string, string>) => {
     for (const [name, content] of Object.entries(files))
       writeFileSync(join(directory, name), content);
@@ -56,7 +56,6 @@ async function start(context: TestContext, yaml: string, ca = NEW.ca) {
   });
   const configuration = accepted(await loadConfiguration({ environment: {}, directory }));
   const { service, log } = await startTestService(context, configuration);
-  context.after(() => rmSync(directory, { recursive: true }));
   await service.ready();
   const logged = (words: RegExp, count = 1) => {
     return eventually(async () =>

@@ -2,12 +2,13 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { startNode } from "../doors/admin/support.ts";
 import { runHere } from "./support.ts";
 
 test("each admin command does its work, or exits with 2 and the remedy", async (context) => {
   const node = await startNode(context);
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   writeFileSync(
     join(directory, "new.yaml"),
     "limits: [{ algorithm: fixed-window, limit: 3, window: 1m }]",

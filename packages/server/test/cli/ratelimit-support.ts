@@ -21,7 +21,7 @@ export async function startRatelimit(
   variables: Record<string, string> = {},
   args = ["ratelimit"],
 ) {
-  const directory = writeFiles(context, {
+  const directory = writeFiles({
     "ratelimit/config/config.yaml": rules,
   });
   const environment = {

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "../../../../test/support/free-port.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { startTidegate } from "../../../../test/support/tidegate-process.ts";
 import { runHere } from "./support.ts";
 
@@ -25,9 +25,8 @@ async function answering(t: TestContext, status: number, body: string): Promise<
   return (server.address() as { port: number }).port;
 }
 
-function directoryWith(t: TestContext, file: string): string {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-ready-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+function directoryWith(file: string): string {
+  const directory = temporaryFolder("ready");
   writeFileSync(join(directory, "tidegate.yaml"), file);
   return directory;
 }
@@ -75,13 +74,13 @@ for (const [status, body, code, line] of answers) {
 
 test("asks the port of tidegate.yaml, even if the file is wrong elsewhere", async (t) => {
   const port = await answering(t, 200, '{"ready":true}');
-  const directory = directoryWith(t, `host: 0.0.0.0\nports: { http: ${port} }\npolicies: 5\n`);
+  const directory = directoryWith(`host: 0.0.0.0\nports: { http: ${port} }\npolicies: 5\n`);
   assert.equal((await runHere(["ready"], {}, directory)).stdout, "ready\n");
 });
 
 test("environment variables win over tidegate.yaml", async (t) => {
   const port = await answering(t, 200, '{"ready":true}');
-  const directory = directoryWith(t, `ports: { http: ${await freePort()} }\n${POLICIES}\n`);
+  const directory = directoryWith(`ports: { http: ${await freePort()} }\n${POLICIES}\n`);
   const environment = { TIDEGATE_HTTP_PORT: String(port) };
   assert.equal((await runHere(["ready"], environment, directory)).stdout, "ready\n");
 });

@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
-import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
+import { test } from "node:test";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { startNode } from "../doors/admin/support.ts";
 import { runHere } from "./support.ts";
 
 const lines = (count: number, key: string, second: number) =>
   `{"time":${Date.UTC(2026, 0, 31) + 1_000 * second + 500},"key":"${key}","n":2}\n`.repeat(count);
 
 /** 98 callers with two requests, one with 10 on each side of a full minute, and one with 100 at once. */
-function prepare(context: TestContext) {
-  const directory = temporaryDirectory(context);
+function prepare() {
+  const directory = temporaryFolder("admin");
   const quiet = Array.from({ length: 98 }, (_, index) => lines(2, `quiet${index}`, 20 + index));
   const log = [
     ...quiet,
@@ -26,7 +27,7 @@ function prepare(context: TestContext) {
 
 test("the ladder comes from the log, and its command sets a candidate", async (context) => {
   const page = readFileSync(new URL("../../../../docs/admin.md", import.meta.url), "utf8");
-  const { stdout, stderr } = await prepare(context)(/^tidegate recommend .*/m.exec(page)![0]);
+  const { stdout, stderr } = await prepare()(/^tidegate recommend .*/m.exec(page)![0]);
   assert.equal(stderr, "");
   assert.match(stdout, /^316 requests of 100 callers/);
   assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
@@ -43,15 +44,15 @@ test("the ladder comes from the log, and its command sets a candidate", async (c
   ]);
 });
 
-test("a control character of a log reaches no terminal", async (context) => {
-  const run = prepare(context);
+test("a control character of a log reaches no terminal", async () => {
+  const run = prepare();
   const { stdout } = await run("tidegate recommend access.log --json");
   assert.ok(stdout.includes('"bot\\u009b"'));
   assert.match((await run("tidegate recommend bot.log --time key")).stderr, /got "bot\\u009b"/);
 });
 
-test("each algorithm runs on the time of the log, with its costs", async (context) => {
-  const run = prepare(context);
+test("each algorithm runs on the time of the log, with its costs", async () => {
+  const run = prepare();
   const expected = { "fixed-window": 90, "sliding-log": 100, "token-bucket": 100 };
   for (const [algorithm, refusedRequests] of Object.entries(expected)) {
     const options = `--json --cost n --ladder 20 --refuse 0.5 --algorithm ${algorithm}`;
@@ -63,8 +64,8 @@ test("each algorithm runs on the time of the log, with its costs", async (contex
   }
 });
 
-test("wrong input is named", async (context) => {
-  const run = prepare(context);
+test("wrong input is named", async () => {
+  const run = prepare();
   for (const [line, message, expected = 2] of [
     ["missing.log", /the log "missing.log" cannot be read/],
     ["other.log", /line 1 is neither JSON/],

@@ -10,8 +10,9 @@ import { Client, credentials } from "@grpc/grpc-js";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { createConfiguration } from "../../src/configuration.ts";
-import { adminOf, bucket, temporaryDirectory } from "../doors/admin/support.ts";
+import { adminOf, bucket } from "../doors/admin/support.ts";
 import { createHttpClient } from "../service-support.ts";
 import { runHere, start } from "./support.ts";
 
@@ -78,7 +79,7 @@ const CHECKS = {
 async function startTwo(context: TestContext) {
   const redis = await startRedis();
   context.after(() => redis.stop());
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   const ports = { http: await freePort(), grpc: await freePort(), resp: await freePort() };
   const write = (more: object) => {
     const { resp: port, ...own } = ports;

@@ -1,18 +1,16 @@
 // `tidegate simulate` on the command line.
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import type { Report } from "tidegate-simulator";
 import { onlyLong } from "../../../../test/support/size.ts";
-
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { exitCode } from "../../src/cli/simulate/simulate.ts";
 import { execute, runHere } from "./support.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "tidegate-simulate-"));
-after(() => rmSync(directory, { recursive: true, force: true }));
+const directory = temporaryFolder("simulate");
 
 const SCENARIO = `name: two nodes
 duration: 2s

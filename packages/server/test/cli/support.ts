@@ -2,10 +2,9 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { run } from "../../src/cli/main.ts";
 
 /** File of the command, for Node. */
@@ -49,7 +48,7 @@ export const AS_TERMINAL = [
 export function start(args: readonly string[], options: RunOptions = {}): Running {
   const { nodeOptions = [], file = BIN } = options;
   // A service keeps its data in its working directory, and must not find that of another test.
-  const cwd = options.directory ?? mkdtempSync(join(tmpdir(), "tidegate-command-"));
+  const cwd = options.directory ?? temporaryFolder("command");
   const child = spawn(process.execPath, [...nodeOptions, file, ...args], {
     cwd,
     env: { PATH: process.env.PATH, TMPDIR: tmpdir(), ...options.environment },
@@ -69,7 +68,6 @@ export function start(args: readonly string[], options: RunOptions = {}): Runnin
   });
   const ended = once(child, "close").then(([code]) => {
     running.delete(child);
-    if (cwd !== options.directory) rmSync(cwd, { recursive: true, force: true });
     return { code: code as number | null, stdout, stderr };
   });
   return { child, stdout: () => stdout, stderr: () => stderr, ended };

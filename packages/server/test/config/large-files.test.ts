@@ -50,10 +50,10 @@ test("a large value arrives unchanged, and in many steps", () => {
   assert.ok(count >= 60, `${count} steps`);
 });
 
-test("the worker thread loads the same configuration as this thread", async (context) => {
+test("the worker thread loads the same configuration as this thread", async () => {
   const count = sized(100_000, 2_000);
   const files = withRows(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
-  const options = { directory: writeFiles(context, files), environment: { TIDEGATE_REGION: "eu" } };
+  const options = { directory: writeFiles(files), environment: { TIDEGATE_REGION: "eu" } };
   const loaded = await loadAside(options);
   assert.equal(accepted(loaded).policies.api!.overrides!.length, count);
   assert.deepEqual(loaded, await loadConfiguration(options));
@@ -68,11 +68,11 @@ test("a file may have more than a MiB, and overrides with limits of their own", 
   assert.equal(policies.api!.overrides!.length, count);
 });
 
-test("the import of thousands of Envoy rules is a valid file", async (context) => {
+test("the import of thousands of Envoy rules is a valid file", async () => {
   const count = sized(4_000, 100);
   const rule = (index: number) =>
     `  - { key: customer, value: "${"c".repeat(99)}${index}", rate_limit: { unit: minute, requests_per_unit: 9 } }`;
-  const directory = writeFiles(context, {
+  const directory = writeFiles({
     "e.yaml": `domain: edge\ndescriptors:\n${linesOf(count, rule)}`,
   });
   const { stdout } = await runHere(["config", "import", "e.yaml"], {}, directory);
@@ -97,8 +97,8 @@ test("a CSV file that is cut after any character takes no plan or end from a cus
   }
 });
 
-test("files that have not changed since their load are not loaded again", async (context) => {
-  const directory = writeFiles(context, withRows(CSV_HEADER));
+test("files that have not changed since their load are not loaded again", async () => {
+  const directory = writeFiles(withRows(CSV_HEADER));
   const { versions } = await loadConfiguration({ environment: {}, directory });
   let [poll, changes] = [() => undefined as unknown, 0];
   const every = (ms: number, work: () => void) => {

@@ -1,9 +1,9 @@
 // Loads configurations of texts, from files in a directory that goes with the test.
 
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatProblem } from "tidegate-schema";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import type { Environment } from "../../src/config/environment.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../../src/configuration.ts";
@@ -20,14 +20,10 @@ export async function inDirectory<T>(
   files: Readonly<Record<string, string | Uint8Array>>,
   work: (directory: string) => Promise<T>,
 ): Promise<T> {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-config-"));
-  try {
-    for (const [name, content] of Object.entries(files))
-      writeFileSync(join(directory, name), content);
-    return await work(directory);
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  const directory = temporaryFolder("config");
+  for (const [name, content] of Object.entries(files))
+    writeFileSync(join(directory, name), content);
+  return await work(directory);
 }
 
 /** Loads a text as tidegate.yaml, or nothing. */

@@ -55,9 +55,9 @@ test("a new gate suspends an earlier change that it cannot enforce", async (cont
   assert.match(JSON.stringify(log.lines), /is not in force.*a proxy can neither/);
 });
 
-test("a policy that replaces one of envoy.files must suit a proxy", async (context) => {
+test("a policy that replaces one of envoy.files must suit a proxy", async () => {
   const file = { policies: { "edge.user": { limits: PERMITS } }, envoy: { files: "edge.yaml" } };
-  const directory = writeFiles(context, {
+  const directory = writeFiles({
     "tidegate.yaml": JSON.stringify(file),
     "edge.yaml": "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: day } }] }",
   });

@@ -4,11 +4,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { nextTurn } from "../../src/base/timers.ts";
 import type { DeniedRequest } from "../../src/node/denial-ids.ts";
 import { DenialLog } from "../../src/node/denial-log.ts";
 import { accepted, load } from "../config/support.ts";
-import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
+import { startNode } from "../doors/admin/support.ts";
 import { createManualTimers } from "../service-support.ts";
 
 const parse = (text: string) => text.split("\n").flatMap((line) => (line ? JSON.parse(line) : []));
@@ -79,7 +80,7 @@ test("a variable alone switches the log on", async () => {
 });
 
 test("each line has the id that its client got, or one that explain accepts", async (context) => {
-  const directory = join(temporaryDirectory(context), "later");
+  const directory = join(temporaryFolder("admin"), "later");
   const file = join(directory, "denials.jsonl");
   const node = await startNode(context, {
     log: { level: "info", denials: { file, perSecond: 9 } },
@@ -109,7 +110,7 @@ test("each line has the id that its client got, or one that explain accepts", as
 });
 
 test("a line has the cost by unit, also if its client got no id", async (context) => {
-  const file = join(temporaryDirectory(context), "denials.jsonl");
+  const file = join(temporaryFolder("admin"), "denials.jsonl");
   const node = await startNode(context, {
     policies: {
       api: { limits: [{ algorithm: "sliding-log", limit: 9, window: "1d", unit: "tokens" }] },

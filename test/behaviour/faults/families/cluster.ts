@@ -1,8 +1,5 @@
 // Faults of several servers: masters that fail behind Sentinels or in a Cluster, and slots that move while in use.
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { slotOf } from "../../../../packages/tidegate/src/stores/redis/key.ts";
 import { redisKey } from "../../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../../support/eventually.ts";
@@ -15,11 +12,10 @@ import {
   startRedisCluster,
 } from "../../../support/redis-server.ts";
 import { startWatched } from "../../../support/sentinel.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import type { Fault, Scene } from "../fault.ts";
 import { HOT_KEY, MODES, POOL_KEYS, policyName, SUM_KEY, sumPolicyName } from "../orders.ts";
 import { pass } from "../run-fault.ts";
-
-const temporary = (name: string) => mkdtempSync(join(tmpdir(), `tidegate-${name}-`));
 
 /** After this silence the Sentinel takes a master for dead. */
 const DOWN_AFTER_MS = 1_000;
@@ -58,7 +54,7 @@ function isOnFirst(policy: string, key: string): boolean {
 
 /** One of three masters is killed, and comes back with its data; the others go on without it. */
 async function masterLost(): Promise<Scene> {
-  const directories = [0, 1, 2].map(() => temporary("cluster"));
+  const directories = [0, 1, 2].map(() => temporaryFolder("cluster"));
   const cluster = await startRedisCluster((place) => {
     const data = ["--dir", directories[place]!, "--appendonly", "yes", "--appendfsync", "no"];
     return ["--cluster-require-full-coverage", "no", ...data];
@@ -71,10 +67,7 @@ async function masterLost(): Promise<Scene> {
       await cluster.restart(0);
       await isWhole(cluster.nodes);
     },
-    async stop() {
-      await cluster.stop();
-      for (const directory of directories) rmSync(directory, { recursive: true, force: true });
-    },
+    stop: () => cluster.stop(),
   };
 }
 

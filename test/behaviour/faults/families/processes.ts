@@ -1,10 +1,8 @@
 // Redis processes that are killed, restart, hang, load their data, or are not running yet.
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { freePort } from "../../../support/free-port.ts";
 import { type RedisServer, startRedis } from "../../../support/redis-server.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import type { Fault, Scene } from "../fault.ts";
 import type { Connection } from "../orders.ts";
 
@@ -26,15 +24,8 @@ async function killed(args: readonly string[] = []): Promise<Scene> {
 
 /** Like `killed`, but the data survives in a directory. The machine keeps running, so no fsync is needed. */
 async function killedWithData(): Promise<Scene> {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-faults-"));
-  const scene = await killed(["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"]);
-  return {
-    ...scene,
-    async stop() {
-      await scene.stop();
-      rmSync(directory, { recursive: true, force: true });
-    },
-  };
+  const directory = temporaryFolder("faults");
+  return await killed(["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"]);
 }
 
 /** A server that hangs (SIGSTOP). `reach` chooses the connection to it. */
@@ -67,7 +58,7 @@ const LOAD_US = 1_000;
 
 /** A server that restarts and loads its data for seconds. */
 async function loading(): Promise<Scene> {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-faults-"));
+  const directory = temporaryFolder("faults");
   const args = ["--dir", directory];
   let server = await startRedis({ args });
   const { port } = server;
@@ -89,7 +80,6 @@ async function loading(): Promise<Scene> {
     async stop() {
       await (await restarted)?.stop();
       await server.stop();
-      rmSync(directory, { recursive: true, force: true });
     },
   };
 }

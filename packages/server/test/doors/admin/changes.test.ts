@@ -3,13 +3,14 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { ADMIN_ROUTES } from "../../../src/doors/admin/admin-routes.ts";
 import { ChangeLog } from "../../../src/node/control/change-log.ts";
 import { findChange } from "../../../src/node/control/edits.ts";
 import { accepted, load } from "../../config/support.ts";
 import { POLICIES } from "../../service-support.ts";
-import { adminOf, assertValid, bucket, OPENAPI, startNode, temporaryDirectory } from "./support.ts";
+import { adminOf, assertValid, bucket, OPENAPI, startNode } from "./support.ts";
 
 const callsOf = (paths: Record<string, object>) =>
   Object.entries(paths).flatMap(([path, methods]) =>
@@ -159,7 +160,7 @@ test("the export is a valid file with the same policies", async (context) => {
 });
 
 test("changes survive a restart, and a damaged file stops the start", async (context) => {
-  const changesFile = join(temporaryDirectory(context), "changes.jsonl");
+  const changesFile = join(temporaryFolder("admin"), "changes.jsonl");
   const first = await startNode(context, { changes: { file: changesFile } });
   assert.equal(existsSync(changesFile), false);
   await first.override({ key: "a", blocked: true });
@@ -176,7 +177,7 @@ test("changes survive a restart, and a damaged file stops the start", async (con
 
 test("a change that cannot be saved is refused", async (context) => {
   const node = await startNode(context, {
-    changes: { file: join(temporaryDirectory(context), "missing", "changes.jsonl") },
+    changes: { file: join(temporaryFolder("admin"), "missing", "changes.jsonl") },
   });
   await assert.rejects(
     node.override({ key: "a", blocked: true }),

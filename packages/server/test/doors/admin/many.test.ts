@@ -6,13 +6,14 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { runAdmin } from "../../../src/cli/admin/admin.ts";
 import type { Context } from "../../../src/cli/context.ts";
 import { createConfiguration, loadConfiguration } from "../../../src/configuration.ts";
 import type { ChangeList } from "../../../src/node/resources.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { api, keysOf, onPlan, start } from "./many-support.ts";
-import { bucket, startNode, temporaryDirectory } from "./support.ts";
+import { bucket, startNode } from "./support.ts";
 
 test("a batch sets and removes plans, and can be repeated", async (context) => {
   const node = await start(context);
@@ -105,7 +106,7 @@ test("the service reads its own export, with any keys", async (context) => {
   await node.batch({
     set: odd.slice(0, -1).map((key) => ({ key: `${key}2`, limits: bucket(2), until })),
   });
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   const stdout = { write: (text: string) => writeFileSync(join(directory, "tidegate.yaml"), text) };
   const cli = { directory, stdout, stderr: { write() {} }, environment: {} } as unknown as Context;
   await runAdmin(

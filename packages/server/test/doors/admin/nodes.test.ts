@@ -11,12 +11,13 @@ import {
   withoutRedis,
 } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { DEADLINE_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { WRITE_BACK_MS } from "../../../src/node/control/shared-log.ts";
 import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
-import { startNode, temporaryDirectory } from "./support.ts";
+import { startNode } from "./support.ts";
 
 extendDeadlines();
 
@@ -31,7 +32,7 @@ const timers: Timers = {
 
 /** Returns a function that starts three nodes. */
 async function prepare(context: TestContext, kind: string): Promise<() => Promise<Node[]>> {
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   const redis =
     kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
   context.after(() => redis?.stop());

@@ -1,10 +1,7 @@
 // A service with a client for its admin API. The client holds every response against the OpenAPI document.
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import type { TestContext } from "node:test";
+import { readFileSync } from "node:fs";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import type { Decision } from "tidegate";
 import type {
@@ -88,9 +85,3 @@ export async function startNode(...given: Parameters<typeof startTestService>) {
 export const bucket = (capacity: number) => [
   { algorithm: "token-bucket", capacity, refill: "1/d" },
 ];
-
-export function temporaryDirectory(context: TestContext): string {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-admin-"));
-  context.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
-  return directory;
-}

@@ -232,9 +232,9 @@ for (const [files, expected] of [
   [inRule("policy: api, replaces: api"), "the policy of its own rule"],
   [inRule("value: b, shared: true"), "shared has no effect"],
 ] as const) {
-  test(`rejects with: ${expected}`, async (context) => {
+  test(`rejects with: ${expected}`, async () => {
     const loaded = await loadConfiguration({
-      directory: writeFiles(context, files),
+      directory: writeFiles(files),
       environment: {},
     });
     const problems = "problems" in loaded ? loaded.problems.map(formatProblem) : [];

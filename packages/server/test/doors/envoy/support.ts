@@ -1,13 +1,13 @@
 // A service from files in a temporary folder, and a client of Envoy's rate limit protocol.
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type Client, Metadata } from "@grpc/grpc-js";
 import { formatProblem } from "tidegate-schema";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { loadConfiguration } from "../../../src/configuration.ts";
 import { protobuf, startTestService } from "../../service-support.ts";
 
@@ -27,9 +27,8 @@ export interface Response {
   readonly responseHeadersToAdd?: { key: string; value: string }[];
 }
 
-export function writeFiles(context: TestContext, files: Record<string, string>): string {
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-envoy-"));
-  context.after(() => rmSync(directory, { recursive: true }));
+export function writeFiles(files: Record<string, string>): string {
+  const directory = temporaryFolder("envoy");
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, name)), { recursive: true });
     writeFileSync(join(directory, name), text);
@@ -38,7 +37,7 @@ export function writeFiles(context: TestContext, files: Record<string, string>):
 }
 
 export async function serveFiles(context: TestContext, files: Record<string, string>) {
-  const options = { directory: writeFiles(context, files), environment: {} };
+  const options = { directory: writeFiles(files), environment: {} };
   const loaded = await loadConfiguration(options);
   const source = { ...options, versions: loaded.versions };
   if ("problems" in loaded) assert.fail(loaded.problems.map(formatProblem).join("\n"));

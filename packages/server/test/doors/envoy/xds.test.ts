@@ -325,7 +325,7 @@ test("gossip can count the limits of xDS alone", async (context) => {
   assert.equal(await ask("user=ann"), "OK 4");
 });
 
-test("the checks of the file expect the policies of xDS", async (context) => {
+test("the checks of the file expect the policies of xDS", async () => {
   const xds = { url: "http://127.0.0.1:1", nodeId: "gateway" };
   const create = (settings: object) => createConfiguration({ envoy: { xds }, ...settings });
   const store = "redis://127.0.0.1:1";
@@ -340,7 +340,7 @@ test("the checks of the file expect the policies of xDS", async (context) => {
   await assert.rejects(create({ envoy: { xds: { ...xds, headers } } }), /got 12 characters$/);
   const access = { anonymous: { rights: "check", policies: "edge.*" } };
   const file = JSON.stringify({ envoy: { xds }, access });
-  const directory = writeFiles(context, { "tidegate.yaml": file });
+  const directory = writeFiles({ "tidegate.yaml": file });
   const { code, stdout, stderr } = await execute(["config", "check", "tidegate.yaml"], {
     directory,
   });
@@ -349,7 +349,7 @@ test("the checks of the file expect the policies of xDS", async (context) => {
 });
 
 test("an empty file of the authority does not make the client trust others", async (context) => {
-  const ca = join(writeFiles(context, { "ca.pem": "" }), "ca.pem");
+  const ca = join(writeFiles({ "ca.pem": "" }), "ca.pem");
   const xds = { url: "https://127.0.0.1:1", nodeId: "gateway", ca };
   const open = () => openXdsStream(xds, createManualTimers(), context.signal).close();
   assert.throws(open, { code: "ERR_OSSL_PEM_NO_START_LINE" });

@@ -66,7 +66,7 @@ test("a burst of batches waits for a slow store, and no call is refused", async 
 });
 
 test("the service replaces the socket of a crashed one, and removes its own", async (t) => {
-  const socket = socketPath(t);
+  const socket = socketPath();
   const crash = "net.createServer().listen(process.argv[1], () => process.kill(process.pid, 9))";
   spawnSync(process.execPath, ["-e", crash, socket]);
   assert.ok(existsSync(socket));
@@ -78,7 +78,7 @@ test("the service replaces the socket of a crashed one, and removes its own", as
 });
 
 test("the service never replaces another file, and needs a short absolute path", async (t) => {
-  const socket = socketPath(t);
+  const socket = socketPath();
   writeFileSync(socket, "data");
   await assert.rejects(serve(t, { socket }), { field: "socket" });
   assert.equal(readFileSync(socket, "utf8"), "data");

@@ -7,8 +7,9 @@ import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { start } from "../../cli/support.ts";
-import { adminOf, bucket, temporaryDirectory } from "../../doors/admin/support.ts";
+import { adminOf, bucket } from "../../doors/admin/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 
 const fileWith = (capacity: unknown) =>
@@ -43,7 +44,7 @@ async function serve(context: TestContext, directory: string) {
 }
 
 test("a changed file applies and keeps the counts; a wrong or missing one changes nothing", async (context) => {
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.yaml");
   const service = await serve(context, directory);
   writeFileSync(file, fileWith(10));
@@ -66,7 +67,7 @@ test("a changed file applies and keeps the counts; a wrong or missing one change
 });
 
 test("a swapped link is a change, as in a ConfigMap", async (context) => {
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   const mount = (capacity: number) => {
     mkdirSync(join(directory, `..${capacity}`));
     writeFileSync(join(directory, `..${capacity}`, "tidegate.yaml"), fileWith(capacity));
@@ -85,7 +86,7 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
 test("changes survive a kill, and are reported if they hide or no longer fit the file", {
   skip: onlyLong,
 }, async (context) => {
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, fileWith(10));
   const killed = await serve(context, directory);

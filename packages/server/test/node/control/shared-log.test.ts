@@ -8,6 +8,7 @@ import { connectRedis } from "tidegate/redis";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { startRedis } from "../../../../../test/support/redis-server.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { singleNode } from "../../../src/node/cluster/cluster.ts";
 import { SharedDate } from "../../../src/node/cluster/shared-date.ts";
 import { throughPeers } from "../../../src/node/cluster/through-peers.ts";
@@ -17,7 +18,6 @@ import { type Change, type ChangeLog, inOrder } from "../../../src/node/control/
 import { showChange } from "../../../src/node/control/edits.ts";
 import { Problems } from "../../../src/node/control/problems.ts";
 import { SharedLog } from "../../../src/node/control/shared-log.ts";
-import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";
 
 let lastId = 0;
@@ -321,8 +321,8 @@ async function openLog(path: string) {
   return replica;
 }
 
-test("the file gets a line for a change, and survives a cut line and its deletion", async (context) => {
-  const path = join(temporaryDirectory(context), "changes.jsonl");
+test("the file gets a line for a change, and survives a cut line and its deletion", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
   const open = () => openLog(path);
   const first = await open();
   await first.update(edit("ab"));
@@ -341,8 +341,8 @@ test("the file gets a line for a change, and survives a cut line and its deletio
   assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
 });
 
-test("writers that share a path lose no change, also while others start", async (context) => {
-  const path = join(temporaryDirectory(context), "changes.jsonl");
+test("writers that share a path lose no change, also while others start", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
   const saved: string[] = [];
   const write = async (keys: string) => {
     for (const three of keys.match(/.../g)!) {
@@ -359,8 +359,8 @@ test("writers that share a path lose no change, also while others start", async 
   assert.deepEqual([...keysOf((await openLog(path)).log)].sort(), saved.sort());
 });
 
-test("the file of another writer brings no dropped change back", async (context) => {
-  const path = join(temporaryDirectory(context), "changes.jsonl");
+test("the file of another writer brings no dropped change back", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
   const first = await openLog(path);
   await first.update(edit("e"));
   await copyFile(path, `${path}.part-old`);
@@ -369,8 +369,8 @@ test("the file of another writer brings no dropped change back", async (context)
   assert.equal((await openLog(path)).log.digest, first.log.digest);
 });
 
-test("a node that stops saves the changes that it has just received", async (context) => {
-  const path = join(temporaryDirectory(context), "changes.jsonl");
+test("a node that stops saves the changes that it has just received", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
   const [primary, follower] = [createLog(), createLog(new ChangeFile(path))];
   const cluster = singleNode({
     name: "",

@@ -7,8 +7,8 @@ import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { start } from "../../cli/support.ts";
-import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 
 const policies = (limit: number, window = "36500d") => `policies:
@@ -46,7 +46,7 @@ async function serve(context: TestContext, directory: string, yaml: string, port
 }
 
 test("counts, ids and permits outlast a stop, a kill, and a change of the limit", async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryFolder("admin");
   const job = { policy: "jobs", key: "ann" };
   const first = await serve(t, directory, policies(1_000));
   assert.match(first.banner, /Store +memory of this process, saved in \S+tidegate\.data\n/);
@@ -71,7 +71,7 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
 });
 
 test("services in one directory find their own counts, blocks and history again", async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryFolder("admin");
   const ports = [await freePort(), await freePort()];
   const open = (at: number) => serve(t, directory, policies(1_000), ports[at]);
   const stopped = await open(0);
@@ -96,7 +96,7 @@ test("services in one directory find their own counts, blocks and history again"
 });
 
 test("services with one port and one directory, as in containers, lose no block", async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryFolder("admin");
   const open = () => serve(t, directory, policies(1_000));
   const services = [await open(), await open()];
   for (const keys of ["ab", "cd"])
@@ -110,7 +110,7 @@ test("services with one port and one directory, as in containers, lose no block"
 });
 
 test("a start reports a directory that is not writable, and an old file of changes", async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryFolder("admin");
   for (const name of ["tidegate.data", "tidegate.changes.jsonl"])
     writeFileSync(join(directory, name), "");
   const { banner, log } = await serve(t, directory, policies(1_000));
@@ -121,7 +121,7 @@ test("a start reports a directory that is not writable, and an old file of chang
 test("data.counts switches the files off, and data.directory moves them", {
   skip: onlyLong,
 }, async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryFolder("admin");
   for (const [counts, left] of [
     [false, 999],
     [true, 999],
@@ -138,7 +138,7 @@ test("data.counts switches the files off, and data.directory moves them", {
 });
 
 test("a node with gossip saves its local and its shared counts", { skip: onlyLong }, async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryFolder("admin");
   const port = await freePort();
   const yaml = `${policies(1_000)}  shared:
     coordination: gossip

@@ -12,12 +12,12 @@ import {
 } from "node:fs";
 import { open as openFile } from "node:fs/promises";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { eventually } from "../../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
-import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { createLogLines } from "../../service-support.ts";
 
 /** Nothing is saved unless the test asks for it. Time passes only while a service waits for another. */
@@ -77,8 +77,8 @@ async function open(directory: string, host = 0, whileWaiting = (): unknown => u
 const filesOf = (directory: string) => readdirSync(join(directory, "counts")).sort();
 
 /** Returns a directory whose file has a line for each of the keys a, b and c. */
-async function withThreeKeys(context: TestContext) {
-  const directory = temporaryDirectory(context);
+async function withThreeKeys() {
+  const directory = temporaryFolder("admin");
   const node = await open(directory);
   for (const key of ["a", "b", "c"]) {
     await node.save();
@@ -88,8 +88,8 @@ async function withThreeKeys(context: TestContext) {
   return { directory, file: join(directory, "counts", "1.rows") };
 }
 
-test("an orderly stop loses nothing, and leaves one file that only its owner can read", async (t) => {
-  const { directory } = await withThreeKeys(t);
+test("an orderly stop loses nothing, and leaves one file that only its owner can read", async () => {
+  const { directory } = await withThreeKeys();
   const node = await open(directory);
   assert.deepEqual([node.used("a"), node.used("c"), node.problems], [5, 5, []]);
   await node.close();
@@ -102,8 +102,8 @@ for (const [name, damage, used] of [
   ["changed", (text: string) => text.replace('"b"', '"c"'), [5, 0, 5]],
   ["empty", () => "", [0, 0, 0]],
 ] as const) {
-  test(`a file that is ${name} gives its intact lines, is set aside, and is reported`, async (t) => {
-    const { directory, file } = await withThreeKeys(t);
+  test(`a file that is ${name} gives its intact lines, is set aside, and is reported`, async () => {
+    const { directory, file } = await withThreeKeys();
     writeFileSync(file, damage(readFileSync(file, "utf8")));
     const node = await open(directory);
     assert.deepEqual(["a", "b", "c"].map(node.used), used);
@@ -116,13 +116,13 @@ for (const [name, damage, used] of [
   });
 }
 
-test("a snapshot that is cut at the end of a line is reported, unless the file before it is there", async (t) => {
-  const { directory, file } = await withThreeKeys(t);
+test("a snapshot that is cut at the end of a line is reported, unless the file before it is there", async () => {
+  const { directory, file } = await withThreeKeys();
   const earlier = readFileSync(file);
   await (await open(directory)).close();
   const later = join(directory, "counts", "2.rows");
   writeFileSync(later, readFileSync(later, "utf8").replace(/\n.*/s, "\n"));
-  const crashed = temporaryDirectory(t);
+  const crashed = temporaryFolder("admin");
   cpSync(directory, crashed, { recursive: true });
   writeFileSync(join(crashed, "counts", "1.rows"), earlier);
   const nodes = [await open(directory), await open(crashed)] as const;
@@ -132,7 +132,7 @@ test("a snapshot that is cut at the end of a line is reported, unless the file b
 });
 
 test("a full disk is reported, and nothing is lost once it has room", async (t) => {
-  const { directory, file } = await withThreeKeys(t);
+  const { directory, file } = await withThreeKeys();
   const handle = await openFile(file);
   const handles = Object.getPrototypeOf(handle);
   await handle.close();
@@ -158,8 +158,8 @@ test("a full disk is reported, and nothing is lost once it has room", async (t) 
   await next.close();
 });
 
-test("a directory that cannot be created is reported, and one that is deleted is written again", async (t) => {
-  const directory = join(temporaryDirectory(t), "data");
+test("a directory that cannot be created is reported, and one that is deleted is written again", async () => {
+  const directory = join(temporaryFolder("admin"), "data");
   writeFileSync(directory, "");
   const node = await open(directory);
   node.take("a");
@@ -175,8 +175,8 @@ test("a directory that cannot be created is reported, and one that is deleted is
   await next.close();
 });
 
-test("a file that has doubled is replaced", async (t) => {
-  const directory = temporaryDirectory(t);
+test("a file that has doubled is replaced", async () => {
+  const directory = temporaryFolder("admin");
   const node = await open(directory);
   const keys = Array.from({ length: 5_000 }, (_, key) => `${key}`.padEnd(200, "."));
   for (let round = 0; round < 12; round += 1) {
@@ -185,15 +185,15 @@ test("a file that has doubled is replaced", async (t) => {
   }
   await eventually(() => assert.ok(!filesOf(directory).includes("1.rows")));
   // A copy is what a crash leaves.
-  const copy = temporaryDirectory(t);
+  const copy = temporaryFolder("admin");
   cpSync(directory, copy, { recursive: true });
   const next = await open(copy);
   assert.ok(keys.every((key) => next.used(key) === 12));
   await Promise.all([node.close(), next.close()]);
 });
 
-test("two services in one directory keep their own counts, in whichever order they start", async (t) => {
-  const directory = temporaryDirectory(t);
+test("two services in one directory keep their own counts, in whichever order they start", async () => {
+  const directory = temporaryFolder("admin");
   const first = await open(directory, 1);
   const second = await open(directory, 2, first.save);
   first.take("a", 1);
@@ -207,8 +207,8 @@ test("two services in one directory keep their own counts, in whichever order th
   await Promise.all([again.close(), moved.close()]);
 });
 
-test("a new service waits for the last counts of one that is stopping", async (t) => {
-  const directory = temporaryDirectory(t);
+test("a new service waits for the last counts of one that is stopping", async () => {
+  const directory = temporaryFolder("admin");
   const old = await open(directory);
   old.isStopping = true;
   let waits = 0;
@@ -221,8 +221,8 @@ test("a new service waits for the last counts of one that is stopping", async (t
   await next.close();
 });
 
-test("a service that is stopping never looks like one that goes on", async (t) => {
-  const { directory } = await withThreeKeys(t);
+test("a service that is stopping never looks like one that goes on", async () => {
+  const { directory } = await withThreeKeys();
   const node = await open(directory);
   const owner = join(directory, "counts", "owner");
   utimesSync(owner, 1, 1);
@@ -234,8 +234,8 @@ test("a service that is stopping never looks like one that goes on", async (t) =
   await node.close();
 });
 
-test("a service that cannot start leaves no folder for the next one to choose", async (t) => {
-  const { directory } = await withThreeKeys(t);
+test("a service that cannot start leaves no folder for the next one to choose", async () => {
+  const { directory } = await withThreeKeys();
   const running = await open(directory);
   // Its port is in use. It ends later than the last sign of life of the other one.
   const failed = await open(directory, 0, running.save);
@@ -247,14 +247,14 @@ test("a service that cannot start leaves no folder for the next one to choose", 
   await next.close();
 });
 
-test("a service that cannot start leaves a folder to the name that had it", async (t) => {
-  const { directory } = await withThreeKeys(t);
+test("a service that cannot start leaves a folder to the name that had it", async () => {
+  const { directory } = await withThreeKeys();
   await (await open(directory, 1)).fail();
   assert.equal(readFileSync(join(directory, "counts", "owner"), "utf8"), '{"name":"host-0"}');
 });
 
-test("a service warns if it starts without counts because they are in use", async (t) => {
-  const { directory } = await withThreeKeys(t);
+test("a service warns if it starts without counts because they are in use", async () => {
+  const { directory } = await withThreeKeys();
   const first = await open(directory, 1);
   const second = await open(directory, 2, first.save);
   const warnings = [first, second].map(({ log }) => log.filter(({ level }) => level === "warn"));
@@ -263,8 +263,8 @@ test("a service warns if it starts without counts because they are in use", asyn
   await Promise.all([first.close(), second.close()]);
 });
 
-test("a file that is deleted while it is in use is written again", async (t) => {
-  const directory = temporaryDirectory(t);
+test("a file that is deleted while it is in use is written again", async () => {
+  const directory = temporaryFolder("admin");
   const node = await open(directory);
   node.take("a");
   await node.save();
@@ -275,8 +275,8 @@ test("a file that is deleted while it is in use is written again", async (t) => 
   await next.close();
 });
 
-test("a service that has lost its folder while it was frozen moves to another one", async (t) => {
-  const { directory } = await withThreeKeys(t);
+test("a service that has lost its folder while it was frozen moves to another one", async () => {
+  const { directory } = await withThreeKeys();
   const frozen = await open(directory, 1);
   const other = await open(directory, 2);
   other.take("a", 10);

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { writeTop } from "../../../src/cli/admin/top-report.ts";
@@ -23,14 +24,14 @@ import {
 import type { History } from "../../../src/node/history-resources.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { totalsOf } from "../../../src/node/traffic/tally.ts";
-import { adminOf, bucket, temporaryDirectory } from "../../doors/admin/support.ts";
+import { adminOf, bucket } from "../../doors/admin/support.ts";
 import { decisionWith, POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
 const facts = factsOf({ limits: [] }, "local");
 
 async function withFile(context: TestContext, own: object = {}) {
-  const parent = temporaryDirectory(context);
+  const parent = temporaryFolder("admin");
   const clock = createClock(at("03:00"));
   const { history } = await createConfiguration({ policies: POLICIES, history: own });
   const settings = { history, changes: { file: join(parent, "tidegate.changes.jsonl") } };
@@ -199,8 +200,8 @@ function record(store: StepStore) {
   return { recorder, deny, rotate, read, lines };
 }
 
-test("a disk that cannot be written is logged once, and loses nothing", async (context) => {
-  const directory = join(temporaryDirectory(context), "history");
+test("a disk that cannot be written is logged once, and loses nothing", async () => {
+  const directory = join(temporaryFolder("admin"), "history");
   writeFileSync(directory, "");
   const { deny, rotate, read, recorder, lines } = record(stepsInFiles(directory, () => false));
   for (let count = 0; count < 3; count += 1) {
@@ -213,8 +214,8 @@ test("a disk that cannot be written is logged once, and loses nothing", async (c
   assert.equal((await read()).tallies[0]!.denied, 3);
 });
 
-test("nodes that share a directory do not mix up their steps", async (context) => {
-  const directory = temporaryDirectory(context);
+test("nodes that share a directory do not mix up their steps", async () => {
+  const directory = temporaryFolder("admin");
   const open = () => stepsInFiles(directory, () => false);
   const names = ["1-0", "10-0", "60-0"];
   await Promise.all(

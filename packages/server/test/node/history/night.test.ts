@@ -12,8 +12,8 @@ import {
   withoutRedis,
 } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import type { History } from "../../../src/node/history-resources.ts";
-import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { gossipOf } from "../peers/support.ts";
 import { at, createClock, startRecording } from "./support.ts";
@@ -121,7 +121,7 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
   test(`${kind}: the history of all nodes is added up, and outlasts them`, {
     skip,
   }, async (context) => {
-    const directory = temporaryDirectory(context);
+    const directory = temporaryFolder("admin");
     const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
     context.after(() => redis?.stop());
     const { timers, jump } = createClock(at("03:00"));

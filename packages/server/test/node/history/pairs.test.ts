@@ -11,11 +11,12 @@ import { ACCESS, TOKEN } from "../../../../../test/behaviour/combinations/servic
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { nameOf } from "../../../src/node/history/step.ts";
 import type { History } from "../../../src/node/history-resources.ts";
-import { adminOf, bucket, startNode, temporaryDirectory } from "../../doors/admin/support.ts";
+import { adminOf, bucket, startNode } from "../../doors/admin/support.ts";
 import { POLICIES, startTestService, TEST_CONFIGURATION } from "../../service-support.ts";
 import { gossipOf, gossipWith } from "../peers/support.ts";
 import { at, createClock, startRecording } from "./support.ts";
@@ -23,7 +24,7 @@ import { at, createClock, startRecording } from "./support.ts";
 const ports = { http: 0, grpc: 0, admin: 0 };
 
 test("a denial at each door is once in the log, and once in a hashed history", async (context) => {
-  const file = join(temporaryDirectory(context), "denials.jsonl");
+  const file = join(temporaryFolder("admin"), "denials.jsonl");
   const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
   const configuration = await createConfiguration({
     ports,
@@ -101,7 +102,7 @@ test("a reload that changes the history asks for a restart", async (context) => 
 });
 
 test("peers that share a directory count its steps once", async (context) => {
-  const changes = { file: join(temporaryDirectory(context), "changes.jsonl") };
+  const changes = { file: join(temporaryFolder("admin"), "changes.jsonl") };
   const { timers } = createClock(at("03:00"));
   const policies = { api: POLICIES.api! };
   // The name of the directory has the port, so the nodes differ in their hosts.

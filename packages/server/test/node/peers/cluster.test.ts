@@ -5,7 +5,7 @@ import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryDirectory } from "../../doors/admin/support.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { type ClusterNode, withCluster } from "./cluster.ts";
 
 const FILE = `
@@ -118,7 +118,7 @@ test("a killed node is logged once, and receives the counts after its restart", 
 });
 
 test("nodes that are all killed get their counts back from their files, once", async (context) => {
-  const directory = temporaryDirectory(context);
+  const directory = temporaryFolder("admin");
   await withCluster(context, `${FILE}data: { directory: ${directory} }`, async (nodes) => {
     const takeOnEach = async (total: number) => {
       for (const node of nodes)

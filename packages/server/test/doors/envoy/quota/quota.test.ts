@@ -11,6 +11,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "../../../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../../../test/support/temporary-folder.ts";
 import { hashToken } from "../../../../src/access/token.ts";
 import type { Configuration } from "../../../../src/configuration.ts";
 import { loadDescriptors } from "../../../../src/doors/grpc/descriptors.ts";
@@ -20,7 +21,7 @@ import { runHere } from "../../../cli/support.ts";
 import { accepted, inDirectory, load, problemsOf } from "../../../config/support.ts";
 import { gossipOf } from "../../../node/peers/support.ts";
 import { createHttpClient, protobuf, startTestService } from "../../../service-support.ts";
-import { startNode, temporaryDirectory } from "../../admin/support.ts";
+import { startNode } from "../../admin/support.ts";
 
 const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
@@ -138,7 +139,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
 }
 
 test("the log of denials has the counts that Envoy reports", async (context) => {
-  const denials = { file: `${temporaryDirectory(context)}/denials.jsonl`, perSecond: 9 };
+  const denials = { file: `${temporaryFolder("admin")}/denials.jsonl`, perSecond: 9 };
   const log = { level: "info", denials } as const;
   const { service } = await startTestService(context, await configure(undefined, { log }));
   const usage = { bucketId: { bucket: { name: "api", user: "ann" } }, numRequestsDenied: 7 };
