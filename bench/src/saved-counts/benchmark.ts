@@ -1,7 +1,15 @@
 // Gives two services a million keys each. Only one service saves its counts. Compares their speed and their slowest
-// answer, and measures the start of the service that saves.
+// answer, and measures the longest writes and the start of the service that saves.
 
-import { mkdtempSync, rmSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  linkSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
@@ -14,12 +22,14 @@ import { cpuMsOf } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { measureLongLists } from "./long-lists.ts";
+import type { LongestTimes } from "./longest-turn.ts";
 
 const POLICIES = `maxMemory: 256MiB
 policies: { api: { limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/d }] } }`;
 const NAMES = ["in memory only", "saved"] as const;
 /** Several saves, and with all keys in use a part of a snapshot. */
 const TURN_MS = 3_000;
+const STARTS = 3;
 
 export const savedCountsBenchmark: Benchmark = {
   name: "saved-counts",
@@ -34,8 +44,12 @@ export const savedCountsBenchmark: Benchmark = {
     ];
     try {
       for (const used of [10_000, keys]) yield await compare(nodes, { keys, used }, effort);
-      for (const node of nodes) await node.stop();
-      yield await measureStarts(yaml, nodes[1]!.httpPort, keys);
+      await nodes[0]!.stop();
+      const saved = nodes[1]!;
+      const folder = join(directory, `port-${saved.httpPort}`, "counts");
+      await killAfterSnapshot(saved, folder, keys);
+      yield describeWrites(saved.readings, keys);
+      yield await measureStarts(yaml, { httpPort: saved.httpPort, folder, keys });
       yield await measureLongLists(keys);
     } finally {
       for (const node of nodes) await node.stop();
@@ -47,9 +61,13 @@ export const savedCountsBenchmark: Benchmark = {
 async function fill(yaml: string, keys: number) {
   const turnPort = await freePort();
   const preload = new URL(`./longest-turn.ts?${turnPort}`, import.meta.url);
-  const service = await startTidegate(yaml, undefined, undefined, [`--import=${preload}`]);
-  const longestTurn = async () =>
-    Number(await (await fetch(`http://127.0.0.1:${turnPort}`)).text());
+  const nodeOptions = ["--conditions=@tidegate/source", `--import=${preload}`];
+  const service = await startTidegate(yaml, undefined, undefined, nodeOptions);
+  const readings: LongestTimes[] = [];
+  const longestTurn = async () => {
+    readings.push((await (await fetch(`http://127.0.0.1:${turnPort}`)).json()) as LongestTimes);
+    return readings.at(-1)!.turn;
+  };
   const file = new URL("./load.ts", import.meta.url);
   const load = await startContender("the load", file, [String(service.grpcPort)]);
   while ((await load.measure({ sliceMs: 1_000, keys, fills: 1 })).sent! < keys);
@@ -58,13 +76,14 @@ async function fill(yaml: string, keys: number) {
   });
   return {
     httpPort: service.httpPort,
+    readings,
     /** Returns the calls per second of processor time, the slowest answer, and the longest turn of the event loop. */
-    async turn(used: number) {
+    async turn(used: number, sliceMs = TURN_MS) {
       const slowest = () =>
         new Promise<number>((resolve) => probe.once("message", resolve).postMessage(""));
       const before = await readTotals(service);
       await Promise.all([slowest(), longestTurn()]);
-      await load.measure({ sliceMs: TURN_MS, keys: used });
+      await load.measure({ sliceMs, keys: used });
       const [slowestMs, turnMs] = await Promise.all([slowest(), longestTurn()]);
       const { decisions, seconds } = await readTotals(service);
       return {
@@ -114,18 +133,56 @@ async function compare(
   };
 }
 
-async function measureStarts(yaml: string, httpPort: number, keys: number): Promise<Section> {
-  const measurements: Section["measurements"][number][] = [];
-  for (const contender of ["after a kill under load", "after an orderly stop"]) {
-    const service = await restartTidegate(yaml, httpPort);
-    const ms = cpuMsOf(service.pid);
-    await service.drain();
-    measurements.push({ contender, unit: "ms", values: [ms] });
+/** Leaves the most that a start may have to read: a whole snapshot, and the earlier file that it was to replace. */
+async function killAfterSnapshot(node: Node, folder: string, keys: number): Promise<void> {
+  const numbers = readdirSync(folder).map((name) => Number.parseInt(name, 10) || 0);
+  const earlier = join(folder, `${Math.max(...numbers)}.rows`);
+  linkSync(earlier, `${folder}.kept`);
+  while (existsSync(earlier)) await node.turn(keys, 500);
+  await node.stop();
+  renameSync(`${folder}.kept`, earlier);
+}
+
+function describeWrites(readings: readonly LongestTimes[], keys: number): Section {
+  return {
+    title: `The longest write, with ${count(keys)} keys`,
+    how:
+      "The most processor time that saving took from the event loop at once, under all the load above and during a " +
+      "further snapshot. It includes the garbage collector.",
+    valuesTitle: "longest write",
+    measurements: (["snapshot", "changes"] as const).map((kind) => ({
+      contender: kind,
+      unit: "ms",
+      values: [Math.max(...readings.map((one) => one[kind]))],
+    })),
+  };
+}
+
+async function measureStarts(
+  yaml: string,
+  { httpPort, folder, keys }: { httpPort: number; folder: string; keys: number },
+): Promise<Section> {
+  const times = { "after a kill": [] as number[], "after an orderly stop": [] as number[] };
+  renameSync(folder, `${folder}.killed`);
+  for (let start = 0; start < STARTS; start += 1) {
+    cpSync(`${folder}.killed`, folder, { recursive: true });
+    for (const values of Object.values(times)) {
+      const service = await restartTidegate(yaml, httpPort);
+      values.push(cpuMsOf(service.pid));
+      await service.drain();
+    }
+    rmSync(folder, { recursive: true });
   }
   return {
     title: `A start with ${count(keys)} keys`,
-    how: "The service runs from its sources. Each key has one token bucket.",
+    how:
+      "The service runs from its sources. Each key has one token bucket. The kill comes under load and at the worst " +
+      "moment, the end of a snapshot, when the files have each key more than three times.",
     valuesTitle: "processor time until it is ready",
-    measurements,
+    measurements: Object.entries(times).map(([contender, values]) => ({
+      contender,
+      unit: "ms",
+      values,
+    })),
   };
 }

@@ -28,7 +28,8 @@ export async function readFile(
   read: (page: string) => void,
 ): Promise<string | undefined> {
   let fault: string | undefined;
-  let rest: Buffer[] = [];
+  // One buffer serves all reads. It begins with the `kept` bytes of a line whose end is yet to come.
+  let [buffer, kept] = [Buffer.allocUnsafe(2 ** 20), 0];
   let count = 0;
   const readLine = (line: Buffer) => {
     count += 1;
@@ -41,18 +42,25 @@ export async function readFile(
       fault ??= `line ${count} cannot be read: ${messageOf(error)}`;
     }
   };
+  let handle: FileHandle | undefined;
   try {
-    for await (let piece of (await open(path)).createReadStream({ highWaterMark: 2 ** 18 })) {
-      for (let end = piece.indexOf(10); end >= 0; end = piece.indexOf(10)) {
-        readLine(Buffer.concat([...rest, piece.subarray(0, end)]));
-        [rest, piece] = [[], piece.subarray(end + 1)];
+    handle = await open(path);
+    for (let read = 1; read > 0; ) {
+      if (kept === buffer.length) buffer = Buffer.concat([buffer], 2 * kept);
+      read = (await handle.read(buffer, { offset: kept })).bytesRead;
+      let rest = buffer.subarray(0, kept + read);
+      for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10)) {
+        readLine(rest.subarray(0, end));
+        rest = rest.subarray(end + 1);
       }
-      if (piece.length > 0) rest.push(piece);
+      kept = rest.copy(buffer);
     }
   } catch (error) {
     return messageOf(error);
+  } finally {
+    await handle?.close().catch(() => undefined);
   }
-  return fault ?? (rest.length > 0 || count === 0 ? "its end is missing" : undefined);
+  return fault ?? (kept > 0 || count === 0 ? "its end is missing" : undefined);
 }
 
 export class CountsFile {

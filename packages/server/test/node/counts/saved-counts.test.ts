@@ -17,6 +17,7 @@ import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import { CountsFile, readFile } from "../../../src/node/counts/counts-file.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
 import { createLogLines } from "../../service-support.ts";
 
@@ -115,6 +116,20 @@ for (const [name, damage, used] of [
     await next.close();
   });
 }
+
+test("lines are read whole, even if they cross the end of the buffer or are longer than it", async () => {
+  const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
+  // The first line fills the buffer exactly.
+  const pages = [2 ** 20 - 10, 700_000, 700_000, 5_000_000, 1].map((size, at) =>
+    `${at}`.repeat(size),
+  );
+  for (const page of pages) file.add(page);
+  await file.write();
+  await file.close();
+  const areEqual: boolean[] = [];
+  const fault = await readFile(file.path, (page) => areEqual.push(page === pages[areEqual.length]));
+  assert.deepEqual([fault, areEqual], [undefined, pages.map(() => true)]);
+});
 
 test("a snapshot that is cut at the end of a line is reported, unless the file before it is there", async () => {
   const { directory, file } = await withThreeKeys();

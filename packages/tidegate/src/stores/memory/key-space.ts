@@ -5,6 +5,7 @@ import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
 import type { DateStep } from "../../algorithms/dispatch.ts";
 import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
+import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
 import { type CountName, KeyTable } from "./key-table.ts";
@@ -247,7 +248,8 @@ export class KeySpace {
   /** Adds a count. Call makeRoom() before. */
   insert(policy: Policy, key: CountName, state: State): KeyPlace {
     const table = this.tableOf(policy);
-    return { table, slot: table.insert(key, policy.limits, state) };
+    const own = typeof key === "string" ? ownCopy(key) : key;
+    return { table, slot: table.insert(own, policy.limits, state) };
   }
 
   /** Returns the place that a key without room shares with others. */

@@ -19,7 +19,6 @@ import {
   NO_EXTRAS,
 } from "../../algorithms/extras.ts";
 import { type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
-import { ownCopy } from "../../policy/counted-key.ts";
 import type { Random } from "../../ports/random.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotNumbers } from "./slot-numbers.ts";
@@ -190,9 +189,8 @@ export class KeyTable {
     if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
   }
 
-  /** Adds a key with a copy of its state. The caller has made room. */
-  insert(name: CountName, limits: readonly CompiledLimit[], state: State): number {
-    const key = typeof name === "string" ? ownCopy(name) : name;
+  /** Adds a key with a copy of its state. The caller has made room, and passes a text of its own: see ownCopy(). */
+  insert(key: CountName, limits: readonly CompiledLimit[], state: State): number {
     let slot = this.#free.pop();
     if (slot === undefined) {
       slot = this.keys.length;

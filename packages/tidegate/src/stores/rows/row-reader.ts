@@ -36,7 +36,7 @@ export class RowReader {
   readonly #limitsByText: Map<string, Limits>;
   readonly #byIdentity = new Map<string, Policy>();
   /** By a slot of the writer, the slot here. Without it, the search for keys takes half of a start after a kill. */
-  readonly #slots = new Map<KeyTable, number[]>();
+  readonly #slots = new Map<KeyTable, Int32Array>();
   /** The limits of the present page. */
   #limits: readonly Limits[] = [];
   /** The pieces just before the present page. */
@@ -96,7 +96,7 @@ export class RowReader {
     const policy = storedPolicy(name, this.#limits[index]!);
     const numbers = unpackNumbers(packed);
     const table = keys.tableOf(policy);
-    const slots = cached(this.#slots, table, () => []);
+    const slots = this.#slotsOf(table, steps);
     for (let count = 0, saved = 0; count < names.length; count += 1) {
       const key = names[count]!;
       const at = count * policy.width;
@@ -114,8 +114,20 @@ export class RowReader {
       if (before) before.table.remove(before.slot);
       const state = { numbers, at, now, entries: undefined, index: 0 };
       if (before || this.#makeRoom(policy, key, now))
-        slots[saved] = keys.insert(policy, key, state).slot;
+        slots[saved] = table.insert(key, policy.limits, state);
     }
+  }
+
+  /** Returns the known slots of a table, with room for those of a row. A plain array with such gaps is slow. */
+  #slotsOf(table: KeyTable, steps: readonly number[]): Int32Array {
+    const known = this.#slots.get(table) ?? new Int32Array();
+    let last = 0;
+    for (const step of steps) last += step;
+    if (last < known.length) return known;
+    const slots = new Int32Array(2 * last + 1);
+    slots.set(known);
+    this.#slots.set(table, slots);
+    return slots;
   }
 
   /**
