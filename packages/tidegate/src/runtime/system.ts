@@ -14,7 +14,8 @@ export const systemTimer: Timer = {
   after(delayMs, work) {
     if (delayMs <= LONGEST_MS) {
       const timer = setTimeout(work, delayMs);
-      return () => clearTimeout(timer);
+      // Without unref(), Node drops its list of timers with this delay, and the next check must make a new one.
+      return () => clearTimeout(timer.unref?.() ?? timer);
     }
     let cancel = systemTimer.after(LONGEST_MS, () => {
       cancel = systemTimer.after(delayMs - LONGEST_MS, work);

@@ -65,7 +65,7 @@ export interface RedisStoreOptions {
   readonly replicas?: number | undefined;
   /** Source of the jitter on reconnects of a `url`. */
   readonly random?: Random;
-  /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
+  /** Sends the calls of a turn as a batch, at its end. Default: the real event loop; a quiet process sends at once. */
   readonly scheduler?: Scheduler;
 }
 
@@ -129,11 +129,13 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTurn = scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   const nameOf = createKeyNames(prefix, hashTag);
+  const splitsTurns = replicas === undefined && (commands.ordered || commands.nodeOf !== undefined);
   return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
-    splitsTurns: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
+    splitsTurns,
+    sendsAtOnce: splitsTurns && afterTurn === systemScheduler,
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
     timer: systemTimer,
     clock: createSystemClock(),
