@@ -35,9 +35,7 @@ describe("Redis addresses", { skip: withoutRedis }, () => {
   before(async () => {
     server = await startRedis({ args: ["--unixsocket", socket] });
   });
-  after(async () => {
-    await server.stop();
-  });
+  after(() => server.stop());
 
   test("unix://, valkey://, ?db= and ?family=", async () => {
     const { port } = server;

@@ -44,9 +44,7 @@ policies:
 `);
   serviceUrl = `http://127.0.0.1:${service.httpPort}`;
 });
-after(async () => {
-  await Promise.all([redis?.stop(), service?.stop()]);
-});
+after(() => Promise.all([redis?.stop(), service?.stop()]));
 
 /** The result of the sources in this Node. */
 const library = await (await import(import.meta.resolve("./programs/library.mjs"))).useLibrary();

@@ -201,9 +201,7 @@ test("trap 30: an application bundled into one file starts with Redis", {
 }, async (t) => {
   const redis = await startRedis();
   const alone = temporaryFolder("bundle");
-  t.after(async () => {
-    await redis.stop();
-  });
+  t.after(() => redis.stop());
   await installedRun(process.execPath, ["bundle.mjs", alone]);
   const files = [`${alone}/esbuild.cjs`, `${alone}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];
   for (const file of files) {

@@ -57,9 +57,8 @@ export function createSystemId(): string {
     used = 0;
   }
   for (let index = 0; index < ID_LENGTH; index += 1) {
-    const digit = pool[used + index]! & 31;
-    codes[index] = digit < 10 ? 48 + digit : 87 + digit;
+    const digit = pool[used++]! & 31;
+    codes[index] = digit + (digit < 10 ? 48 : 87);
   }
-  used += ID_LENGTH;
   return String.fromCharCode(...codes);
 }

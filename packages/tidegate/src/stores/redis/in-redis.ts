@@ -65,7 +65,7 @@ export interface InRedisOptions {
   readonly maxBatch: number;
   /** Whether a turn's commands may go out in two halves. The second must neither overtake the first nor wait for it. */
   readonly splitsTurns?: boolean;
-  /** Whether a quiet process sends as soon as the running code has ended. That splits its turn, too. */
+  /** Whether a quiet process sends checks as soon as the running code has ended. That splits its turn, too. */
   readonly sendsAtOnce?: boolean;
   readonly scheduler: Scheduler;
   readonly timer: Timer;
@@ -191,9 +191,9 @@ export class InRedis implements Store {
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
       if (this.#batches.size === 0) {
-        // In a busy process, the requests of a turn share a call. A quiet one has nothing to wait for.
+        // In a busy process, the requests of a turn share a call. In a quiet one, a check has nothing to wait for.
         const isQuiet = this.#waitingCalls === 0 && this.#half === NO_HALF;
-        if (sendsAtOnce && isQuiet) void Promise.resolve(false).then(this.#flush);
+        if (sendsAtOnce && isQuiet && !pending.command) Promise.resolve(false).then(this.#flush);
         else scheduler.afterTurn(this.#flush);
       }
       this.#batches.set(group, batch);

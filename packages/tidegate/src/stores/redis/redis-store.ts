@@ -65,7 +65,10 @@ export interface RedisStoreOptions {
   readonly replicas?: number | undefined;
   /** Source of the jitter on reconnects of a `url`. */
   readonly random?: Random;
-  /** Sends the calls of a turn as a batch, at its end. Default: the real event loop; a quiet process sends at once. */
+  /**
+   * Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop, in which the
+   * checks of a quiet process leave earlier.
+   */
   readonly scheduler?: Scheduler;
 }
 
