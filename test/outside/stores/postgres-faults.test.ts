@@ -99,20 +99,58 @@ test("a running pg_dump delays no check, not even that of a new node", async (co
   assert.equal(await copies(), 1);
 });
 
-test("a check of a busy key adds one version of its row, and survives its deletion", async (context) => {
+for (const size of [1, 3, 20]) {
+  test(`${size} busy keys: a check adds one version of its row, and survives its deletion`, async (context) => {
+    context.after(extendDeadlines());
+    const table = `busy_${size}`;
+    const { limiter } = open(context, { table });
+    const keys = Array.from({ length: size }, (_, index) => `k${index}`);
+    const takeAll = () => Promise.all(keys.map((key) => take(limiter, key)));
+    for (let count = 0; count < 5; count += 1) await takeAll();
+    await server.query(`CREATE TABLE ${table}_versions ();
+      CREATE FUNCTION ${table}_count() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO ${table}_versions DEFAULT VALUES; RETURN NEW; END';
+      CREATE TRIGGER counts AFTER UPDATE ON ${table} FOR EACH ROW EXECUTE FUNCTION ${table}_count()`);
+    for (let count = 0; count < 10; count += 1) await takeAll();
+    assert.equal((await server.query(`SELECT FROM ${table}_versions`)).length, 10 * size);
+    await server.query(`DELETE FROM ${table} WHERE name = 'k:api:k0'`);
+    assert.deepEqual(new Set(await takeAll()), new Set(["store"]));
+    const counts = await Promise.all(keys.map((key) => used(limiter, key)));
+    assert.deepEqual(counts, [1, ...keys.slice(1).map(() => 16)]);
+  });
+}
+
+test("nodes that lock the same rows, old and new ones, count exactly and never deadlock", async (context) => {
   context.after(extendDeadlines());
-  await server.query(`${postgresSchema("busy")}
-    CREATE FUNCTION count_version() RETURNS trigger LANGUAGE plpgsql
-      AS 'BEGIN INSERT INTO written VALUES (NEW.name); RETURN NEW; END';
-    CREATE TABLE written (name text);
-    CREATE TRIGGER counts AFTER UPDATE ON busy FOR EACH ROW EXECUTE FUNCTION count_version()`);
-  const { limiter } = open(context, { table: "busy" });
-  await limiter.ping();
-  for (let count = 0; count < 10; count += 1) await take(limiter, "k");
-  assert.equal((await server.query("SELECT FROM written WHERE name = 'k:api:k'")).length, 10);
-  await server.query("DELETE FROM busy");
-  assert.equal(await take(limiter, "k"), "store");
-  assert.equal(await used(limiter, "k"), 1);
+  const nodes = Array.from({ length: 4 }, () => open(context, { table: "mixed" }).limiter);
+  const counts = new Map<string, number>();
+  const run = async (limiter: Limiter, node: number) => {
+    for (let round = 0; round < 100; round += 1) {
+      // Old keys in an order of the node's own. Now and then, all nodes bring the same new key between them.
+      const keys = Array.from(
+        { length: 2 + 6 * node },
+        (_, at) => `k${(at * (7 + 6 * node)) % 20}`,
+      );
+      if (round % 10 === 0) keys.push(`k1-${round}`);
+      for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
+      const sources = await Promise.all(keys.map((key) => take(limiter, key)));
+      assert.deepEqual(new Set(sources), new Set(["store"]));
+    }
+  };
+  await Promise.all(nodes.map(run));
+  for (const [key, count] of counts) assert.equal(await used(nodes[0]!, key), count, key);
+});
+
+test("a damaged row fails only its own check", async (context) => {
+  context.after(extendDeadlines());
+  const { limiter } = open(context, { table: "damaged" });
+  const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
+  const takeAll = () => Promise.all(keys.map((key) => take(limiter, key)));
+  await takeAll();
+  await server.query(
+    "UPDATE damaged SET state = E'\\nfirst\\tline\\nsecond' WHERE name = 'k:api:k0'",
+  );
+  assert.deepEqual(await takeAll(), ["fail-closed", ...keys.slice(1).map(() => "store")]);
 });
 
 test("expired rows are deleted in small steps", async (context) => {

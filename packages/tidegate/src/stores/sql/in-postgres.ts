@@ -26,7 +26,14 @@ export interface PostgresClient {
 }
 
 interface PostgresResult {
-  readonly rows: readonly Readonly<Record<"name" | "state" | "time", string>>[];
+  /** Each line has the name of a row, a tab and its text. */
+  readonly rows: readonly { readonly lines: string | null; readonly time: string }[];
+}
+
+/** The rows that exist, by name, and the database's time in microseconds. */
+interface RowsRead {
+  readonly texts: Map<string, string>;
+  readonly now: number;
 }
 
 /** The server takes the locks from a node that is silent for this long. It doubles for a node that is only slow. */
@@ -37,8 +44,14 @@ const STATEMENT_MS = 5_000;
 
 /** In microseconds. Not now(): that is the time before the wait for the locks. */
 const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint AS time";
-/** RETURNING spares a statement, and a fifth of the server's time for one row. But it writes each row once more. */
-const MAX_RETURNED = 8;
+/** Only a damaged row has a line break. */
+const LINE = "name || E'\\t' || replace(state, E'\\n', ' ')";
+const ONE_LINE = `${LINE} AS lines, ${CLOCK}`;
+const ALL_LINES = `string_agg(${LINE}, E'\\n') AS lines, ${CLOCK}`;
+/** Up to this many rows, the time goes into planning the statements. Beyond it, into the rows. */
+const FEW_ROWS = 8;
+/** After this many transactions that found all their rows, the next one expects that too. */
+const EXPECTS_AFTER = 4;
 
 const [NO_TABLE, NO_RIGHT, HELD_TOO_LONG] = ["42P01", "42501", "25P03"];
 
@@ -59,8 +72,8 @@ export class InPostgres implements RowDatabase {
   #holdMs = LEAST_HOLD_MS;
   /** Of the last row written. If a new row is inserted with its final expiry, its update leaves the indexes alone. */
   #expires = 0;
-  /** The row of the last transaction, if it locked only one and left it in the table. */
-  #busyRow: string | undefined;
+  /** Number of transactions since one had to lock a missing row. */
+  #sinceMissing = 0;
   /** The request for a connection. The next transaction takes it over, so an outage never fills the pool. */
   #connecting: Promise<PostgresClient> | undefined;
   #newest: RowTransaction | undefined;
@@ -116,50 +129,45 @@ export class InPostgres implements RowDatabase {
     });
   }
 
-  #begin(): string {
-    return `BEGIN ISOLATION LEVEL READ COMMITTED;
-      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
-  }
-
-  /** Returns the statements that lock and read the rows. The last one returns them, each with the time. */
-  #readRows({ names, locked }: RowTransaction): string {
+  /** Locks and reads the rows. */
+  async #read(session: PostgresSession, { names, locked }: RowTransaction): Promise<RowsRead> {
     const table = quoted(this.#table);
-    const read = `SELECT name, state, ${CLOCK} FROM ${table} WHERE name = ANY(${listOf(names)})`;
-    // A look may find no row, and needs the time all the same.
-    if (locked.length === 0) return `${read} UNION ALL SELECT '', '', ${CLOCK}`;
-    // One order prevents deadlocks. A missing row is locked by inserting an empty one, which is never committed.
-    const lock = `${this.#begin()};
-      INSERT INTO ${table} AS t VALUES ${locked.toSorted().map((name) => `(${literal(name)}, '', ${this.#expires})`)}
-        ON CONFLICT (name) DO UPDATE SET state = t.state`;
-    const isShort = names.length === locked.length && names.length <= MAX_RETURNED;
-    return isShort ? `${lock} RETURNING name, state, ${CLOCK}` : `${lock} WHERE false; ${read}`;
-  }
-
-  /** Unlike the upsert, it adds no version of the row. The outer query reads the clock after the wait for the lock. */
-  #readBusyRow(name: string): string {
-    return `${this.#begin()}; SELECT name, state, ${CLOCK}
-      FROM (SELECT name, state FROM ${quoted(this.#table)} WHERE name = ${literal(name)} FOR UPDATE) AS t`;
+    const from = `FROM ${table} WHERE ${isOneOf(names)}`;
+    if (locked.length === 0) return session.read(`SELECT ${ALL_LINES} ${from}`);
+    let begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
+    const locksAll = names.length === locked.length;
+    const isShort = locksAll && names.length <= FEW_ROWS;
+    if (locksAll && this.#sinceMissing >= EXPECTS_AFTER) {
+      // It takes a fifth less of the server's time, and adds no version of a row. The outer query reads the clock after
+      // the wait for the locks.
+      const rows = `(SELECT name, state ${from} ORDER BY name FOR UPDATE) AS t`;
+      const read = await session.read(
+        `${begin}; SELECT ${isShort ? ONE_LINE : ALL_LINES} FROM ${rows}`,
+      );
+      if (locked.every((name) => read.texts.has(name))) return read;
+      // All nodes take their locks in the order of the names. That prevents deadlocks.
+      begin = `ROLLBACK; ${begin}`;
+    }
+    // A missing row is locked by inserting an empty one, which is never committed.
+    const empty = locked.toSorted().map((name) => ({ name, text: "", expires: this.#expires }));
+    const lock = `${begin}; ${upsert(table, empty)} SET state = t.state`;
+    // RETURNING spares a statement, but writes each row once more.
+    const read = await session.read(
+      isShort
+        ? `${lock} RETURNING ${ONE_LINE}`
+        : `${lock} WHERE false; SELECT ${ALL_LINES} ${from}`,
+    );
+    this.#sinceMissing = locked.every((name) => read.texts.has(name)) ? this.#sinceMissing + 1 : 0;
+    return read;
   }
 
   async #run(session: PostgresSession, transaction: RowTransaction): Promise<void> {
-    const { names, locked, work } = transaction;
+    const { locked, work } = transaction;
     const table = quoted(this.#table);
-    const only = names.length === 1 ? locked[0] : undefined;
-    const isBusy = only !== undefined && only === this.#busyRow;
-    const sql = isBusy ? this.#readBusyRow(only) : this.#readRows(transaction);
-    const { rows } = [await session.query(sql)].flat().at(-1) as PostgresResult;
-    this.#busyRow = undefined;
-    if (rows.length === 0) {
-      // The busy row was deleted meanwhile.
-      await session.query("ROLLBACK");
-      return this.#run(session, transaction);
-    }
-    const texts = new Map<string, string>();
-    for (const { name, state } of rows) if (state !== "") texts.set(name, state);
-    const now = Number(rows.at(-1)!.time);
+    const { texts, now } = await this.#read(session, transaction);
     const { changes, sweep } = work(texts, now);
     for (const { name, text } of changes) texts.set(name, text);
-    if (only !== undefined && texts.get(only)) this.#busyRow = only;
     if (changes.length === 0) {
       if (locked.length > 0) await session.query("ROLLBACK");
       return;
@@ -167,8 +175,8 @@ export class InPostgres implements RowDatabase {
     this.#expires = changes[0]!.expires;
     const empty = locked.filter((name) => !texts.get(name));
     const statements = [
-      writeRows(table, changes),
-      empty.length > 0 && `DELETE FROM ${table} WHERE name = ANY(${listOf(empty)})`,
+      `${upsert(table, changes)} SET state = excluded.state, expires = excluded.expires`,
+      empty.length > 0 && `DELETE FROM ${table} WHERE ${isOneOf(empty)}`,
       sweep > 0 && sweepRows(table, sweep, now),
       "COMMIT",
     ];
@@ -208,6 +216,17 @@ class PostgresSession {
     return this.#failure ? Promise.reject(this.#failure) : this.#client.query(text);
   }
 
+  /** Runs statements of which the last returns lines and the time. */
+  async read(text: string): Promise<RowsRead> {
+    const { rows } = [await this.query(text)].flat().at(-1) as PostgresResult;
+    const texts = new Map<string, string>();
+    for (const line of rows.flatMap(({ lines }) => lines?.split("\n") ?? [])) {
+      const tab = line.indexOf("\t");
+      if (tab < line.length - 1) texts.set(line.slice(0, tab), line.slice(tab + 1));
+    }
+    return { texts, now: Number(rows.at(-1)?.time) };
+  }
+
   end(closes: boolean): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -216,13 +235,14 @@ class PostgresSession {
   }
 }
 
-/** All rows exist. An upsert finds them by the index, whatever the statistics of the table are. */
-function writeRows(table: string, changes: readonly RowChange[]): string {
-  const rows = changes.map(
-    ({ name, text, expires }) => `(${literal(name)}, ${literal(text)}, ${expires})`,
-  );
-  return `INSERT INTO ${table} VALUES ${rows}
-    ON CONFLICT (name) DO UPDATE SET state = excluded.state, expires = excluded.expires`;
+/** Returns the statement up to its SET. It finds rows by the index, whatever the statistics of the table are. */
+function upsert(table: string, rows: readonly RowChange[]): string {
+  const values =
+    rows.length <= FEW_ROWS
+      ? `VALUES ${rows.map(({ name, text, expires }) => `(${literal(name)}, ${literal(text)}, ${expires})`)}`
+      : `SELECT * FROM unnest(${arrayOf(rows.map(({ name }) => name))}, ${arrayOf(rows.map(({ text }) => text))},
+          '{${rows.map(({ expires }) => expires)}}'::bigint[])`;
+  return `INSERT INTO ${table} AS t ${values} ON CONFLICT (name) DO UPDATE`;
 }
 
 function sweepRows(table: string, most: number, now: number): string {
@@ -230,14 +250,17 @@ function sweepRows(table: string, most: number, now: number): string {
     WHERE expires < ${Math.floor(now / 1_000_000)} ORDER BY expires LIMIT ${most} FOR UPDATE SKIP LOCKED))`;
 }
 
-/** For printable ASCII. With the E, it means the same under any `standard_conforming_strings`. */
+/** For ASCII. With the E, it means the same under any `standard_conforming_strings`. */
 function literal(text: string): string {
   return `E'${text.replace(/['\\]/g, "$&$&")}'`;
 }
 
-/** JSON quotes printable ASCII as an array of PostgreSQL does. */
-function listOf(texts: readonly string[]): string {
-  return `${literal(`{${JSON.stringify(texts).slice(1, -1)}}`)}::text[]`;
+function arrayOf(texts: readonly string[]): string {
+  return `string_to_array(${literal(texts.join("\n"))}, E'\\n')`;
+}
+
+function isOneOf(names: readonly string[]): string {
+  return names.length === 1 ? `name = ${literal(names[0]!)}` : `name = ANY(${arrayOf(names)})`;
 }
 
 function quoted(table: string): string {
