@@ -2,16 +2,17 @@
 // test/support/size.ts for a release, and an upgrade. The release workflow runs it.
 
 import { spawnSync } from "node:child_process";
-import { globSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { condaDirectory, installCondaProgram } from "./programs/conda-programs.mjs";
 import { cacheDirectory, installOnce } from "./programs/install-once.mjs";
 import { PYTHON_HOSTS } from "./programs/python-packages.mjs";
-import { root } from "./setup/packages.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
 
 /** The oldest and the newest version that the client supports. */
 const PYTHONS = ["python=3.11", "python=3.15"];
 
+ensurePackages();
 const pythons = PYTHONS.map((name) => {
   const program = join(condaDirectory(name), "python");
   const directory = cacheDirectory("python", name.replace("=", "-"), PYTHON_HOSTS);
@@ -39,22 +40,20 @@ const env = {
 };
 const given = process.argv.slice(2);
 const hasMore = (file) => /\b(is|only)Release\b/.test(readFileSync(join(root, file), "utf8"));
-const files =
-  given.length > 0
-    ? given
-    : globSync(["packages/*/test/**/*.test.ts", "test/**/*.test.ts"], { cwd: root }).filter(
-        hasMore,
-      );
-const { inside, outside } = Object.groupBy(files, (file) =>
-  file.includes("test/outside/") ? "outside" : "inside",
-);
+const testsIn = (folder) =>
+  readdirSync(join(root, folder), { recursive: true })
+    .filter((name) => name.endsWith(".test.ts") && !name.includes("node_modules"))
+    .map((name) => join(folder, name));
+const files = given.length > 0 ? given : ["packages", "test"].flatMap(testsIn).filter(hasMore);
+const outside = files.filter((file) => file.includes("test/outside/"));
+const inside = files.filter((file) => !outside.includes(file));
 const passes = (script, ...args) => {
   const command = [join(root, "scripts", script), ...args];
   return spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status === 0;
 };
 const results = [
-  inside === undefined || passes("test.mjs", "--long", ...inside),
-  outside === undefined || passes("test-outside.mjs", ...outside),
+  inside.length === 0 || passes("test.mjs", "--long", ...inside),
+  outside.length === 0 || passes("test-outside.mjs", ...outside),
   given.length > 0 || passes("test-upgrade.mjs"),
 ];
 process.exit(results.every(Boolean) ? 0 : 1);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -94,6 +94,19 @@ test("the service needs its dependencies and their required peers, each from the
 test("accepts each Node that strips types", () => {
   const versions = ["18.20.0", "20.19.0", "22.17.9", "22.18.0", "23.5.0", "23.6.0", "24.21.0"];
   assert.deepEqual(versions.filter(isNewEnough), ["22.18.0", "23.6.0", "24.21.0"]);
+});
+
+test("the scripts that npm starts use nothing that Node 20 lacks", () => {
+  const manifest = readFileSync(new URL("../package.json", scripts), "utf8");
+  const entries = manifest.matchAll(/"node scripts\/([\w-]+\.mjs)/g);
+  const files = new Set(Array.from(entries, ([, name]) => new URL(name!, scripts).href));
+  assert.ok(files.size > 10);
+  for (const file of files) {
+    const text = readFileSync(new URL(file), "utf8");
+    assert.doesNotMatch(text, /\b(globSync|groupBy|withResolvers|fromAsync)\b/, file);
+    for (const [, path] of text.matchAll(/ from "(\.[^"]+)";$/gm))
+      files.add(new URL(path!, file).href);
+  }
 });
 
 test("passes the options of npm test first, then the files, or all tests", () => {
