@@ -33,6 +33,13 @@ async function run(setting: Setting, policy: ConfigurationOptions): Promise<Conf
 const perHour = (limit: number, unit?: string) => fixedWindow({ limit, window: "1h", unit });
 const admitted = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.admittedUnits);
 
+test("a warning about the requests comes once, not for each node", async (context) => {
+  const { mock } = context.mock.method(process, "emitWarning", () => {});
+  const traffic = [{ rate: 50, keys: ["a"], cost: { tokens: 2 } }];
+  await run({ duration: "1s", traffic }, { limits: [perHour(10)] });
+  assert.equal(mock.callCount(), 1);
+});
+
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: streams choose plans, and overrides change, free and block keys`, async () => {
     const stream = (key: string) => ({ rate: 50, arrivals: "constant", keys: [key] }) as const;

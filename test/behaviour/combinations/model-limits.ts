@@ -19,6 +19,8 @@ export interface ModelLimit {
   readonly isQueue: boolean;
   /** Whether all keys of the policy share its count. */
   readonly isCommon: boolean;
+  /** Whether it is a fair share with a guarantee. */
+  readonly hasGuarantee: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;
 }
@@ -62,6 +64,7 @@ function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request)
     isWindow: algorithm!.endsWith("-window") || algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
     isCommon,
+    hasGuarantee: "guaranteed" in own,
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
       if (algorithm === "sliding-log" || algorithm === "concurrency" || isAdaptive)

@@ -197,8 +197,8 @@ class Runner {
       const { coordination } = this.#kind;
       isDue = coordination === "local" || (coordination === "central" && answer.source === "store");
       // The first request with a guarantee begins the reserve of a fair share, also if its list is denied.
-      if (requests.length > 1 && /"guaranteed"/.test(JSON.stringify([ask, this.#model.policies])))
-        isDue = false;
+      const limits = this.#model.targetsOf(requests).flatMap((target) => target.limits);
+      if (requests.length > 1 && limits.some(({ hasGuarantee }) => hasGuarantee)) isDue = false;
       await this.#world.pass(waitMs);
     }
   }

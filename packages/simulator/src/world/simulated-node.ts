@@ -273,6 +273,8 @@ export class SimulatedNode {
       scheduler: loop,
       random,
       telemetry: {
+        // The ideal limiter gets the same requests, and warns once for all nodes.
+        warned() {},
         decided: (decision) => {
           this.#answer = decision;
         },
