@@ -141,6 +141,62 @@ test("nodes that lock the same rows, old and new ones, count exactly and never d
   for (const [key, count] of counts) assert.equal(await used(nodes[0]!, key), count, key);
 });
 
+/** Locks a row in a connection of the test. Returns a function that lets it go once the store waits for it. */
+async function holdRow(context: TestContext, table: string, name: string) {
+  const holder = new pg.Client(server.url);
+  await holder.connect();
+  context.after(() => holder.end());
+  await holder.query(`BEGIN; SELECT FROM ${table} WHERE name = '${name}' FOR UPDATE`);
+  const waiters = () => server.query("SELECT FROM pg_locks WHERE NOT granted");
+  return async (last: string) => {
+    await eventually(async () => assert.equal((await waiters()).length, 1));
+    const [result] = [await holder.query(`${last}; COMMIT`)].flat();
+    return result!.rows;
+  };
+}
+
+/** Locks rows and writes them, as a batch does. Returns the time of the transaction. */
+async function lockRows(database: InPostgres, locked: string[], looks: string[] = []) {
+  let time = 0;
+  const changes = locked.map((name) => ({ name, text: "x", expires: 0 }));
+  const work = (_texts: unknown, now: number) => {
+    time = now;
+    return { changes, sweep: 0 };
+  };
+  await database.transact({ names: [...locked, ...looks], locked, isOver: false, work });
+  return time;
+}
+
+// The number of earlier transactions chooses the way to lock.
+for (const [way, earlier] of Object.entries({ upsert: 1, "FOR UPDATE": 5 })) {
+  test(`${way}: the time is read after the wait for the last lock`, async (context) => {
+    const { pool } = open(context, {});
+    const cases = [{ size: 1 }, { size: 3 }, { size: 20 }, { size: 3, looks: ["look"] }];
+    for (const { size, looks } of cases) {
+      const database = new InPostgres(pool, "tidegate_counts");
+      const names = Array.from({ length: size }, (_, index) => `time${10 + index}`);
+      for (let count = 0; count < earlier; count += 1) await lockRows(database, names);
+      const release = await holdRow(context, "tidegate_counts", names.at(-1)!);
+      const time = lockRows(database, names, looks);
+      const [held] = await release("SELECT date_part('epoch', clock_timestamp()) * 1e6 AS until");
+      assert.ok((await time) >= held.until, `${size} rows`);
+    }
+  });
+
+  test(`${way}: locks have one order in a table of any collation`, async (context) => {
+    const table = `collated_${earlier}`;
+    // As from the migration of an ORM. This collation puts "a" before "B".
+    await server.query(postgresSchema(table).replace('"C"', '"en-x-icu"'));
+    const database = new InPostgres(open(context, {}).pool, table);
+    for (let count = 0; count < earlier; count += 1) await lockRows(database, ["a", "B"]);
+    const release = await holdRow(context, table, "B");
+    const done = lockRows(database, ["a", "B"]);
+    const free = await release(`SELECT name FROM ${table} ORDER BY name FOR UPDATE SKIP LOCKED`);
+    await done;
+    assert.deepEqual(free, [{ name: "a" }, { name: "B" }]);
+  });
+}
+
 test("a damaged row fails only its own check", async (context) => {
   context.after(extendDeadlines());
   const { limiter } = open(context, { table: "damaged" });

@@ -140,8 +140,8 @@ export class InPostgres implements RowDatabase {
     const isShort = locksAll && names.length <= FEW_ROWS;
     if (locksAll && this.#sinceMissing >= EXPECTS_AFTER) {
       // It takes a fifth less of the server's time, and adds no version of a row. The outer query reads the clock after
-      // the wait for the locks.
-      const rows = `(SELECT name, state ${from} ORDER BY name FOR UPDATE) AS t`;
+      // the wait for the locks. The order must be that of the upsert, even if a migration has dropped the collation.
+      const rows = `(SELECT name, state ${from} ORDER BY name COLLATE "C" FOR UPDATE) AS t`;
       const read = await session.read(
         `${begin}; SELECT ${isShort ? ONE_LINE : ALL_LINES} FROM ${rows}`,
       );
