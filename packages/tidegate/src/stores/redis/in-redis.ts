@@ -100,6 +100,8 @@ export class InRedis implements Store {
   #waitingCommands = 0;
   /** Number of commands that are sent before the end of their turn, if Redis has nothing to do. */
   #half = NO_HALF;
+  /** Shared by the calls of the present turn. */
+  #turn = { endedAt: 0 };
   #users = 0;
   /** Whether the last limiter has closed the connection. */
   closed = false;
@@ -193,8 +195,8 @@ export class InRedis implements Store {
       if (this.#batches.size === 0) {
         // In a busy process, the requests of a turn share a call. In a quiet one, a check has nothing to wait for.
         const isQuiet = this.#waitingCalls === 0 && this.#half === NO_HALF;
-        if (sendsAtOnce && isQuiet && !pending.command) Promise.resolve(false).then(this.#flush);
-        else scheduler.afterTurn(this.#flush);
+        if (sendsAtOnce && isQuiet && !pending.command) Promise.resolve(true).then(this.#flush);
+        scheduler.afterTurn(this.#endTurn);
       }
       this.#batches.set(group, batch);
     }
@@ -205,6 +207,12 @@ export class InRedis implements Store {
       this.#send(batch);
     }
   }
+
+  readonly #endTurn = (): void => {
+    this.#turn.endedAt = this.#options.clock.now();
+    this.#flush();
+    this.#turn = { endedAt: 0 };
+  };
 
   /** Sends all batches, at the end of their turn or earlier. */
   readonly #flush = (isEarly = false): void => {
@@ -224,11 +232,12 @@ export class InRedis implements Store {
   /** Calls the script, and repeats the call only if Redis has done nothing. `nowUs` implies a connection. */
   async #send(batch: ScriptBatch, nowUs?: number): Promise<void> {
     this.#waitingCalls += 1;
+    const turn = this.#turn;
     try {
       const connecting = nowUs === undefined ? this.connecting() : undefined;
       if (connecting !== undefined) await connecting;
       const askedAt = nowUs ?? this.#options.clock.now();
-      const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt };
+      const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt, turn };
       if (!this.#shards.isKnown)
         await this.#shards.find().then(() => this.#calls.requireTime(call));
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);

@@ -138,7 +138,7 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
     nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
     splitsTurns,
-    sendsAtOnce: splitsTurns && afterTurn === systemScheduler,
+    sendsAtOnce: splitsTurns && !commands.hasTimeout && afterTurn === systemScheduler,
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
     timer: systemTimer,
     clock: createSystemClock(),

@@ -28,6 +28,8 @@ interface ScriptCall {
   /** In microseconds. The call is not sent later than `deadlineMs` after it. */
   readonly askedAt: number;
   readonly deadlineMs: number;
+  /** If the call left before the end of its turn, its time begins with that end, like the deadline of its callers. */
+  readonly turn?: { readonly endedAt: number };
 }
 
 export interface ScriptCallsOptions {
@@ -136,8 +138,8 @@ export class ScriptCalls {
   }
 
   /** Throws if the deadline has passed: the caller has given up, so the call must not run now. */
-  requireTime({ askedAt, deadlineMs }: ScriptCall): void {
-    const takenUs = this.#clock.now() - askedAt;
+  requireTime({ askedAt, deadlineMs, turn }: ScriptCall): void {
+    const takenUs = this.#clock.now() - Math.max(askedAt, turn?.endedAt ?? 0);
     if (takenUs >= 0 && takenUs < deadlineMs * 1_000) return;
     throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);
   }
