@@ -51,7 +51,8 @@ export function createSystemClock(): SteadyClock {
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */
 function uptimeMs(): number {
-  return 1_000 * (nodeModule("os")?.uptime() ?? 0);
+  const os = nodeModule("os");
+  return os === undefined ? 0 : 1_000 * os.uptime();
 }
 
 /**

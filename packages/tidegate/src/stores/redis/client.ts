@@ -60,8 +60,6 @@ export interface RedisCommands {
   readonly ordered: boolean;
   /** Whether there is no connection to keep, and the process may stop between two requests. */
   readonly isServerless?: boolean;
-  /** Whether the client gives up on a command by a timer of its own. That timer also runs while the process is busy. */
-  readonly hasTimeout?: boolean;
   /** Returns the name of a slot's server, or "" if it is unknown. Only in a Cluster. */
   nodeOf?(slot: number): string;
   /**
@@ -156,14 +154,11 @@ function adapt(client: RedisClient): RedisCommands {
     const ioredis = client as IoredisLike;
     const send: RedisCommands["send"] = (_key, args) => ioredis.call(args[0]!, ...args.slice(1));
     const holdWrites = () => corkAll(ioredis);
-    const hasTimeout = hasOwnTimeout(ioredis.options);
-    if (ioredis.isCluster !== true)
-      return { cluster: false, ordered: true, hasTimeout, send, holdWrites };
+    if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, holdWrites };
     const sendFast: typeof send = (_key, args) => ioredis.call(commandName(args), ...args.slice(1));
     return {
       cluster: true,
       ordered: false,
-      hasTimeout,
       // ioredis 5 adds its prefix only to the keys of commands in lower case, so all names must be written alike.
       send: ioredis.options?.keyPrefix ? send : sendFast,
       holdWrites,
@@ -193,12 +188,6 @@ function adapt(client: RedisClient): RedisCommands {
   const expected = "a client of the package ioredis, redis or @upstash/redis";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
-}
-
-/** Reads the options of ioredis. A Cluster has those of its connections in `redisOptions`. */
-function hasOwnTimeout(options: object = {}): boolean {
-  const { commandTimeout, socketTimeout, redisOptions } = options as Record<string, object>;
-  return Boolean(commandTimeout || socketTimeout || (redisOptions && hasOwnTimeout(redisOptions)));
 }
 
 /** ioredis turns a name into lower case many times. That matters in a Cluster, where each check is a command. */

@@ -44,8 +44,6 @@ const ANY_GROUP = -1;
  * instead of after it. With fewer, a second call would cost Redis more than a tenth of its time.
  */
 const MIN_SPLIT = 20;
-/** The last turn had fewer. */
-const NO_HALF = Number.POSITIVE_INFINITY;
 
 /** Maximum of commands in flight. One process makes fewer in a second, and they take tens of megabytes. */
 const MAX_WAITING_COMMANDS = 100_000;
@@ -65,8 +63,6 @@ export interface InRedisOptions {
   readonly maxBatch: number;
   /** Whether a turn's commands may go out in two halves. The second must neither overtake the first nor wait for it. */
   readonly splitsTurns?: boolean;
-  /** Whether a quiet process sends checks as soon as the running code has ended. That splits its turn, too. */
-  readonly sendsAtOnce?: boolean;
   readonly scheduler: Scheduler;
   readonly timer: Timer;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
@@ -99,7 +95,7 @@ export class InRedis implements Store {
   readonly #calls: ScriptCalls;
   #waitingCommands = 0;
   /** Number of commands that are sent before the end of their turn, if Redis has nothing to do. */
-  #half = NO_HALF;
+  #half = Number.POSITIVE_INFINITY;
   /** Shared by the calls of the present turn. */
   #turn = { endedAt: 0 };
   #users = 0;
@@ -174,7 +170,7 @@ export class InRedis implements Store {
   }
 
   /**
-   * Adds a command to the batch of its group, which is sent by the end of the turn, or once it is full.
+   * Adds a command to the batch of its group, which is sent at the end of the turn, or once it is full.
    * @throws OVERLOADED if too many commands or calls are in flight, as in a burst on many shards.
    */
   #add(policy: Policy, key: string, pending: Pending): void {
@@ -182,7 +178,7 @@ export class InRedis implements Store {
       this.#waitingCommands >= MAX_WAITING_COMMANDS || this.#waitingCalls >= MAX_WAITING_CALLS;
     // A Worker drops the calls of a request that has ended, so they would count for ever.
     if (isFull && !IS_WORKER) throw OVERLOADED;
-    const { nameOf, maxBatch, scheduler, sendsAtOnce } = this.#options;
+    const { nameOf, maxBatch, scheduler } = this.#options;
     const { groupOf } = this.#shards;
     const group = groupOf === undefined ? ANY_GROUP : groupOf(nameOf(policy.name, key));
     const last = this.#batches.get(group);
@@ -192,12 +188,7 @@ export class InRedis implements Store {
       batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
-      if (this.#batches.size === 0) {
-        // In a busy process, the requests of a turn share a call. In a quiet one, a check has nothing to wait for.
-        const isQuiet = this.#waitingCalls === 0 && this.#half === NO_HALF;
-        if (sendsAtOnce && isQuiet && !pending.command) Promise.resolve(true).then(this.#flush);
-        scheduler.afterTurn(this.#endTurn);
-      }
+      if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
       this.#batches.set(group, batch);
     }
     this.#waitingCommands += batch === last ? batch.size - before : batch.size;
@@ -208,31 +199,30 @@ export class InRedis implements Store {
     }
   }
 
-  readonly #endTurn = (): void => {
-    this.#turn.endedAt = this.#options.clock.now();
-    this.#flush();
-    this.#turn = { endedAt: 0 };
-  };
-
   /** Sends all batches, at the end of their turn or earlier. */
   readonly #flush = (isEarly = false): void => {
-    const isBusy = this.#options.splitsTurns && this.#waitingCommands >= MIN_SPLIT;
-    if (!isEarly) this.#half = isBusy ? this.#waitingCommands / 2 : NO_HALF;
+    const turn = this.#turn;
+    const nowUs = this.#options.clock.now();
+    if (!isEarly) {
+      const isBusy = this.#options.splitsTurns && this.#waitingCommands >= MIN_SPLIT;
+      this.#half = isBusy ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
+      turn.endedAt = nowUs;
+      this.#turn = { endedAt: 0 };
+    }
     if (this.#batches.size === 0) return;
     const batches = this.#batches;
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
     this.#batches = new Map();
     const release = batches.size > 1 ? this.#commands.holdWrites?.() : undefined;
-    const nowUs = this.connecting() === undefined ? this.#options.clock.now() : undefined;
-    for (const batch of batches.values()) this.#send(batch, nowUs);
+    const connectedUs = this.connecting() === undefined ? nowUs : undefined;
+    for (const batch of batches.values()) this.#send(batch, connectedUs, turn);
     release?.();
   };
 
   /** Calls the script, and repeats the call only if Redis has done nothing. `nowUs` implies a connection. */
-  async #send(batch: ScriptBatch, nowUs?: number): Promise<void> {
+  async #send(batch: ScriptBatch, nowUs?: number, turn = this.#turn): Promise<void> {
     this.#waitingCalls += 1;
-    const turn = this.#turn;
     try {
       const connecting = nowUs === undefined ? this.connecting() : undefined;
       if (connecting !== undefined) await connecting;

@@ -65,10 +65,7 @@ export interface RedisStoreOptions {
   readonly replicas?: number | undefined;
   /** Source of the jitter on reconnects of a `url`. */
   readonly random?: Random;
-  /**
-   * Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop, in which the
-   * checks of a quiet process leave earlier.
-   */
+  /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
   readonly scheduler?: Scheduler;
 }
 
@@ -132,13 +129,11 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTurn = scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   const nameOf = createKeyNames(prefix, hashTag);
-  const splitsTurns = replicas === undefined && (commands.ordered || commands.nodeOf !== undefined);
   return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
-    splitsTurns,
-    sendsAtOnce: splitsTurns && !commands.hasTimeout && afterTurn === systemScheduler,
+    splitsTurns: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
     timer: systemTimer,
     clock: createSystemClock(),

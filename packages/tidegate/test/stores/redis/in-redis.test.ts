@@ -11,11 +11,7 @@ import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 
 /** Creates a store whose turns end on command, and whose calls wait until they fail. */
-function createHung({
-  cluster = false,
-  hashTag = undefined as HashTag | undefined,
-  sendsAtOnce = false,
-} = {}) {
+function createHung({ cluster = false, hashTag = undefined as HashTag | undefined } = {}) {
   const turns: (() => void)[] = [];
   const calls: ((error: Error) => void)[] = [];
   const send = () => new Promise<never>((_resolve, reject) => calls.push(reject));
@@ -27,7 +23,6 @@ function createHung({
       prefix: "tidegate",
       maxBatch: 128,
       splitsTurns: true,
-      sendsAtOnce,
       scheduler: { afterTurn: (work) => void turns.push(work) },
       timer: { after: () => () => {} },
       clock: createManualClock(),
@@ -159,11 +154,10 @@ test("if a call cannot be written, the check that filled it is rejected too", as
   assert.equal(errors.length, 128);
 });
 
-/** Creates a store that has its connection, and functions that make checks and answer them. */
-async function createConnected(options?: { sendsAtOnce: boolean }) {
-  const { store, calls, endTurn } = createHung(options);
+test("after a busy turn, an idle Redis gets half of the next turn's checks at once", async () => {
+  const { store, calls, endTurn } = createHung();
   let keys = 0;
-  /** Returns the number of calls that these checks have caused while their code ran. */
+  /** Returns the number of calls that these checks have caused before the end of their turn. */
   const ask = (count: number) => {
     const before = calls.length;
     for (let index = 0; index < count; index += 1)
@@ -180,33 +174,10 @@ async function createConnected(options?: { sendsAtOnce: boolean }) {
   ask(1);
   await answerAll();
   await answerAll();
-  return { calls, endTurn, ask, answerAll };
-}
-
-test("after a busy turn, an idle Redis gets half of the next turn's checks at once", async () => {
-  const { ask, answerAll } = await createConnected();
   assert.equal(ask(16), 0);
   await answerAll();
   assert.equal(ask(64), 0, "the turn before was quiet");
   await answerAll();
   assert.deepEqual([ask(31), ask(1), ask(60)], [0, 1, 0]);
-  await answerAll();
-});
-
-test("a quiet process sends when its code has ended, and a busy one at the end of the turn", async () => {
-  const { calls, endTurn, ask, answerAll } = await createConnected({ sendsAtOnce: true });
-  /** Makes checks in a callback of their own, as for a request. Returns the number of calls in flight. */
-  const request = async (checks: number) => {
-    ask(checks);
-    await settled();
-    return calls.length;
-  };
-  assert.deepEqual([await request(3), await request(1), await request(30)], [1, 1, 1]);
-  endTurn();
-  assert.equal(calls.length, 2, "the later requests of the turn share a call");
-  await answerAll();
-  assert.equal(await request(1), 0, "the turn before was busy");
-  await answerAll();
-  assert.equal(await request(1), 1);
   await answerAll();
 });
