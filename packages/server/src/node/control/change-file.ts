@@ -1,11 +1,12 @@
 // The file in which a node keeps the log of changes: a line of JSON for the log's head, and one for each change. New
 // changes are appended. Anything else replaces the file as a whole, so a crash cuts off the last line at most.
+// The head has the size of the file up to the last confirmed change. A shorter file is damaged.
 //
 // Several processes may have the same path. Each appends only to a file that it has written, and deletes only files
 // whose changes it has. If the path is taken, its file is `PATH.part-ID`. A start merges all of them.
 
 import type { Stats } from "node:fs";
-import { constants, link, open, rename, rm, stat } from "node:fs/promises";
+import { type FileHandle, link, open, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/validation";
@@ -103,7 +104,7 @@ export class ChangeFile {
     const [draft, part] = [this.#newPath("draft"), this.#newPath("part")];
     let stamp: string;
     try {
-      stamp = await writeLines(draft, undefined, `${head}\n`, changes);
+      stamp = await writeLines(draft, undefined, `${startOf(0)}${head.slice(1)}\n`, changes);
       await rename(draft, part);
     } catch (cause) {
       await rm(draft).catch(() => undefined);
@@ -147,35 +148,49 @@ async function isAt(path: string, stamp: string): Promise<boolean> {
 
 async function readLog(path: string): Promise<ChangeLog> {
   let log: ChangeLog | undefined;
-  let compactedAt = "";
+  let [compactedAt, size] = ["", 0];
   // A last line without its end is from a write that was never confirmed.
   let rest = "";
-  for await (const piece of (await open(path)).createReadStream({ encoding: "utf8" })) {
+  const stream = (await open(path)).createReadStream({ encoding: "utf8" });
+  for await (const piece of stream) {
     const lines = (rest + piece).split("\n");
     rest = lines.pop()!;
     for (const line of lines) {
       if (log === undefined) {
         const head = parseHead(line);
-        [log, compactedAt] = [new ChangeLog(head.secret), head.compactedAt];
+        [log, compactedAt, size] = [new ChangeLog(head.secret), head.compactedAt, head.size];
         continue;
       }
       const change = parseChange(line);
       if (log.lacks(change)) log.add(change);
     }
   }
-  if (log === undefined) throw new Error(DAMAGED);
+  if (log === undefined || stream.bytesRead < size) throw new Error(DAMAGED);
   return Object.assign(log, { compactedAt });
 }
 
-function parseHead(line: string): Pick<ChangeLog, "secret" | "compactedAt"> {
+function parseHead(line: string): Pick<ChangeLog, "secret" | "compactedAt"> & { size: number } {
   try {
-    const { format, secret, compactedAt } = JSON.parse(line);
+    const { format, secret, compactedAt, size = 0 } = JSON.parse(line);
     if (format === FORMAT && typeof secret === "string" && typeof compactedAt === "string")
-      return { secret, compactedAt };
+      return { secret, compactedAt, size };
   } catch {
     // Its message would show the secret.
   }
   throw new Error(DAMAGED);
+}
+
+/** The start of a file's head. It has the same length for each size. */
+function startOf(size: number): string {
+  return `{"size":${String(size).padStart(12)},`;
+}
+
+/** Returns the position after the text. */
+async function writeAt(file: FileHandle, position: number, text: string): Promise<number> {
+  const bytes = Buffer.from(text);
+  for (let done = 0; done < bytes.length; )
+    done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
+  return position + bytes.length;
 }
 
 /** Appends to the file with the stamp `before`, or creates one. Returns its new stamp. */
@@ -185,22 +200,24 @@ async function writeLines(
   start: string,
   changes: readonly Change[],
 ): Promise<string> {
-  const file = await open(path, before ? constants.O_WRONLY | constants.O_APPEND : "wx", 0o600);
+  const file = await open(path, before ? "r+" : "wx", 0o600);
   const stats = await file.stat();
   if (before && before !== stampOf(stats)) {
     await file.close();
     throw new Error("another process has replaced the file");
   }
   try {
-    let text = start;
+    let [text, size] = [start, stats.size];
     for (const change of changes) {
       text += `${JSON.stringify(change)}\n`;
       if (text.length < PAGE_BYTES) continue;
-      await file.writeFile(text);
+      size = await writeAt(file, size, text);
       text = "";
     }
-    await file.writeFile(text);
+    size = await writeAt(file, size, text);
     await file.sync();
+    // After the sync, so that not even a loss of power leaves a head that states too much.
+    await writeAt(file, 0, startOf(size));
     return stampOf(await file.stat());
   } catch (error) {
     // The changes are refused, so a restart must not find some of them.

@@ -107,8 +107,11 @@ export class LivePolicies {
     return changed ?? [];
   }
 
-  /** Removes overrides that have ended, so that an override of the file for the same key applies again. */
-  expire(): void {
+  /**
+   * Removes overrides that have ended, so that an override of the file for the same key applies again. Resolves when
+   * the policies fit the present date.
+   */
+  expire(): Promise<void> {
     const nowMs = this.#context.nowMs();
     // The date was set back, so overrides that had ended may be in force again.
     if (nowMs < this.#latestMs - STEP_BACK_MS) {
@@ -116,6 +119,7 @@ export class LivePolicies {
       this.apply(Array.from(this.#builds.keys(), (policy) => ({ kind: "policy", policy })));
     }
     if (this.#dueBuilds().length > 0) this.#run(this.#expire());
+    return this.#queue(async () => undefined);
   }
 
   /** Resolves when no change is being applied. Later ones are ignored. */

@@ -1,5 +1,6 @@
 // A file of counts. Each line has a checksum and a page of the store's rows. Files are numbered: a later file overrides
-// the earlier ones, as a later line does.
+// the earlier ones, as a later line does. The first line has the file's size at the last save, so a loss of whole lines
+// shows too.
 
 import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,6 +11,7 @@ import { namesIn } from "../../base/names-in.ts";
 /** The page after the last one of a snapshot. */
 export const SNAPSHOT_END = "end";
 const SUM_CHARACTERS = 8;
+const SIZE = "size ";
 
 /** Returns the paths of a folder's files, the oldest first, and the path of the next one. */
 export async function listFiles(folder: string): Promise<{ paths: string[]; next: string }> {
@@ -31,13 +33,16 @@ export async function readFile(
   // One buffer serves all reads. It begins with the `kept` bytes of a line whose end is yet to come.
   let [buffer, kept] = [Buffer.allocUnsafe(2 ** 20), 0];
   let count = 0;
+  let missing = 0;
   const readLine = (line: Buffer) => {
     count += 1;
     try {
       const page = line.subarray(SUM_CHARACTERS + 1);
       if (line.toString("latin1", 0, SUM_CHARACTERS) !== sumOf(page))
         throw new Error("its checksum is wrong");
-      read(page.toString());
+      const text = page.toString();
+      if (text.startsWith(SIZE)) missing += Number(text.slice(SIZE.length));
+      else read(text);
     } catch (error) {
       fault ??= `line ${count} cannot be read: ${messageOf(error)}`;
     }
@@ -48,6 +53,7 @@ export async function readFile(
     for (let read = 1; read > 0; ) {
       if (kept === buffer.length) buffer = Buffer.concat([buffer], 2 * kept);
       read = (await handle.read(buffer, { offset: kept })).bytesRead;
+      missing -= read;
       let rest = buffer.subarray(0, kept + read);
       for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10)) {
         readLine(rest.subarray(0, end));
@@ -60,7 +66,8 @@ export async function readFile(
   } finally {
     await handle?.close().catch(() => undefined);
   }
-  return fault ?? (kept > 0 || count === 0 ? "its end is missing" : undefined);
+  if (kept > 0 || count === 0) fault ??= "its end is missing";
+  return fault ?? (missing > 0 ? `${missing} bytes are missing` : undefined);
 }
 
 export class CountsFile {
@@ -68,7 +75,8 @@ export class CountsFile {
   /** Its size in bytes, without the lines that are pending. */
   size = 0;
   #handle: FileHandle | undefined;
-  #pending: Buffer[] = [];
+  #pending = [sizeLine(0)];
+  #notedSize = 0;
 
   constructor(path: string) {
     this.path = path;
@@ -92,6 +100,13 @@ export class CountsFile {
     }
   }
 
+  /** Puts the size into the first line. Call it after write(), so that the line never states too much. */
+  async noteSize(): Promise<void> {
+    if (this.#notedSize === this.size) return;
+    await this.#handle!.writev([sizeLine(this.size)], 0);
+    this.#notedSize = this.size;
+  }
+
   /** Writes to a deleted file succeed, but nobody can read them. */
   async isDeleted(): Promise<boolean> {
     return (await this.#handle?.stat())?.nlink === 0;
@@ -104,6 +119,12 @@ export class CountsFile {
   async close(): Promise<void> {
     await this.#handle?.close();
   }
+}
+
+/** Has the same length for each size. */
+function sizeLine(size: number): Buffer {
+  const page = SIZE + String(size).padStart(15, "0");
+  return Buffer.from(`${sumOf(Buffer.from(page))} ${page}\n`);
 }
 
 function sumOf(bytes: Buffer): string {

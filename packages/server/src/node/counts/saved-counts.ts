@@ -175,6 +175,7 @@ export class SavedCounts {
       await this.#writeChanges(file);
       const endMs = this.#options.timers.now() + SAVE_EVERY_MS / 2;
       while (this.#snapshot && this.#options.timers.now() < endMs) await this.#writeSnapshot(file);
+      await file.noteSize();
     } while (this.#snapshot && !this.#isFileGone);
   }
 

@@ -1,7 +1,7 @@
 // Copies of the log: peers on a network that the test cuts, nodes on a Redis that loses its data, and files.
 
 import assert from "node:assert/strict";
-import { appendFile, copyFile, rm, stat } from "node:fs/promises";
+import { appendFile, copyFile, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/redis";
@@ -339,6 +339,17 @@ test("the file gets a line for a change, and survives a cut line and its deletio
   // The first poll chooses the cut, and the second makes it.
   for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
   assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
+});
+
+test("a file that lacks a confirmed change is damaged, wherever it was cut", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
+  const log = await openLog(path);
+  for (const keys of ["ab", "c"]) await log.update(edit(keys));
+  const text = await readFile(path, "utf8");
+  for (const lost of [/.{9}\n$/, /.*\n$/, /\n.*/]) {
+    await writeFile(path, text.replace(lost, ""));
+    await assert.rejects(openLog(path), /damaged.* Restore it/);
+  }
 });
 
 test("writers that share a path lose no change, also while others start", async () => {

@@ -5,7 +5,8 @@ import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
-import { systemTimers } from "../../../src/base/timers.ts";
+import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import { POLL_MS } from "../../../src/node/cluster/cluster.ts";
 import { startNode } from "../../doors/admin/support.ts";
 import { PATIENT_POLICIES as policies } from "../../service-support.ts";
 import { gossipOf } from "../peers/support.ts";
@@ -64,6 +65,20 @@ test("peers report dates that differ, and blocks last as long on each", async (c
   const behind = await startNode(context, { policies, ...third }, portsWith({ aheadMs: -HOUR_MS }));
   await eventually(() => assert.match(linesOf(behind).join(), /behind that of 127.0.0.1:/));
   await assertBlocksLast([right, ahead, behind]);
+});
+
+test("a node whose date is ahead has the blocks of its file as soon as it is ready", async (context) => {
+  const [first, second] = await gossipOf(2);
+  await startNode(context, { policies, ...first });
+  const overrides = [{ key: "file", blocked: true, until: Date.now() + HOUR_MS }] as const;
+  const settings = { policies: { api: { ...policies.api!, overrides } }, ...second };
+  const { timers, clock } = portsWith({ aheadMs: 2 * HOUR_MS });
+  // No later poll may repair it.
+  const every: Timers["every"] = (ms, work) =>
+    ms === POLL_MS ? () => undefined : timers.every(ms, work);
+  const ahead = await startNode(context, settings, { timers: { ...timers, every }, clock });
+  await eventually(() => assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/));
+  await eventually(async () => assert.equal((await ahead.check("file", 0)).limitName, "blocked"));
 });
 
 test("blocks that a wrong date has ended apply again once it is right", async (context) => {

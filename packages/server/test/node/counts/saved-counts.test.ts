@@ -100,6 +100,8 @@ test("an orderly stop loses nothing, and leaves one file that only its owner can
 
 for (const [name, damage, used] of [
   ["cut", (text: string) => text.slice(0, text.indexOf('"c"')), [5, 5, 0]],
+  ["cut at the end of a line", (text: string) => text.replace(/[^\n]*"c".*/s, ""), [5, 5, 0]],
+  ["without a line", (text: string) => text.replace(/.*"b".*\n/, ""), [5, 0, 5]],
   ["changed", (text: string) => text.replace('"b"', '"c"'), [5, 0, 5]],
   ["empty", () => "", [0, 0, 0]],
 ] as const) {
@@ -119,8 +121,9 @@ for (const [name, damage, used] of [
 
 test("lines are read whole, even if they cross the end of the buffer or are longer than it", async () => {
   const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
-  // The first line fills the buffer exactly.
-  const pages = [2 ** 20 - 10, 700_000, 700_000, 5_000_000, 1].map((size, at) =>
+  await file.write();
+  // The first page fills the buffer exactly.
+  const pages = [2 ** 20 - file.size - 10, 700_000, 700_000, 5_000_000, 1].map((size, at) =>
     `${at}`.repeat(size),
   );
   for (const page of pages) file.add(page);
@@ -131,12 +134,15 @@ test("lines are read whole, even if they cross the end of the buffer or are long
   assert.deepEqual([fault, areEqual], [undefined, pages.map(() => true)]);
 });
 
-test("a snapshot that is cut at the end of a line is reported, unless the file before it is there", async () => {
+test("a snapshot that was not finished is reported, unless the file before it is there", async () => {
   const { directory, file } = await withThreeKeys();
   const earlier = readFileSync(file);
   await (await open(directory)).close();
   const later = join(directory, "counts", "2.rows");
-  writeFileSync(later, readFileSync(later, "utf8").replace(/\n.*/s, "\n"));
+  rmSync(later);
+  const begun = new CountsFile(later);
+  await begun.write();
+  await begun.close();
   const crashed = temporaryFolder("admin");
   cpSync(directory, crashed, { recursive: true });
   writeFileSync(join(crashed, "counts", "1.rows"), earlier);
@@ -144,6 +150,18 @@ test("a snapshot that is cut at the end of a line is reported, unless the file b
   assert.match(nodes[0].problems.join(), /2\.rows is damaged \(the end of its snapshot is missing/);
   assert.deepEqual([nodes[1].problems, nodes[1].used("c")], [[], 5]);
   for (const node of nodes) await node.close();
+});
+
+test("a crash between a write and the note of its size is no damage", async () => {
+  const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
+  await file.write();
+  await file.noteSize();
+  file.add("page");
+  await file.write();
+  await file.close();
+  const pages: string[] = [];
+  const fault = await readFile(file.path, (page) => pages.push(page));
+  assert.deepEqual([fault, pages], [undefined, ["page"]]);
 });
 
 test("a full disk is reported, and nothing is lost once it has room", async (t) => {
