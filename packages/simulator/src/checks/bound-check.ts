@@ -64,6 +64,7 @@ export class BoundCheck {
     const origin =
       coordination === "gossip" ? this.#gossipBound.originOf(node, decidedUs) : undefined;
     const admitted = {
+      node: node.index,
       group: "",
       atUs: decidedUs,
       trueUs: decidedUs,

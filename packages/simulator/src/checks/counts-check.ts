@@ -1,4 +1,4 @@
-// The "counts" check: after `churn`, all nodes count exactly the admitted units, except for the last before a crash.
+// The "counts" check: after `churn`, all nodes count exactly the admitted units, except for a crashed node's last.
 
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -26,8 +26,10 @@ export function checkCounts(
   if (!nodes.every(isKept)) return;
   const lagUs = 1_000 * ROUNDS * gossip!.intervalMs;
   const crashes = scenario.faults.filter(({ fault }) => fault === "crash");
-  const isSafe = ({ trueUs }: Admitted) =>
-    crashes.every(({ atUs }) => startUs + atUs < trueUs || startUs + atUs > trueUs + lagUs);
+  const isSafe = ({ node, trueUs }: Admitted) =>
+    crashes.every(({ nodes, atUs }) => {
+      return !nodes.includes(node) || startUs + atUs < trueUs || startUs + atUs > trueUs + lagUs;
+    });
   const leftAfter = (own: Admitted[]) =>
     Math.max(limit.limit - sum(own.map(({ cost }) => cost)), 0);
   for (const [key, own] of Map.groupBy(admitted, ({ key }) => key)) {

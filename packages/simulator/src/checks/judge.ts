@@ -13,6 +13,8 @@ import type { AdmittedRequest, Excess } from "./limit-account.ts";
 export interface Admitted extends AdmittedRequest {
   readonly policy: Policy;
   readonly key: string;
+  /** The index of the node that admitted it. */
+  readonly node: number;
   /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
   readonly group: string;
   /** Only with gossip. */

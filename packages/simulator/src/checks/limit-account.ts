@@ -23,7 +23,7 @@ export interface Allowance {
   readonly holdUs?: number;
   /** Time of the key's first request, from which on its bucket refills. Default: its first admission. */
   readonly sinceUs?: number;
-  /** For buckets and sliding windows: units in use beyond this number are forgiven. */
+  /** For buckets: units in use beyond this number are forgiven. */
   readonly most?: number;
 }
 
@@ -80,7 +80,7 @@ function usedOf(
     case "calendar-window":
       return windowUse(limit);
     case "sliding-window":
-      return slidingUse(limit.windowUs, most);
+      return slidingUse(limit.windowUs);
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
@@ -129,14 +129,14 @@ function windowUse(limit: CompiledLimit) {
   };
 }
 
-function slidingUse(windowUs: number, most: number) {
+function slidingUse(windowUs: number) {
   let window = Number.NaN;
   let count = 0;
   let before = 0;
   return ({ atUs, cost }: AdmittedRequest) => {
     const now = Math.floor(atUs / windowUs);
     if (now !== window) {
-      before = now === window + 1 ? Math.min(count, most) : 0;
+      before = now === window + 1 ? count : 0;
       count = 0;
       window = now;
     }

@@ -3,11 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, fixedWindow, type Limit } from "tidegate";
-import { type Scenario, simulate } from "tidegate-simulator";
+import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
 import { SEED } from "../../../../test/support/seed.ts";
 import { isRelease, sized } from "../../../../test/support/size.ts";
+import { checkCounts } from "../../src/checks/counts-check.ts";
+import type { Admitted } from "../../src/checks/judge.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
+import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
 const read = readScenario("gossip-restarts", loadShippedScenario("gossip-restarts"));
 assert.ok("scenario" in read);
@@ -49,6 +52,20 @@ test("the check fails if restarts hand out units", async () => {
   const verdict = await countsOfOneNode(calendarWindow({ limit: 1_000, per: "month" }));
   assert.equal(verdict?.held, false);
   assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 7\d\d$/);
+});
+
+test("a crash excuses the last units of the crashed node, and of no other", () => {
+  const result = validateScenario(shipped);
+  assert.ok("checked" in result);
+  const crash = { fault: "crash", nodes: [0], atUs: 1_000, untilUs: 2_000 } as const;
+  const scenario = { ...result.checked, faults: [crash] };
+  const subject = { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
+  const unaware = { clockUs: 3_000, remaining: () => 1_000 } as unknown as SimulatedNode;
+  const areHeld = [0, 1].map((node) => {
+    const admitted = { node, key: "k", cost: 1, trueUs: 0 } as Admitted;
+    return checkCounts(subject, [admitted], [unaware])?.held;
+  });
+  assert.deepEqual(areHeld, [true, false]);
 });
 
 test("the check does not apply to a window that ends during the run", async () => {

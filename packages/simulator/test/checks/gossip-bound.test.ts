@@ -9,6 +9,7 @@ import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
 const WINDOW = fixedWindow({ limit: 30, window: "1s" });
 const BUCKET = tokenBucket({ capacity: 30, refill: "30/s" });
+const SLIDING = slidingWindow({ limit: 30, window: "1s" });
 
 function scenarioOf(limit: Limit, count: number, traffic: Scenario["traffic"]): Scenario {
   const configurations = { gossip: { limits: [limit], coordination: "gossip" as const } };
@@ -16,21 +17,22 @@ function scenarioOf(limit: Limit, count: number, traffic: Scenario["traffic"]): 
 }
 
 interface Step {
-  readonly node: "a" | "b";
+  readonly node: string;
   readonly atMs: number;
   readonly cost: number;
   readonly state?: string;
   readonly skewMs?: number;
 }
 
-/** Returns the excess over the bound. Each node's counts of the other are 90 ms old, so the lag is 200 ms. */
+/** Returns the excess over the bound. Each node's counts of the others are 90 ms old, so the lag is 200 ms. */
 function excess(limit: Limit, steps: readonly Step[]): number {
   const result = validateScenario(scenarioOf(limit, 2, [{ rate: 1, keys: ["k"] }]));
   assert.ok("checked" in result);
   const configuration = result.checked.configurations[0]!;
   const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
   const admissions = steps.map(({ node, atMs, cost, state = "reachable", skewMs = 0 }) => {
-    const peers = [{ instance: node === "a" ? "b" : "a", state, lagMs: 90 }];
+    const others = ["a", "b", "c"].filter((one) => one !== node);
+    const peers = others.map((instance) => ({ instance, state, lagMs: 90 }));
     const fake = { clockUs: 1_000 * (atMs + skewMs), gossip: () => ({ instance: node, peers }) };
     const origin = bound.originOf(fake as unknown as SimulatedNode, 1_000 * atMs);
     return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
@@ -49,6 +51,12 @@ for (const [name, limit, steps, units] of [
   ["a bucket has a third and a unit more", BUCKET, [a(0, 30), b(500, 15 + 11 + 1)], 1],
   ["a debt is repaid", BUCKET, [a(0, 30), b(0, 30), a(1_000, 11 + 1)], 1],
   ["a debt beyond the limit is forgiven", BUCKET, [a(0, 41), b(0, 41), a(1_000, 11 + 1)], 1],
+  [
+    "a sliding window forgives nothing",
+    SLIDING,
+    [a(0, 30), ...["b", "c"].map((node) => ({ ...a(0, 30), node })), a(1_900, 22)],
+    1,
+  ],
   ["each side has the limit", WINDOW, [a(0, 30), b(500, 31, { state: "away" })], 1],
   ["sides count together again", WINDOW, [b(0, 20, { state: "away" }), a(500, 11)], 1],
   ["a clock puts units into another window", WINDOW, [b(0, 30, { skewMs: -1 }), a(500, 31)], 1],
@@ -67,7 +75,7 @@ test("a burst on a new key exceeds the bucket by less than a fifth, and the verd
   }
 });
 
-for (const limit of [BUCKET, WINDOW, slidingWindow({ limit: 30, window: "1s" })]) {
+for (const limit of [BUCKET, WINDOW, SLIDING]) {
   test(`a flood on a key that all nodes serve stays within the bound: ${limit.algorithm}`, async () => {
     const flood = { rate: 5_000, keys: ["k"], from: 1_200, until: 1_500 };
     const report = await simulate(scenarioOf(limit, 5, [{ rate: 20, keys: ["k"] }, flood]));

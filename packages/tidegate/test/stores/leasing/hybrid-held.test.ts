@@ -60,6 +60,19 @@ test("a node that stops asking at any time in its lease returns it within the st
   }
 });
 
+test("unused units are back in the store 0.75 s after the last request", async () => {
+  for (let lastMs = 0; lastMs <= 2_000; lastMs += 60) {
+    const nodes = open(40_000);
+    for (let ms = 0; ms <= lastMs; ms += 20) {
+      if (ms > 0) await nodes.timer.advanceMs(20);
+      await nodes.check("k", 20);
+    }
+    await nodes.timer.advanceMs(750);
+    assert.equal(await nodes.left(), 40_000 - 20 - lastMs, `after a last request at ${lastMs} ms`);
+    await nodes.close();
+  }
+});
+
 test("trap 45: the last units of a quota get a hint while they are leased, and an exact wait when spent", async () => {
   const nodes = open(1_000);
   assert.equal(await nodes.admitted(945), 945);
