@@ -113,6 +113,7 @@ test("the bound counts permits while they are held, and all keys of a fair share
     const history = keys.map((key, at) => ({
       policy,
       key,
+      node: 0,
       group: "",
       cost: 1,
       atUs: at,

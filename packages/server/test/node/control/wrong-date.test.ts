@@ -1,10 +1,12 @@
 // Trap 15: a node whose date is wrong reports that, and still holds each block for its duration.
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { POLL_MS } from "../../../src/node/cluster/cluster.ts";
 import { startNode } from "../../doors/admin/support.ts";
@@ -69,16 +71,16 @@ test("peers report dates that differ, and blocks last as long on each", async (c
 
 test("a node whose date is ahead has the blocks of its file as soon as it is ready", async (context) => {
   const [first, second] = await gossipOf(2);
-  await startNode(context, { policies, ...first });
-  const overrides = [{ key: "file", blocked: true, until: Date.now() + HOUR_MS }] as const;
-  const settings = { policies: { api: { ...policies.api!, overrides } }, ...second };
+  const changes = { file: join(temporaryFolder("admin"), "changes.jsonl") };
+  const right = await startNode(context, { policies, changes, ...first });
+  await right.override({ key: "file", blocked: true, for: "1h" });
+  const settings = { policies, changes, ...second };
   const { timers, clock } = portsWith({ aheadMs: 2 * HOUR_MS });
   // No later poll may repair it.
   const every: Timers["every"] = (ms, work) =>
     ms === POLL_MS ? () => undefined : timers.every(ms, work);
   const ahead = await startNode(context, settings, { timers: { ...timers, every }, clock });
-  await eventually(() => assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/));
-  await eventually(async () => assert.equal((await ahead.check("file", 0)).limitName, "blocked"));
+  assert.equal((await ahead.check("file", 0)).limitName, "blocked");
 });
 
 test("blocks that a wrong date has ended apply again once it is right", async (context) => {
