@@ -83,8 +83,8 @@ export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
   for (let seen: unknown; seen !== newest(); ) {
     seen = newest();
     await seen;
-    await settled();
-    await settled();
+    // A call in the background waits for the end of a turn in the limiter, and for the next one in the store.
+    for (let turn = 0; turn < 3; turn += 1) await settled();
   }
 }
 
