@@ -67,7 +67,7 @@ function inline({ parameters, body }, args, results) {
     /^\w+$/.test(arg) && ![...declared, ...namesIn(parameters)].includes(arg);
   const bound = names.filter((pair) => !isDirect(pair) && pair[0] !== "_" && pair[0] !== pair[1]);
   // If the caller has the function's own names for its results, they need no copies.
-  const isShared = body.includes(`\n  local ${results} = `) && body.includes(`return ${results}`);
+  const isShared = body.includes(`\n  local ${results} = `) && body.endsWith(`return ${results}`);
   const own = isShared
     ? body.replace(`local ${results} = `, `${results} = `).replace(/\n {2}return .*$/, "")
     : body;

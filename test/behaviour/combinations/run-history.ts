@@ -328,8 +328,10 @@ class Runner {
     const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
     const judged = { nowMs: this.#world.nowMs(), isExact: this.isExact };
     const target = this.#model.targetsOf([chosen])[0]!;
+    // A lease is a charge too. That of a denied list may be granted between the two looks.
+    const isOvertaken = this.#kind.coordination === "hybrid" && usage.plan !== status.plan;
     // A peek does not tell the model the last choice of a blocked key.
-    if (!target.override?.blocked || (request.plan ?? request.limits))
+    if (!(target.override?.blocked || isOvertaken) || (request.plan ?? request.limits))
       judgeUsage(target, usage, judged);
     const [tried] = this.#tried([chosen]);
     if (tried && status.candidate) this.#candidates.look(tried, status.candidate);

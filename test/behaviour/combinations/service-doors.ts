@@ -107,8 +107,8 @@ function grpcDoor(grpc: GrpcClient, headers: Record<string, string>): Door {
     peek: (request) => call("GetStatus", one(request)).then(readDecision),
     async usage(request) {
       const { usages } = await call("GetUsage", { requests: [one(request)] });
-      const [{ limits = [] }] = usages as [{ limits?: Fields[] }];
-      return { limits: limits.map((limit) => ({ used: 0, held: 0, ...limit })) } as never;
+      const [{ limits = [], plan }] = usages as [{ limits?: Fields[]; plan?: string }];
+      return { plan, limits: limits.map((limit) => ({ used: 0, held: 0, ...limit })) } as never;
     },
     async reserve(requests, { id, ttl }) {
       const { decision, reservation } = await call("Reserve", {

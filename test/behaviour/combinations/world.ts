@@ -15,7 +15,7 @@ export interface Door extends Partial<Pick<Limiter, "schedule">> {
   /** A check with `chargeDenied`. */
   charge?(requests: Request | Request[]): Promise<Answer>;
   peek?(request: Request): Promise<Answer>;
-  usage?(request: Request): Promise<Pick<KeyUsage, "limits">>;
+  usage?(request: Request): Promise<Pick<KeyUsage, "limits" | "plan">>;
   reserve?(
     requests: Request | Request[],
     options: { id?: string | undefined; ttl: number },

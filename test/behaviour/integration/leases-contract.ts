@@ -83,6 +83,14 @@ export function leasesContract(open: () => Store, suite: number): void {
     assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 1 })), [0, 0]);
   });
 
+  test("a grant is never less than the smallest that the node can use", async () => {
+    const store = open();
+    const policy = policyOf([fixedWindow({ limit: 9, window: AGES })]);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 1, smallest: 5 })), [5, 0]);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 9, smallest: 5 })), [0, 0]);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 9, smallest: 4 })), [4, 0]);
+  });
+
   test("a grant fits all limits and ends with the first window", async () => {
     const store = open();
     const policy = policyOf([

@@ -43,19 +43,22 @@ export interface LeaseSize {
   readonly spare: number;
   /** The most units that the node can use while the lease lasts, added ones included. Default: no maximum. */
   readonly most?: number;
+  /** The smallest grant that the node can use. If fewer units are available, it gets none. Default: 0. */
+  readonly smallest?: number;
 }
 
 /**
  * Returns the number of units to lease to a node that wants some.
  * @param room units available.
- * @param least the smallest useful lease.
+ * @param least the units that the oldest waiting check lacks. It gets them if they are available.
  * @param demand units that all nodes want, this one included.
  */
 export function grantOf(room: number, size: LeaseSize, least: number, demand: number): number {
-  const { want, spare, most = Number.POSITIVE_INFINITY } = size;
+  const { want, spare, most = Number.POSITIVE_INFINITY, smallest = 0 } = size;
   const granted =
     room > demand
       ? Math.min(want + Math.floor(spare * (room - demand)), Math.max(want, most))
       : Math.min(want, Math.floor((room * want) / demand));
-  return granted < least && room >= least ? least : granted;
+  if (room < smallest) return 0;
+  return Math.max(granted, smallest, room >= least ? least : 0);
 }

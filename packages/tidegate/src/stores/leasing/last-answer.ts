@@ -23,6 +23,14 @@ interface CostState {
   readonly decision: Decision;
 }
 
+/** How far a grant fell short. */
+interface Shortfall {
+  /** Factor on the back-off time; 0 if the store granted everything. */
+  readonly backOff: number;
+  /** The request's `smallest`, if the store granted nothing for lack of that many units. Else 0. */
+  readonly refused: number;
+}
+
 export class LastAnswer {
   /** When the answer arrived, on this node's clock. */
   readonly receivedAt: number;
@@ -31,6 +39,7 @@ export class LastAnswer {
   /** Microseconds until the key's block ends. */
   readonly #blockedUs: number;
   readonly #heldByOthers: number;
+  readonly #refused: number;
   readonly #policy: Policy;
   /** Kept only for the denials of a back-off. */
   readonly #state: State | undefined;
@@ -42,8 +51,13 @@ export class LastAnswer {
   /** Cached for the last cost. Undefined until needed, since most answers never need it. */
   #costState: CostState | undefined;
 
-  /** @param backOff factor on the back-off time; 0 if the store granted everything. */
-  constructor(policy: Policy, { decision, lease, at }: Outcome, backOff: number, now: number) {
+  constructor(
+    policy: Policy,
+    { decision, lease, at }: Outcome,
+    { backOff, refused }: Shortfall,
+    now: number,
+  ) {
+    this.#refused = refused;
     this.#policy = policy;
     this.#decision = decision;
     this.receivedAt = now;
@@ -55,7 +69,7 @@ export class LastAnswer {
     if (backOff === 0) return;
     this.#state = state;
     const leastUs = policy.syncIntervalMs * 1_000;
-    const { waitUs } = this.#costStateFor(1, 1, 0);
+    const { waitUs } = this.#costStateFor(refused || 1, refused || 1, 0);
     this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
     // A caller that waits for the end of a block must not find a back-off then.
     if (this.#blockedUs > 0) this.#backOffUs = Math.min(this.#backOffUs, this.#blockedUs);
@@ -104,16 +118,18 @@ export class LastAnswer {
     const { waitUs, decision } = this.#costStateFor(cost, missing, returned);
     const leadUs =
       this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
-    const leftUs = Math.max(this.#backOffUs + leadUs, waitUs) - age;
+    // The store was not asked for fewer units, so the back-off does not apply to them.
+    const leftUs = Math.max(missing < this.#refused ? 0 : this.#backOffUs + leadUs, waitUs) - age;
     if (age < 0 || leftUs <= 0) return undefined;
     const { shadow } = this.#policy;
+    const leftInStore = this.#refused > 0 ? decision.remaining : 0;
     const denial: Decision = {
       allowed: shadow,
       policy: decision.policy,
       key: decision.key,
       limitName: decision.limitName,
       limit: decision.limit,
-      remaining: Math.min(held, decision.limit),
+      remaining: Math.min(held + leftInStore, decision.limit),
       retryAfterMs: shadow ? 0 : Math.ceil(leftUs / 1_000),
       resetAfterMs: this.#leftOf(decision.resetAfterMs, now),
       delayMs: 0,

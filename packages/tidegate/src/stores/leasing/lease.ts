@@ -102,6 +102,8 @@ export class Lease {
   #answer: LastAnswer | undefined;
   /** Units held after the last grant or admission. If fewer are held now, some have expired or were returned. */
   #unspent = 0;
+  /** The smallest cost that was denied since the last admission; 0 if none was. */
+  #denied = 0;
   /** Thresholds that the store's count has reached by this lease, and that are not reported yet. */
   #crossed: readonly Crossing[] = NO_CROSSINGS;
 
@@ -161,7 +163,7 @@ export class Lease {
   mustStay(now: number): boolean {
     if (this.isDropped) return false;
     if (this.isBackingOff(now) || this.debtEndsAt > now) return true;
-    return this.deny(1, now) !== undefined && this.demand.idleUs(now) < 2 * leaseUs(this.policy);
+    return this.#denial(1, now) !== undefined && this.demand.idleUs(now) < 2 * leaseUs(this.policy);
   }
 
   /** Whether the lease is in its back-off time, in which the store is not asked. */
@@ -177,6 +179,7 @@ export class Lease {
   /** Creates the decision for a cost that was just spent. */
   admitted(now: number): Decision {
     this.#unspent = this.held.unitsAt(now);
+    this.#denied = 0;
     const decision = this.#answer!.admission(this.#unspent, now);
     return this.#crossed.length === 0 ? decision : withCrossed(decision, this.takeCrossed(now));
   }
@@ -193,6 +196,12 @@ export class Lease {
 
   /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */
   deny(cost: number, now: number): Decision | undefined {
+    const denial = this.#denial(cost, now);
+    if (denial !== undefined) this.#denied = Math.min(this.#denied || cost, cost);
+    return denial;
+  }
+
+  #denial(cost: number, now: number): Decision | undefined {
     const held = this.held.unitsAt(now);
     // The last answer counts returned units as taken, so its wait would be too long.
     if (held < this.#unspent && !this.isBackingOff(now)) return undefined;
@@ -224,6 +233,7 @@ export class Lease {
     const ask = {
       node,
       want,
+      smallest: this.#smallest(held),
       spare: yields ? 0 : this.policy.leaseFraction,
       // At most the demand of a whole lifetime. Of a large limit, more would lie here unused. If it could not be
       // returned, it would be lost until the limit refills.
@@ -248,6 +258,16 @@ export class Lease {
     return this.#isReplaced ? 0 : this.debt.unreported;
   }
 
+  /**
+   * Returns the units that the smallest cost lacks while the key is being denied; else 0. Nodes that each took a part
+   * of a cost would deny it for ever, although together they have it.
+   */
+  #smallest(held: number): number {
+    let cost = this.#denied;
+    for (const { request } of this.#waiting) cost = Math.min(cost, request.cost);
+    return Math.max(cost - held, 0);
+  }
+
   #waitingUnits(): number {
     return this.#waiting.reduce((sum, { request }) => sum + request.cost, 0);
   }
@@ -270,7 +290,9 @@ export class Lease {
     const { ask } = request;
     const { units, debt, blockedUs } = outcome.lease!;
     const isShort = units < ask.want || units < request.missing;
-    const answer = new LastAnswer(this.policy, outcome, isShort ? 1 + JITTER * chance : 0, now);
+    const backOff = isShort ? 1 + JITTER * chance : 0;
+    const refused = units === 0 ? ask.smallest! : 0;
+    const answer = new LastAnswer(this.policy, outcome, { backOff, refused }, now);
     this.debt.endReport(ask.owed, true);
     this.requestedAt = request.requestedAt;
     // A request that wants no units cannot be denied any, so its answer must not end a back-off.
@@ -306,9 +328,12 @@ export class Lease {
       const { cost } = check.request;
       if ("retry" in check) check.retry();
       else if (this.held.spend(cost, now)) check.resolve(this.admitted(now));
-      else if (isShort) check.resolve(this.deny(cost, now)!);
-      // The check arrived while the request was in flight, or the grant expired before it arrived.
-      else this.wait(check);
+      else {
+        const denial = isShort ? this.deny(cost, now) : undefined;
+        if (denial !== undefined) check.resolve(denial);
+        // The check arrived while the request was in flight, or the grant expired before it arrived.
+        else this.wait(check);
+      }
     }
   }
 

@@ -10,19 +10,19 @@ local DEMAND_US = 1000000
 local requests
 
 -- Reads a lease request: "l", the node's id of eight characters, then with commas the units that it can use soon, the
--- smallest useful grant, the largest useful grant (-1: no maximum), the fraction of unclaimed units that is granted on
--- top, the time in which granted units may be given back, in microseconds, the units that the node keeps, and those
--- that its waiting checks will spend. Returns nil for other texts.
+-- units that its oldest check lacks, the largest useful grant (-1: no maximum), the fraction of unclaimed units that is
+-- granted on top, the time in which granted units may be given back, in microseconds, the units that the node keeps,
+-- those that its waiting checks will spend, and the smallest useful grant. Returns nil for other texts.
 local function readLeaseRequest(text)
   requests = requests or {}
   local request = requests[text]
   if not request then
-    local node, want, least, most, spare, keepUs, held, waiting =
-      match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+)$')
+    local node, want, least, most, spare, keepUs, held, waiting, smallest =
+      match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
     if not node then return nil end
     request = {
       node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare),
-      keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting),
+      keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest),
     }
     requests[text] = request
   end
@@ -51,11 +51,11 @@ end
 -- Comparisons are faster than calls of min and max.
 local function grantOf(room, request, demand)
   local want, least, most = request.want, request.least, request.most
-  if want == 0 or room <= 0 then return 0 end
+  if want == 0 or room <= 0 or room < request.smallest then return 0 end
   local granted = room > demand and want + floor(request.spare * (room - demand)) or floor(room * want / demand)
   if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
   if granted < least and room >= least then granted = least end
-  return granted
+  return granted < request.smallest and request.smallest or granted
 end
 
 -- Returns the node's claim after a grant, and its end: it lasts while units may be given back, or else while the demand
