@@ -42,6 +42,8 @@ export class Side {
   /** Granted leases that were not returned yet, the oldest first. */
   #lent: Lent[] = [];
   #node: Node;
+  /** A node has a new name in each run. */
+  #restarts = 0;
 
   /** @param openStore opens the store, opens another one on the same data, or returns the existing one. */
   constructor(history: History, clock: ManualClock, openStore: () => Store) {
@@ -66,6 +68,7 @@ export class Side {
   /** Restarts the limiters. Only the data in the store and the callers' ids survive. */
   async restart(): Promise<void> {
     await this.close();
+    this.#restarts += 1;
     this.#node = openNode(this.#history, this.#openStore());
   }
 
@@ -105,7 +108,7 @@ export class Side {
       kind: "lease",
       part: { policy: own, key, cost: Math.min(others[0]?.cost ?? 1, want) },
       ask: {
-        node: `node-${id % 3}`,
+        node: `node-${id % 3}-${this.#restarts}`,
         want,
         held: id,
         waiting: index % 4,

@@ -75,6 +75,19 @@ test("a burst on a new key exceeds the bucket by less than a fifth, and the verd
   }
 });
 
+for (const [capacity, cost] of [
+  [4, 1],
+  [20, 5],
+] as const) {
+  test(`levelling does not drift beyond the bound in a lasting flood: cost ${cost} of ${capacity}`, async () => {
+    const limit = tokenBucket({ capacity, refill: `${2 * capacity}/s` });
+    const scenario = scenarioOf(limit, 2, [{ rate: 100, keys: ["k"], cost }]);
+    const [report] = (await simulate({ ...scenario, duration: "5m" })).configurations;
+    for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
+    assert.ok(report!.admittedOverIdeal! > 0.97, `${report!.admittedOverIdeal}`);
+  });
+}
+
 for (const limit of [BUCKET, WINDOW, SLIDING]) {
   test(`a flood on a key that all nodes serve stays within the bound: ${limit.algorithm}`, async () => {
     const flood = { rate: 5_000, keys: ["k"], from: 1_200, until: 1_500 };

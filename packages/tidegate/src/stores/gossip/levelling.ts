@@ -17,6 +17,12 @@ import { createRemoteUnits, isWindow } from "./remote-units.ts";
 /** Part of the distance to the mean that each round covers. */
 const STEP = 0.1;
 
+/**
+ * The part of a bucket that the steps give back at most, in sum. Published levels are noisy and each node rounds at
+ * random, so without a bound the levels of all nodes could drift down together.
+ */
+const MOST_GIVEN = 1 / 3;
+
 /** A bucket counts as used up if it contains no more than the refill of this many rounds. */
 const REFILL_ROUNDS = 2;
 
@@ -37,8 +43,16 @@ export class Levelling {
     if (own === undefined || !this.#isRecent(own, now)) return false;
     return this.#charge(key, policy, (limit, index) => {
       const mean = this.#meanLevel(own, index, now, this.#usedUpLevel(limit));
-      const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
-      return Math.floor(STEP * distance + this.#context.random.next());
+      const distance = mean === undefined ? 0 : ((mean - own.levelOf(index)) * limit.limit) / 100;
+      const step = Math.floor(STEP * distance + this.#context.random.next());
+      const given = key.levelled?.[index] ?? 0;
+      const units = Math.max(step, Math.min(given - Math.ceil(MOST_GIVEN * limit.limit), 0));
+      // A bucket that is not used up may fill, and lose what was charged to it.
+      const sum = mean === undefined ? Math.max(given, 0) : given - units;
+      if (sum === given) return units;
+      key.levelled ??= [];
+      key.levelled[index] = sum;
+      return units;
     });
   }
 
@@ -81,9 +95,9 @@ export class Levelling {
 
   /**
    * Returns the mean level of a limit over all nodes of this region that published the key lately, this one included.
-   * Levels from other regions are too old to use. Returns this node's level if none is above `usedUp`.
+   * Levels from other regions are too old to use. Undefined if none is above `usedUp`.
    */
-  #meanLevel(own: Register, index: number, now: number, usedUp: number): number {
+  #meanLevel(own: Register, index: number, now: number, usedUp: number): number | undefined {
     const { region } = this.#context;
     let sum = own.levelOf(index);
     let highest = sum;
@@ -95,7 +109,7 @@ export class Levelling {
       highest = Math.max(highest, register.levelOf(index));
       count += 1;
     }
-    return highest > usedUp ? sum / count : own.levelOf(index);
+    return highest > usedUp ? sum / count : undefined;
   }
 
   /** Returns the level above which a bucket is used up, in percent. Rounded up, as published levels are. */

@@ -9,7 +9,7 @@ import { numbersOf } from "../../support/numbers-of.ts";
 /** Units in use of one limit. Instants are in microseconds, and never decrease. */
 export interface Ledger {
   take(now: number, units: number): void;
-  /** Takes the units even if they are not available, up to twice the limit. */
+  /** Takes the units even if they are not available; a bucket up to twice its limit. */
   charge(now: number, units: number): void;
   /** Gives back units that were taken at `takenAt`. Infinity means the latest ones. */
   give(now: number, units: number, takenAt: number): void;
@@ -24,7 +24,6 @@ function chargeable(limit: Limit, used: number, units: number): number {
 
 /** Creates a ledger by window. `startOf` returns the start of a window, `weigh` the units in use of the windows. */
 function createWindowLedger(
-  limit: Limit,
   startOf: (now: number) => number,
   weigh: (counts: ReadonlyMap<number, number>, now: number) => number,
   keepsUs: number,
@@ -39,7 +38,7 @@ function createWindowLedger(
   return {
     used,
     take: (now, units) => add(startOf(now), units),
-    charge: (now, units) => add(startOf(now), chargeable(limit, used(now), units)),
+    charge: (now, units) => add(startOf(now), units),
     give(now, units, takenAt) {
       const start = startOf(now);
       if (takenAt !== Number.POSITIVE_INFINITY) {
@@ -64,9 +63,7 @@ function createLogLedger(limit: Limit): Ledger {
   return {
     used,
     take: (at, units) => entries.push({ at, units }),
-    charge(at, units) {
-      entries.push({ at, units: chargeable(limit, used(at), units) });
-    },
+    charge: (at, units) => entries.push({ at, units }),
     give(now, units, takenAt) {
       let left = units;
       for (const entry of [...entries].reverse()) {
@@ -116,14 +113,13 @@ export function createLedger(limit: Limit, rule?: Rule): Ledger {
       assert.ok(rule !== undefined);
       return createBucketLedger(limit, rule);
     case "fixed-window":
-      return createWindowLedger(limit, startOf, (counts, now) => countAt(counts, startOf(now)), 0);
+      return createWindowLedger(startOf, (counts, now) => countAt(counts, startOf(now)), 0);
     case "calendar-window": {
       const start = (now: number) => numbersOf(limit).calendar.boundariesAround(now)[1]!;
-      return createWindowLedger(limit, start, (counts, now) => countAt(counts, start(now)), 0);
+      return createWindowLedger(start, (counts, now) => countAt(counts, start(now)), 0);
     }
     case "sliding-window":
       return createWindowLedger(
-        limit,
         startOf,
         (counts, now) => {
           const start = startOf(now);

@@ -50,9 +50,10 @@ function lastOf(history: readonly Known[], { policy, key }: Step): Known | undef
   const { name } = POLICIES[policy]!;
   const own = history.filter((one) => POLICIES[one.policy]!.name === name && one.key === key);
   let last: Known | undefined;
+  let droppedAt = 0;
   for (const one of own) {
-    const isOld = one.kind === "add" && last?.kind === "drop" && one.askedAt <= last.askedAt;
-    if (!isOld) last = one;
+    if (one.kind === "drop") droppedAt = one.askedAt;
+    if (one.kind === "drop" || one.askedAt > droppedAt) last = one;
   }
   return last;
 }
