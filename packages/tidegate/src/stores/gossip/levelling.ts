@@ -18,8 +18,8 @@ import { createRemoteUnits, isWindow } from "./remote-units.ts";
 const STEP = 0.1;
 
 /**
- * The part of a bucket that the steps give back at most, in sum. Published levels are noisy and each node rounds at
- * random, so without a bound the levels of all nodes could drift down together.
+ * The part of a bucket that a run of steps gives back at most, in sum. Published levels are noisy and each node rounds
+ * at random, so without a bound the levels of all nodes could drift down together.
  */
 const MOST_GIVEN = 1 / 3;
 
@@ -43,16 +43,9 @@ export class Levelling {
     if (own === undefined || !this.#isRecent(own, now)) return false;
     return this.#charge(key, policy, (limit, index) => {
       const mean = this.#meanLevel(own, index, now, this.#usedUpLevel(limit));
-      const distance = mean === undefined ? 0 : ((mean - own.levelOf(index)) * limit.limit) / 100;
+      const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
       const step = Math.floor(STEP * distance + this.#context.random.next());
-      const given = key.levelled?.[index] ?? 0;
-      const units = Math.max(step, Math.min(given - Math.ceil(MOST_GIVEN * limit.limit), 0));
-      // A bucket that is not used up may fill, and lose what was charged to it.
-      const sum = mean === undefined ? Math.max(given, 0) : given - units;
-      if (sum === given) return units;
-      key.levelled ??= [];
-      key.levelled[index] = sum;
-      return units;
+      return step === 0 ? 0 : boundStep(key, limit, index, step);
     });
   }
 
@@ -95,9 +88,9 @@ export class Levelling {
 
   /**
    * Returns the mean level of a limit over all nodes of this region that published the key lately, this one included.
-   * Levels from other regions are too old to use. Undefined if none is above `usedUp`.
+   * Levels from other regions are too old to use. Returns this node's level if none is above `usedUp`.
    */
-  #meanLevel(own: Register, index: number, now: number, usedUp: number): number | undefined {
+  #meanLevel(own: Register, index: number, now: number, usedUp: number): number {
     const { region } = this.#context;
     let sum = own.levelOf(index);
     let highest = sum;
@@ -109,7 +102,7 @@ export class Levelling {
       highest = Math.max(highest, register.levelOf(index));
       count += 1;
     }
-    return highest > usedUp ? sum / count : undefined;
+    return highest > usedUp ? sum / count : own.levelOf(index);
   }
 
   /** Returns the level above which a bucket is used up, in percent. Rounded up, as published levels are. */
@@ -120,4 +113,14 @@ export class Levelling {
   #isRecent({ updatedAt }: Register, now: number): boolean {
     return now - updatedAt <= 4 * this.#context.intervalUs;
   }
+}
+
+/** Returns the part of a step that may be taken, and records it. */
+function boundStep(key: ActiveKey, { limit }: CompiledLimit, index: number, step: number): number {
+  key.givenBack ??= [];
+  const given = key.givenBack[index] ?? 0;
+  const units = Math.max(step, Math.min(given - Math.floor(MOST_GIVEN * limit), 0));
+  // A charge earns no credit, because it is lost if the bucket fills or its debt reaches the floor.
+  key.givenBack[index] = Math.max(given - units, 0);
+  return units;
 }

@@ -289,8 +289,8 @@ export class ActiveKey {
   forgiven = 0;
   /** The register with the last of these units. */
   forgivenOf: Register | undefined;
-  /** By limit: the units that levelling has given back, less those that it has charged. */
-  levelled: number[] | undefined;
+  /** By limit: the units that levelling has given back, less those that it has charged since. */
+  givenBack: number[] | undefined;
   /** Since when the key is in debt; Infinity if it is not. */
   inDebtSince = Number.POSITIVE_INFINITY;
   /** Part of the demand that is reserved for unreachable nodes, with `partition: share`. */
