@@ -64,7 +64,7 @@ export type LeaseWaiter = PendingCall<WaitingCheck, Decision> | WaitingPart;
 /** A lease request to the store. */
 export interface SentLeaseRequest {
   readonly ask: LeaseRequest;
-  /** Smallest useful grant: enough for the check that has waited longest. 0 if no units are wanted. */
+  /** Units that the oldest waiting check lacks; 1 if none waits. 0 if no units are wanted. */
   readonly least: number;
   /** Units that all waiting checks lack together. May exceed the limit. */
   readonly missing: number;

@@ -34,7 +34,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
   if (units > 0) place.table.choose(place.slot, policy.choice);
-  // The decision shows the wait for the least useful amount, after the grant.
+  // The decision shows the wait for the request's cost, after the grant.
   const wait = Math.max(peek(policy.limits, state, least, waits), blockedUs);
   if (inserted && units === 0) place.table.remove(place.slot);
   const lease = {

@@ -124,7 +124,7 @@ function readRepeated(
   return { ...standingOf(parts, answers, { done, at, source: "store" }), held };
 }
 
-/** Reads the answer to a lease request. Its decision shows the wait for the smallest useful grant. */
+/** Reads the answer to a lease request. Its decision shows the wait for the request's cost. */
 function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
   const { limits } = policy;
   const now = reply.numbers[0]!;

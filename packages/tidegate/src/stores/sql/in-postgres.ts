@@ -138,6 +138,7 @@ export class InPostgres implements RowDatabase {
       SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
     const locksAll = names.length === locked.length;
     const isShort = locksAll && names.length <= FEW_ROWS;
+    const hasAll = ({ texts }: RowsRead) => locked.every((name) => texts.has(name));
     if (locksAll && this.#sinceMissing >= EXPECTS_AFTER) {
       // It takes a fifth less of the server's time, and adds no version of a row. The outer query reads the clock after
       // the wait for the locks. The order must be that of the upsert, even if a migration has dropped the collation.
@@ -145,7 +146,7 @@ export class InPostgres implements RowDatabase {
       const read = await session.read(
         `${begin}; SELECT ${isShort ? ONE_LINE : ALL_LINES} FROM ${rows}`,
       );
-      if (locked.every((name) => read.texts.has(name))) return read;
+      if (hasAll(read)) return read;
       // All nodes take their locks in the order of the names. That prevents deadlocks.
       begin = `ROLLBACK; ${begin}`;
     }
@@ -158,7 +159,7 @@ export class InPostgres implements RowDatabase {
         ? `${lock} RETURNING ${ONE_LINE}`
         : `${lock} WHERE false; SELECT ${ALL_LINES} ${from}`,
     );
-    this.#sinceMissing = locked.every((name) => read.texts.has(name)) ? this.#sinceMissing + 1 : 0;
+    this.#sinceMissing = hasAll(read) ? this.#sinceMissing + 1 : 0;
     return read;
   }
 
@@ -216,7 +217,7 @@ class PostgresSession {
     return this.#failure ? Promise.reject(this.#failure) : this.#client.query(text);
   }
 
-  /** Runs statements of which the last returns lines and the time. */
+  /** Runs statements. The last one must select ONE_LINE or ALL_LINES. */
   async read(text: string): Promise<RowsRead> {
     const { rows } = [await this.query(text)].flat().at(-1) as PostgresResult;
     const texts = new Map<string, string>();
