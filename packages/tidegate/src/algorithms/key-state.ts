@@ -23,11 +23,11 @@ import type { EntryLog } from "./entry-log.ts";
 import { extrasOf, stateOfCount } from "./extras.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
-import { briefState, createState, mapLimits, type State, stateOfLimit } from "./state.ts";
+import { briefState, createState, mapLimits, type State, stateOfLimit, widthOf } from "./state.ts";
 
 /** Creates the state of an unused key. */
 export function freshState(limits: readonly CompiledLimit[], now: number): State {
-  const numbers = new Float64Array(limits.reduce((sum, { width }) => sum + width, 0));
+  const numbers = new Float64Array(widthOf(limits));
   return createState(numbers, now, freshEntries(limits));
 }
 
@@ -38,7 +38,7 @@ export function freshEntries(limits: readonly CompiledLimit[]): State["entries"]
 
 /** Returns a copy of a key's state for a look: `peek` may advance it, and the key stays as it is. */
 export function viewOf(limits: readonly CompiledLimit[], key: State): State {
-  const width = limits.reduce((sum, limit) => sum + limit.width, 0);
+  const width = widthOf(limits);
   const entries =
     key.entries &&
     mapLimits(limits, key, (limit, state) => {

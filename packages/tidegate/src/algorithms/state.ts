@@ -37,6 +37,13 @@ export function briefState(width: number, now: number, entries?: KeyEntries): St
   return { numbers: block, at: used - width, now, entries, index: 0 };
 }
 
+/** Returns how many numbers a key has under these limits. */
+export function widthOf(limits: readonly LimitBase[]): number {
+  let sum = 0;
+  for (const { width } of limits) sum += width;
+  return sum;
+}
+
 /** Returns the state of `limits[index]`, from the state of the key. */
 export function stateOfLimit(limits: readonly LimitBase[], key: State, index: number): State {
   if (index === 0) return key;

@@ -7,6 +7,7 @@ import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import type { FairShareLimit } from "../algorithms/fair-share/arithmetic.ts";
 import { rulesOf, suffixOf } from "../algorithms/limit-base.ts";
 import { compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
+import { widthOf } from "../algorithms/state.ts";
 import { parseDuration, validateDuration } from "../options/duration.ts";
 import { validateFlag, validateNumber, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
@@ -169,7 +170,7 @@ export function policyOf(
       ...(thresholds ?? []),
     ]),
     blockUs,
-    width: limits.reduce((sum, { width }) => sum + width, 0),
+    width: widthOf(limits),
     maxCost: maxCostOf(limits),
     plain,
     leasable: plain && limits.every((limit) => hasTrait([limit], "leasable")),

@@ -44,7 +44,8 @@ export class ByteWriter {
     let at = this.length;
     let left = value;
     while (left >= 0x80) {
-      bytes[at++] = (left % 0x80) + 0x80;
+      // The operator keeps the lowest bits of any safe integer. With %, V8 would call a function for large ones.
+      bytes[at++] = left | 0x80;
       left = left < 0x8000_0000 ? left >>> 7 : Math.floor(left / 0x80);
     }
     bytes[at++] = left;
@@ -58,9 +59,27 @@ export class ByteWriter {
 
   /** Writes a text in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
   text(value: string): void {
+    if (this.#ascii(value)) return;
     const isWide = !value.isWellFormed();
     this.number(isWide ? 2 * value.length + 1 : 2 * Buffer.byteLength(value));
     this.encoded(value, isWide ? "utf16le" : "utf8");
+  }
+
+  /** Writes a text if it is ASCII. For a key, that takes a fraction of the time of a call into Node. */
+  #ascii(value: string): boolean {
+    const start = this.length;
+    this.number(2 * value.length);
+    this.#makeRoom(value.length);
+    const bytes = this.#bytes;
+    let at = this.length;
+    let bits = 0;
+    for (let index = 0; index < value.length; index += 1) {
+      const code = value.charCodeAt(index);
+      bytes[at++] = code;
+      bits |= code;
+    }
+    this.length = bits < 0x80 ? at : start;
+    return bits < 0x80;
   }
 
   /** Writes a text in full once, and then by its number. */

@@ -149,12 +149,13 @@ export class Copier {
     if (!this.#isKnownTo(received.versions)) return false;
     copy.replaces &&= header.hasAllCounts;
     const offsetUs = Math.round(this.#context.wall() - page.date);
-    states.apply(received, { replaces: copy.replaces, offsetUs, writtenAt: now });
+    states.apply(received, { replaces: copy.replaces, offsetUs });
+    replica.adoptForgotten(page, now);
     this.pages += 1;
     replica.grownAt = now;
     for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);
     copy.place = { listing: page.listing, from: page.next };
-    if (page.next === 0) this.#finish(copy, page, now);
+    if (page.next === 0) this.#finish(copy, page);
     return page.next > 0;
   }
 
@@ -198,7 +199,7 @@ export class Copier {
     });
   }
 
-  #finish({ start, gaps, unsent, replaces }: Copy, last: StatePage, now: number): void {
+  #finish({ start, gaps, unsent, replaces }: Copy, last: StatePage): void {
     this.#copy = undefined;
     if (!replaces) {
       if (gaps === this.#mergedGaps) this.#merged.add(start.header.address);
@@ -206,7 +207,7 @@ export class Copier {
     }
     for (const [policy, keys] of unsent) {
       const states = Array.from(keys, (key) => ({ policy, key, ...UNUSED }));
-      const options = { replaces, offsetUs: 0, writtenAt: now };
+      const options = { replaces, offsetUs: 0 };
       this.#options.states.apply({ ...start, page: { ...last, states } }, options);
     }
     this.hasCopied = true;

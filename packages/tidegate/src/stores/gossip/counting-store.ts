@@ -25,7 +25,8 @@ import type { KeyCount } from "./state-page.ts";
 
 /** A key with its last slot in the store, usually still right. With 20,000 keys, it saves 15 % of a round. */
 export interface KeySlot {
-  readonly name: string;
+  /** The store replaces it by its own copy, so that V8 can compare the two by their address. */
+  name: string;
   /** Written by the store; 0 at first. */
   slot: number;
 }
@@ -50,6 +51,7 @@ export function countingStore(options: MemoryStoreOptions = {}) {
     const slot = findAt(table, key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
     if (slot === undefined) return undefined;
     key.slot = slot;
+    key.name = table.keys[slot] as string;
     if (table.mixed) table.adopt(slot, policy.limits, now);
     return table.stateOf(slot, now);
   }
@@ -98,22 +100,27 @@ function copyingOf(memory: InMemory) {
     if (name !== last.name || limits !== last.limits) last = storedPolicy(name, limits);
     return last;
   };
-  const placeOf = (policy: string, key: string) => keys.findAnywhere(policyOf(policy), key);
+  const placeOf = (policy: string, key: string, slot = 0) => {
+    const table = keys.lastPolicy?.name === policy ? keys.lastTable : undefined;
+    return table?.keys[slot] === key ? { table, slot } : keys.findAnywhere(policyOf(policy), key);
+  };
   return {
     placeOf,
-    /** Returns the state of a key; undefined if it is unused. Its numbers are those in the store. */
-    countOf(policy: string, key: string, now: number): KeyCount | undefined {
-      const place = placeOf(policy, key);
+    /**
+     * Returns the state of a key; undefined if it is unused. Its numbers are those in the store.
+     * @param slot an earlier slot of the key, which may spare the search.
+     */
+    countOf(policy: string, key: string, now: number, slot?: number): KeyCount | undefined {
+      const place = placeOf(policy, key, slot);
       if (place === undefined || place.table.resetAfter(place.slot, now) <= 0) return undefined;
       const limits = place.table.limitsOf(place.slot);
       const state = place.table.wholeOf(place.slot, now);
-      const numbers = state.numbers.subarray(state.at, state.at + policyOf(policy, limits).width);
-      return { limits, numbers, extras: extrasOf(state) };
+      return { limits, numbers: state.numbers, at: state.at, extras: extrasOf(state) };
     },
     /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
     setCount(policy: string, key: string, count: KeyCount, now: number): void {
       keys.remove(policyOf(policy), key);
-      const state = stateOfCopy(count, now);
+      const state = stateOfCount(count, now);
       peek(count.limits, state, 0);
       if (longestReset(count.limits, state) === 0 && extrasOf(state).absentUntil <= now) return;
       const { table, slot } = keys.add(policyOf(policy, count.limits), key, state);
@@ -122,13 +129,13 @@ function copyingOf(memory: InMemory) {
   };
 }
 
-function stateOfCopy({ numbers, extras }: KeyCount, now: number): State {
-  return { numbers, at: 0, now, entries: undefined, index: 0, extras };
+export function stateOfCount({ numbers, at, extras }: KeyCount, now: number): State {
+  return { numbers, at, now, entries: undefined, index: 0, extras };
 }
 
 /** Gives each limit of a key the higher of two counts. Returns by how many units the other one was higher or lower. */
 export function raiseTo(limits: readonly CompiledLimit[], key: State, count: KeyCount): number {
-  const copy = stateOfCopy(count, key.now);
+  const copy = stateOfCount(count, key.now);
   const other = sameRules(count.limits, limits)
     ? copy
     : carryOver(count.limits, copy, limits, true);

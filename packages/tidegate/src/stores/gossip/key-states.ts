@@ -4,11 +4,10 @@
 
 import { type CompiledLimit, followDate, windowEnd } from "../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
-import { createState, mapLimits, type State } from "../../algorithms/state.ts";
-import { raiseTo } from "./counting-store.ts";
-import { MAX_AGE_MS } from "./message.ts";
+import { mapLimits, type State, widthOf } from "../../algorithms/state.ts";
+import { raiseTo, stateOfCount } from "./counting-store.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { CountedKey, Register, WindowCount } from "./register.ts";
+import { CountedKey, type Register, type WindowCount } from "./register.ts";
 import {
   addRemoteUnits,
   assignToWindows,
@@ -18,7 +17,7 @@ import {
   windowStart,
 } from "./remote-units.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
-import type { KeyCount, KeyState } from "./state-page.ts";
+import { emptyCount, type KeyCount, type KeyState } from "./state-page.ts";
 
 /** The keys of some policies at one moment. */
 export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
@@ -28,8 +27,6 @@ interface ApplyOptions {
   readonly replaces: boolean;
   /** How far the date here is ahead of the sender's, in microseconds. */
   readonly offsetUs: number;
-  /** When the page was written, or later, by the steady clock. */
-  readonly writtenAt: number;
 }
 
 export class KeyStates {
@@ -63,49 +60,55 @@ export class KeyStates {
 
   /** Returns the states of a listing from a place on. Use them at once, in a message with the present digest. */
   *read(listing: Listing, from = 0): Generator<KeyState> {
-    const { store, keys: countedKeys } = this.#context;
-    const now = store.now();
-    const places = new Map(this.#replica.listed().map((node, place) => [node, place]));
+    const stateOf = this.#startPage();
     let skipped = from;
     for (const { policy, keys } of listing) {
       for (let index = skipped; index < keys.length; index += 1) {
         const key = keys[index]!;
-        const counted = countedKeys.find(policy, key);
-        const registers = registersOf(counted).map(({ node, id, units, resets }) => {
-          return { node: places.get(node)!, id, units, resets };
-        });
-        const unpublished = counted?.active?.unpublished ?? 0;
-        yield { policy, key, count: store.countOf(policy, key, now), unpublished, registers };
+        yield stateOf(this.#context.keys.find(policy, key) ?? new CountedKey(policy, key));
       }
       skipped = Math.max(skipped - keys.length, 0);
     }
   }
 
+  /** Like read(), without a search for the keys. */
+  readCounted(keys: readonly CountedKey[]): Iterator<KeyState> {
+    return keys.map(this.#startPage()).values();
+  }
+
+  #startPage(): (key: CountedKey) => KeyState {
+    const { store } = this.#context;
+    const now = store.now();
+    const nodes = this.#replica.listed();
+    const included = ({ node, id, units, resets }: Register) => {
+      return { node: nodes.indexOf(node), id, units, resets };
+    };
+    return ({ policyName: policy, name: key, slot, registers: others, own, active }) => {
+      const registers = own === undefined ? [] : [included(own)];
+      for (const register of others) registers.push(included(register));
+      const count = store.countOf(policy, key, now, slot);
+      return { policy, key, count, unpublished: active?.unpublished ?? 0, registers };
+    };
+  }
+
   /** Applies the page of a message. */
-  apply(received: ReceivedMessage, { replaces, offsetUs, writtenAt }: ApplyOptions): void {
+  apply(received: ReceivedMessage, { replaces, offsetUs }: ApplyOptions): void {
     const { store, steady } = this.#context;
-    const { states, forgottenAgeMs } = received.page!;
+    const { states } = received.page!;
     const moment = { now: store.now(), steadyNow: steady() };
     const { now } = moment;
-    if (forgottenAgeMs < MAX_AGE_MS)
-      this.#replica.forgottenAsOf = Math.max(
-        this.#replica.forgottenAsOf,
-        writtenAt - 1_000 * forgottenAgeMs,
-      );
     for (const state of states) {
       const { policy, key } = state;
       if (state.count !== undefined && offsetUs !== 0) moveDate(state.count, offsetUs);
       const own = store.countOf(policy, key, now);
-      const count =
-        state.count ??
-        (own && { limits: own.limits, numbers: new Float64Array(own.numbers.length) });
+      const count = state.count ?? (own && emptyCount(own.limits));
       if (count === undefined) continue;
       const corrected = this.#correct(state, count, received, moment);
       if (replaces || own === undefined) {
         store.setCount(policy, key, corrected, now);
         continue;
       }
-      const difference = raiseTo(own.limits, createState(own.numbers, now), corrected);
+      const difference = raiseTo(own.limits, stateOfCount(own, now), corrected);
       if (difference !== 0) this.differed[difference > 0 ? "higher" : "lower"] = true;
     }
   }
@@ -117,12 +120,12 @@ export class KeyStates {
     { digest, versions }: ReceivedMessage,
     moment: Moment,
   ): KeyCount {
-    const { limits, numbers } = count;
+    const { limits, numbers, at } = count;
     const counted = this.#context.keys.find(state.policy, state.key);
     const add = (units: number, windows: readonly WindowCount[] = []) => {
       if (units === 0) return;
       assignToWindows(limits, windows, units, moment, this.#units);
-      addRemoteUnits(limits, createState(numbers, moment.now), this.#units);
+      addRemoteUnits(limits, stateOfCount(count, moment.now), this.#units);
     };
     let surplus = state.unpublished;
     for (const { node, id, units } of state.registers) {
@@ -136,12 +139,12 @@ export class KeyStates {
       // The sender has folded it.
       if (included === undefined && id <= (versions.get(node.instance) ?? 0)) continue;
       const resetsKey = resets > (included?.resets ?? 0);
-      if (resetsKey) numbers.fill(0);
+      if (resetsKey) numbers.fill(0, at, at + widthOf(limits));
       isReset ||= resetsKey;
       add(units - (resetsKey ? 0 : (included?.units ?? 0)), windows);
     }
     add((counted?.active?.unpublished ?? 0) - (isReset ? 0 : surplus));
-    return isReset ? { limits, numbers } : count;
+    return isReset ? { limits, numbers, at } : count;
   }
 }
 
@@ -150,8 +153,8 @@ function registersOf(key: CountedKey | undefined): readonly Register[] {
 }
 
 /** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
-function moveDate({ limits, numbers }: KeyCount, us: number): void {
-  mapLimits(limits, createState(numbers, 0), (limit, state) => {
+function moveDate(count: KeyCount, us: number): void {
+  mapLimits(count.limits, stateOfCount(count, 0), (limit, state) => {
     if (!isWindow(limit)) followDate(limit, state, { us, from: 0, undoneTo: 0 });
     else if (Math.abs(us) > limit.windowUs / 2) moveWindow(limit, state, us);
   });

@@ -26,7 +26,7 @@ import { MAX_POLICY, readPage } from "./state-page.ts";
 const MAX_NODES = 10_000;
 
 /** @throws MalformedMessage if the message is invalid. */
-export function readMessage(bytes: Uint8Array): Message {
+export function readMessage(bytes: Uint8Array, { skipsStates = false } = {}): Message {
   const reader = new ByteReader(bytes);
   const header = readHeader(reader);
   const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
@@ -39,8 +39,8 @@ export function readMessage(bytes: Uint8Array): Message {
   let next = reader.byte();
   for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader));
   if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
-  const page = reader.left > 0 ? readPage(reader) : undefined;
-  if (reader.left > 0) throw new MalformedMessage("data after the end marker");
+  const page = reader.left > 0 ? readPage(reader, skipsStates) : undefined;
+  if (reader.left > 0 && !skipsStates) throw new MalformedMessage("data after the end marker");
   return { header, digest, deltas, isTruncated: next === 2, page };
 }
 
@@ -128,12 +128,17 @@ function readRegister(reader: ByteReader, version: number, id: number): Received
 }
 
 function readWindows(reader: ByteReader): ReceivedWindow[] {
-  return Array.from({ length: reader.count(MAX_LIMITS, 2) }, () => {
+  // Array.from() would take most of the time of a message.
+  const windows = new Array<ReceivedWindow>(reader.count(MAX_LIMITS, 2));
+  for (let index = 0; index < windows.length; index += 1) {
     const ageUs = readAge(reader);
     const present = reader.number() - 1;
-    if (present < 0) return { ageUs, present: Number.POSITIVE_INFINITY, before: 0 };
-    return { ageUs, present, before: reader.number() };
-  });
+    windows[index] =
+      present < 0
+        ? { ageUs, present: Number.POSITIVE_INFINITY, before: 0 }
+        : { ageUs, present, before: reader.number() };
+  }
+  return windows;
 }
 
 function readNames(reader: ByteReader, first: number): ReceivedNames {

@@ -131,6 +131,7 @@ export class NodeState {
   recordWrite(register: Register, version: number): void {
     register.version = Math.max(version, register.version);
     register.loggedAt = version;
+    register.key.savedIn = 0;
     this.version = version;
     this.#written.push(register);
     this.#versions.push(version);
@@ -225,7 +226,7 @@ function isCurrent({ loggedAt, id }: Register, version: number): boolean {
 /** A key of one policy that has registers, or gets requests on this node. Other keys stand only in the store. */
 export class CountedKey {
   readonly policyName: string;
-  readonly name: string;
+  name: string;
   /** The last slot of the key in the store. Set by the store. */
   slot = 0;
   /** The policy with the limits of this key; undefined if gossip does not decide its policy on this node. */
@@ -237,6 +238,8 @@ export class CountedKey {
   /** Counts of this node, as last published; undefined before that. */
   own: Register | undefined;
   active: ActiveKey | undefined;
+  /** The number of the file that has a state with all its registers; 0 if there is none. */
+  savedIn = 0;
 
   constructor(policyName: string, name: string) {
     this.policyName = policyName;

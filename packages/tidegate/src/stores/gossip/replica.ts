@@ -11,6 +11,7 @@ import {
   type ReceivedRegister,
 } from "./message.ts";
 import { NodeState, type Register } from "./register.ts";
+import type { PageHead } from "./state-page.ts";
 
 /** Largest number of nodes, with earlier runs of them, and of unknown policies. */
 const MAX_NAMES = 2_048;
@@ -192,6 +193,12 @@ export class Replica {
     node.version = Math.max(node.version, delta.to);
     if (delta.isComplete) node.asOf = Math.max(node.asOf, writtenAt - delta.ageUs);
     return node.version > before;
+  }
+
+  /** Call it with each page that is applied. Its states include the nodes that its writer has removed. */
+  adoptForgotten({ forgottenAgeMs }: PageHead, writtenAt: number): void {
+    if (forgottenAgeMs >= MAX_AGE_MS) return;
+    this.forgottenAsOf = Math.max(this.forgottenAsOf, writtenAt - 1_000 * forgottenAgeMs);
   }
 
   recordGap(): void {

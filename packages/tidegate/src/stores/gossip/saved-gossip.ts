@@ -1,6 +1,7 @@
 // Saves the counts of a node as lines of text. The file is treated as a peer: each line is a message with the registers
-// that the earlier lines lack, and a page with the states of their keys. So the lines up to any point are a consistent
-// copy, with versions from which the peers can continue. Request ids and reservations are rows between these lines.
+// that the earlier lines lack, and a page with the states of their keys, unless an earlier state includes them. So the
+// lines up to any point are a consistent copy, with versions from which the peers can continue. Request ids and
+// reservations are rows between these lines.
 
 import { messageOf } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
@@ -15,7 +16,7 @@ import { MessageWriter } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import { readMessage } from "./read-message.ts";
 import type { CountedKey, Register } from "./register.ts";
-import type { Replica } from "./replica.ts";
+import type { ReceivedMessage, Replica } from "./replica.ts";
 
 export interface SavedGossipOptions {
   readonly replica: Replica;
@@ -48,6 +49,8 @@ export class SavedGossip implements SavedLines {
   #hasMissed = false;
   #isWhole = true;
   #lines = 0;
+  /** The number of the present file. */
+  #file = 1;
 
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
@@ -55,9 +58,9 @@ export class SavedGossip implements SavedLines {
     this.#records = new SavedStore({ clock: options.clock }, context.store);
   }
 
-  /** Reads lines, and removes each one from the list. Call it before the first message. */
+  /** Reads lines, and empties the list. Call it before the first message. */
   load(lines: string[]): void {
-    const { replica } = this.#options;
+    const { replica, states } = this.#options;
     const rows = this.#records.reader();
     this.isLoading = true;
     replica.isEmpty = lines.length === 0;
@@ -65,15 +68,18 @@ export class SavedGossip implements SavedLines {
     let fault: string | undefined;
     /** Whether a snapshot has begun, and whether one has ended, since the last line that is missing. */
     let [hasBegun, isWhole, next] = [false, replica.isEmpty, 0];
-    for (lines.reverse(); lines.length > 0; ) {
-      const line = lines.pop()!;
+    // All registers come first, because a state may include those of later lines.
+    const received = lines.map((line) => this.#readRegisters(line));
+    for (const [index, line] of lines.splice(0).entries()) {
       try {
         if (line.startsWith("[")) {
           rows.read(line);
           continue;
         }
-        const [number, mark, message] = line.split(" ", 3);
-        hasAllCounts = this.#read(message!);
+        const [number, mark] = line.split(" ", 2);
+        const { header, page } = readMessage(bytesOf(line));
+        states.apply({ ...received[index]!, page }, { replaces: true, offsetUs: 0 });
+        hasAllCounts = header.hasAllCounts;
         if (Number(number) !== next && number !== "0") [hasBegun, isWhole] = [false, false];
         hasBegun ||= mark === "first";
         isWhole ||= hasBegun && mark === "last";
@@ -98,15 +104,20 @@ export class SavedGossip implements SavedLines {
     }
   }
 
-  /** Returns whether the lines up to this message have all counts. */
-  #read(text: string): boolean {
-    const { replica, states } = this.#options;
+  /** Returns undefined for rows, and for a line that cannot be read. load() reports that. */
+  #readRegisters(line: string): ReceivedMessage | undefined {
+    if (line.startsWith("[")) return undefined;
+    const { replica } = this.#options;
     const { wall, steady } = this.#context;
-    const message = readMessage(Buffer.from(text, "base64"));
-    const writtenAt = steady() - Math.max(wall() - message.page!.date, 0);
-    const received = replica.receive(message, writtenAt, writtenAt);
-    states.apply(received, { replaces: true, offsetUs: 0, writtenAt });
-    return message.header.hasAllCounts;
+    try {
+      const message = readMessage(bytesOf(line), { skipsStates: true });
+      const writtenAt = steady() - Math.max(wall() - message.page!.date, 0);
+      const received = replica.receive(message, writtenAt, writtenAt);
+      replica.adoptForgotten(message.page!, writtenAt);
+      return received;
+    } catch {
+      return undefined;
+    }
   }
 
   /** Call it with each command of this node. */
@@ -135,6 +146,7 @@ export class SavedGossip implements SavedLines {
     this.#findMisses();
     this.#hasMissed = false;
     this.#versions.clear();
+    this.#file += 1;
     yield this.#line("first");
     yield* this.changes();
     for (const { policy, keys } of this.#options.states.list()) {
@@ -171,17 +183,24 @@ export class SavedGossip implements SavedLines {
     own.asOf = steady();
     const writer = new MessageWriter(this.#writer, header, steady(), DELTA_BYTES);
     writer.digest(replica.listed());
-    const changed = new Set<CountedKey>();
+    const changed: CountedKey[] = [];
     const isNeeded = (_: unknown, register?: Register) => {
-      if (register !== undefined) changed.add(register.key);
+      if (register !== undefined && register.key.savedIn !== this.#file) {
+        register.key.savedIn = this.#file;
+        changed.push(register.key);
+      }
       return listing === undefined;
     };
     replica.writeDeltas(writer, this.#versions, isNeeded, this.#versions);
-    const keys = Array.from(changed, (key) => ({ policy: key.policyName, keys: [key.name] }));
     const head = { listing: 0, from: 0, date: wall(), forgottenAsOf };
-    writer.page(head, states.read(listing ?? keys), Number.POSITIVE_INFINITY);
+    const page = listing === undefined ? states.readCounted(changed) : states.read(listing);
+    writer.page(head, page, Number.POSITIVE_INFINITY);
     return `${this.#lines++} ${mark} ${Buffer.from(writer.bytes).toString("base64")}`;
   }
+}
+
+function bytesOf(line: string): Uint8Array {
+  return Buffer.from(line.split(" ", 3)[2]!, "base64");
 }
 
 const UNUSED = {

@@ -12,8 +12,10 @@ import { DEFINITIONS } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { type KeyExtras, NO_EXTRAS } from "../../algorithms/extras.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
+import { widthOf } from "../../algorithms/state.ts";
 import { MAX_FILL_US } from "../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../policy/counted-key.ts";
+import { memoize } from "../../policy/memoize.ts";
 import { CANDIDATE } from "../../policy/policy.ts";
 import { readLimits, writeLimits } from "../rows/limit-text.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
@@ -42,7 +44,9 @@ export interface StatePage extends PageHead {
 /** The state of a key, with the limits under which it was written. */
 export interface KeyCount {
   readonly limits: readonly CompiledLimit[];
+  /** Those of the key begin at `numbers[at]`. */
   readonly numbers: Float64Array;
+  readonly at: number;
   readonly extras?: KeyExtras | undefined;
 }
 
@@ -110,17 +114,23 @@ function writeState(
   writer.number(absent.length);
   for (const { id, limit, numbers } of absent) {
     writer.repeatedText(id);
-    writeCount(writer, { limits: [limit], numbers });
+    writeCount(writer, { limits: [limit], numbers, at: 0 });
   }
   for (const number of [merged.units, merged.from, merged.until, absentUntil])
     writeWhole(writer, number);
 }
 
-const texts = new WeakMap<readonly CompiledLimit[], string>();
+const textOf = memoize(writeLimits);
 
-function writeCount(writer: ByteWriter, { limits, numbers }: KeyCount): void {
-  writer.repeatedText(texts.get(limits) ?? texts.set(limits, writeLimits(limits)).get(limits)!);
-  for (const number of numbers) writeWhole(writer, number);
+function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
+  writer.repeatedText(textOf(limits));
+  for (let index = at, end = at + widthOf(limits); index < end; index += 1)
+    writeWhole(writer, numbers[index]!);
+}
+
+/** Returns the count of an unused key. */
+export function emptyCount(limits: readonly CompiledLimit[]): KeyCount {
+  return { limits, numbers: new Float64Array(widthOf(limits)), at: 0 };
 }
 
 function writeWhole(writer: ByteWriter, number: number): void {
@@ -128,10 +138,11 @@ function writeWhole(writer: ByteWriter, number: number): void {
 }
 
 /** @throws MalformedMessage if the page is invalid. */
-export function readPage(reader: ByteReader): StatePage {
+export function readPage(reader: ByteReader, skipsStates: boolean): StatePage {
   const [date, forgottenAgeMs] = [reader.number(), reader.number()];
   const [listing, from] = [reader.number(), reader.number()];
   const states: KeyState[] = [];
+  if (skipsStates) return { date, forgottenAgeMs, listing, from, states, next: 0 };
   while (reader.byte() === 1) states.push(readState(reader));
   return { date, forgottenAgeMs, listing, from, states, next: reader.number() };
 }
@@ -165,7 +176,8 @@ function readCount(reader: ByteReader): KeyCount {
   const text = reader.repeatedText(MAX_LIMITS_TEXT);
   if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
   const limits = limitsByText.get(text) ?? limitsByText.set(text, parseLimits(text)).get(text)!;
-  const numbers = new Float64Array(limits.reduce((sum, { width }) => sum + width, 0));
+  const count = emptyCount(limits);
+  const { numbers } = count;
   let at = 0;
   for (const limit of limits) {
     for (const end = at + limit.width; at < end; at += 1) numbers[at] = reader.number();
@@ -173,7 +185,7 @@ function readCount(reader: ByteReader): KeyCount {
     if ("unitsMax" in limit && numbers[at - 1]! >= (limit.unitsMax + 1) * limit.units)
       throw new MalformedMessage("a bucket is out of range");
   }
-  return { limits, numbers };
+  return count;
 }
 
 function parseLimits(text: string): CompiledLimit[] {

@@ -18,7 +18,7 @@ import {
   type KeyExtras,
   NO_EXTRAS,
 } from "../../algorithms/extras.ts";
-import { type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
+import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state.ts";
 import type { Random } from "../../ports/random.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotNumbers } from "./slot-numbers.ts";
@@ -70,7 +70,7 @@ export class KeyTable {
     this.#limits = limits;
     this.#usage = usage;
     this.#shared = new SharedValues(usage);
-    this.#stride = limits.reduce((sum, { width }) => sum + width, 0);
+    this.#stride = widthOf(limits);
     this.#grow();
   }
 

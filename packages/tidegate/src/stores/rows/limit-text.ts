@@ -3,6 +3,7 @@
 
 import { DEFINITIONS } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { widthOf } from "../../algorithms/state.ts";
 import { bucketOf } from "../../algorithms/token-bucket/arithmetic.ts";
 import type { Policy } from "../../policy/policy.ts";
 
@@ -17,7 +18,7 @@ export function readLimits(text: string): CompiledLimit[] {
 
 /** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
 export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Policy {
-  const width = limits.reduce((sum, limit) => sum + limit.width, 0);
+  const width = widthOf(limits);
   const fairShare = limits.find((limit) => limit.algorithm === "fair-share");
   return { name, limits, width, fairShare } as Policy;
 }
