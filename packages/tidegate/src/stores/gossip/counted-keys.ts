@@ -1,14 +1,20 @@
 // The keys that have registers or get requests, by policy, and the memory that they take beside the store.
 
 import { ownCopy } from "../../policy/counted-key.ts";
-import { ActiveKey, CountedKey, type NodeState, type Register } from "./register.ts";
+import {
+  ActiveKey,
+  CountedKey,
+  type NodeState,
+  type Register,
+  type WindowCount,
+} from "./register.ts";
 
 /** Sizes in memory, in bytes, as measured. That of a key is without its text. */
 const KEY_BYTES = 220;
 const REGISTER_BYTES = 200;
 const ACTIVE_BYTES = 600;
-/** For each further limit: a register may have a window of its own. */
-const WINDOW_BYTES = 60;
+/** For each window of a register, also while it shares it: when the window ends, all registers need their own. */
+const WINDOW_BYTES = 72;
 
 /** The keys here may fill the memory up to MAX_FILL, or take OWN_FILL of it. ACTIVE_FILL is kept for active ones. */
 const MAX_FILL = 0.95;
@@ -48,7 +54,7 @@ export class CountedKeys {
   /** The number of further keys with a register that fit, if active keys are evicted for them. */
   get room(): number {
     const free = this.#freeFill + this.#activeFill - ACTIVE_FILL;
-    return (free * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES);
+    return (free * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES);
   }
 
   get #freeFill(): number {
@@ -119,6 +125,11 @@ export class CountedKeys {
     return key.own;
   }
 
+  setWindows(register: Register, windows: readonly WindowCount[]): void {
+    this.#count(WINDOW_BYTES * (windows.length - register.windowCount));
+    register.windows = windows;
+  }
+
   /** Removes the registers of a node whose last write is not after a version. All writes up to it must be here. */
   fold(node: NodeState, floor: number): void {
     if (floor <= node.floor) return;
@@ -132,13 +143,13 @@ export class CountedKeys {
     const { key } = register;
     if (key.own === register) key.own = undefined;
     else key.registers = key.registers.toSpliced(key.registers.indexOf(register), 1);
-    this.#count(-REGISTER_BYTES - WINDOW_BYTES * (register.limits - 1));
+    this.#count(-REGISTER_BYTES - WINDOW_BYTES * register.windowCount);
     this.#removeIfUnused(key);
     return true;
   }
 
   #createRegister(node: NodeState, id: number, key: CountedKey, limits: number): Register {
-    this.#count(REGISTER_BYTES + WINDOW_BYTES * (limits - 1));
+    this.#count(REGISTER_BYTES);
     return node.addRegister(id, key, limits);
   }
 

@@ -27,10 +27,13 @@ interface NextFloor {
   readonly at: number;
 }
 
+/** Most floors that wait for their time. Nothing is folded while a peer is away. */
+const MAX_FLOORS = 64;
+
 export class Folding {
   readonly #context: NodeContext;
   readonly #replica: Replica;
-  readonly #next = new WeakMap<NodeState, NextFloor>();
+  readonly #next = new WeakMap<NodeState, NextFloor[]>();
   /** When an ended node was first found without open registers. */
   readonly #foldedAt = new WeakMap<NodeState, number>();
 
@@ -62,13 +65,14 @@ export class Folding {
     }
   }
 
-  /** Closes the registers of a node that were last written before `until`, or up to twice as long ago. */
+  /** Closes the registers of a node that were last written before `until`. */
   #fold(node: NodeState, until: number, now: number): void {
-    const next = this.#next.get(node);
-    if (next !== undefined && next.at > until) return;
-    if (next !== undefined) this.#context.keys.fold(node, next.version);
-    if (node.floor < node.version) this.#next.set(node, { version: node.version, at: now });
-    else this.#next.delete(node);
+    const floors = this.#next.get(node) ?? this.#next.set(node, []).get(node)!;
+    const due = floors.splice(0, floors.findLastIndex(({ at }) => at <= until) + 1).at(-1);
+    if (due !== undefined) this.#context.keys.fold(node, due.version);
+    if (node.version <= (floors.at(-1)?.version ?? node.floor)) return;
+    // The last one stands for all that have no room.
+    floors[Math.min(floors.length, MAX_FLOORS - 1)] = { version: node.version, at: now };
   }
 
   /**

@@ -19,6 +19,8 @@ const KEYS_PER_STEP = 1_000;
 
 /** Random keys compared for an eviction. */
 const EVICTION_SAMPLES = 16;
+/** The search ends at a key whose units are published, and that loses less than this part of its limit. */
+const SMALL_LOSS = 0.01;
 
 /** Removes expired keys from the store, and the numbers of active keys that have become idle. */
 export function sweepKeys(context: NodeContext, shares: Shares): void {
@@ -52,6 +54,7 @@ export function evictKeys(context: NodeContext, shares: Shares, telemetry?: Tele
       const index = Math.floor(random.next() * keys.active.length);
       const loss = lossOf(keys.active[index]!, context);
       if (loss < least) [victim, least] = [index, loss];
+      if (least < SMALL_LOSS && keys.active[victim]!.unpublished === 0) break;
     }
     const key = keys.active[victim]!;
     const policy = policyOf(key.counted);

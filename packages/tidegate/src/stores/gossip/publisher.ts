@@ -223,7 +223,7 @@ export class Publisher {
         before: own.base - own.baseBefore,
       });
     }
-    register.windows = this.#own.shareWindows(windows);
+    this.#context.keys.setWindows(register, windows);
   }
 }
 

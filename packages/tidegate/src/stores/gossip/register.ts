@@ -27,8 +27,8 @@ export class Register {
   /** Levels of the first four limits, one byte each. `#moreLevels` has the other four. */
   #levels = 0;
   #moreLevels = 0;
-  /** One entry for each limit that counts in windows. */
-  windows: readonly WindowCount[] = NONE;
+  /** The three numbers of each window. As objects, they would double the size of a register. */
+  #windows: readonly number[] = NONE;
   /** When it was last written or received, by this node's steady clock, in microseconds. */
   updatedAt = 0;
   /** The version of its last entry in the log of its node. Below `version` until that entry arrives; 0 once removed. */
@@ -39,6 +39,29 @@ export class Register {
     this.id = id;
     this.key = key;
     this.limits = limits;
+  }
+
+  /** One entry for each limit that counts in windows. */
+  get windows(): readonly WindowCount[] {
+    const numbers = this.#windows;
+    if (numbers.length === 0) return NONE;
+    const windows = new Array<WindowCount>(numbers.length / 3);
+    for (let at = 0; at < numbers.length; at += 3)
+      windows[at / 3] = {
+        startedAt: numbers[at]!,
+        present: numbers[at + 1]!,
+        before: numbers[at + 2]!,
+      };
+    return windows;
+  }
+
+  /** Use `CountedKeys.setWindows()`, which counts their memory. */
+  set windows(windows: readonly WindowCount[]) {
+    this.#windows = windows.length === 0 ? NONE : this.node.packWindows(windows);
+  }
+
+  get windowCount(): number {
+    return this.#windows.length / 3;
   }
 
   /** The time after which its writer does not continue it, if it is at least `leastUs` after the last write. */
@@ -107,7 +130,7 @@ export class NodeState {
   /** Number of registers. */
   size = 0;
   #removed = 0;
-  #sharedWindows: (readonly WindowCount[])[] = [];
+  #sharedWindows: (readonly number[])[] = [];
   /** The log of writes, in the order of their versions. See isCurrent(). */
   #written: Register[] = [];
   #versions: number[] = [];
@@ -135,7 +158,7 @@ export class NodeState {
     this.version = version;
     this.#written.push(register);
     this.#versions.push(version);
-    if (this.#versions.length > 4 * this.size) this.#compactLog();
+    if (this.#versions.length > 3 * this.size) this.#compactLog();
   }
 
   /**
@@ -159,18 +182,23 @@ export class NodeState {
     if (this.#removed > this.size / 8) this.#compactLog();
   }
 
-  /** Returns an equal list that other registers have already, if there is one. That saves 40 % of a register. */
-  shareWindows(windows: readonly WindowCount[]): readonly WindowCount[] {
-    if (windows.length === 0) return NONE;
-    if (windows.some(({ present }) => present !== Number.POSITIVE_INFINITY)) return windows;
-    const isSame = ({ startedAt }: WindowCount, index: number) =>
-      Math.abs(startedAt - windows[index]!.startedAt) < SAME_START_US;
-    const shared = this.#sharedWindows.find(
-      (one) => one.length === windows.length && one.every(isSame),
-    );
-    if (shared !== undefined) return shared;
-    this.#sharedWindows = [windows, ...this.#sharedWindows.slice(0, SHARED_WINDOWS - 1)];
-    return windows;
+  /** Returns the numbers of windows, in a list that other registers have already if there is an equal one. */
+  packWindows(windows: readonly WindowCount[]): readonly number[] {
+    const numbers = new Array<number>(3 * windows.length);
+    let at = 0;
+    for (const { startedAt, present, before } of windows) {
+      numbers[at++] = startedAt;
+      numbers[at++] = present;
+      numbers[at++] = before;
+    }
+    if (windows.some(({ present }) => present !== Number.POSITIVE_INFINITY)) return numbers;
+    for (const shared of this.#sharedWindows) {
+      const isSame = ({ startedAt }: WindowCount, index: number) =>
+        Math.abs(startedAt - shared[3 * index]!) < SAME_START_US;
+      if (shared.length === numbers.length && windows.every(isSame)) return shared;
+    }
+    this.#sharedWindows = [numbers, ...this.#sharedWindows.slice(0, SHARED_WINDOWS - 1)];
+    return numbers;
   }
 
   /**

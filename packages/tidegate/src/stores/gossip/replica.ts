@@ -246,7 +246,8 @@ export class Replica {
     register.resets = received.resets;
     const limits = Math.min(levels.length, register.limits);
     for (let index = 0; index < limits; index += 1) register.setLevel(index, levels[index]!);
-    register.windows = node.shareWindows(
+    keys.setWindows(
+      register,
       windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before })),
     );
     const previous = { units, resets, isInitial: names !== undefined && this.lacksCounts };

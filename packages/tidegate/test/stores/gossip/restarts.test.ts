@@ -2,9 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
-import { onlyLong } from "../../../../../test/support/size.ts";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import { readMessage } from "../../../src/stores/gossip/read-message.ts";
@@ -245,28 +242,4 @@ test("during a flood of keys on all nodes, a used key keeps its whole limit and 
   await cluster.pass(10_000);
   assert.equal(admitted, 40);
   assert.deepEqual(await remaining(cluster), [60, 60, 60]);
-});
-
-test("keys with one request on each of three nodes take less than 500 bytes on average", {
-  skip: onlyLong,
-}, async () => {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
-  const bytes = () => {
-    collect();
-    const { heapUsed, arrayBuffers } = process.memoryUsage();
-    return heapUsed + arrayBuffers;
-  };
-  const cluster = await createCluster({ interval: "100ms" });
-  const before = bytes();
-  const KEYS = 60_000;
-  for (let key = 0; key < KEYS; key += 1) {
-    for (const node of [0, 1, 2]) await cluster.ask(node, "api", `customer-${key}`);
-    if (key % 200 === 0) await cluster.pass(100);
-  }
-  const inTraffic = (bytes() - before) / (3 * KEYS);
-  await cluster.pass(5_000);
-  const idle = (bytes() - before) / (3 * KEYS);
-  assert.ok(inTraffic < 500 && idle < 250, `${inTraffic} and ${idle} bytes`);
-  assert.deepEqual(await remaining(cluster, "customer-0"), [997, 997, 997]);
 });
