@@ -11,7 +11,7 @@ import { type Contender, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { describeCheckout, entryPointOf, HERE } from "./checkout.ts";
-import { type GrpcSubject, measureGrpc, measureStart } from "./grpc.ts";
+import { type GrpcSubject, measureGrpc, measureManyKeys, measureStart } from "./grpc.ts";
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
 const CONCURRENCY = 1_024;
@@ -35,6 +35,7 @@ type Part = (path: string, names: Names, effort: Effort) => Promise<Section | Se
 export const PARTS: Readonly<Record<string, Part>> = {
   memory: (path, names, effort) => runAlgorithms({ path, names, keys: 100_000 }, effort),
   grpc: runGrpc,
+  "many-keys": runManyKeys,
   start: runServiceStart,
   async redis(path, names, effort) {
     const { port, stop } = await startRedis();
@@ -146,6 +147,27 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
       against: names.there,
       atLeast: NO_SLOWER,
     })),
+  };
+}
+
+async function runManyKeys(path: string, names: Names, effort: Effort): Promise<Section> {
+  const keys = effort.quick ? 50_000 : 1_000_000;
+  const subjects = [names.there, names.here, names.again].map((contender): GrpcSubject => {
+    return { contender, checkout: contender === names.here ? HERE : path, values: [] };
+  });
+  await measureManyKeys(subjects, keys, effort);
+  return {
+    title: `Against another checkout: unary gRPC, with ${keys.toLocaleString("en-US")} keys in use`,
+    how:
+      "Decisions per second of the service's processor time, over all its turns and the pauses between them. A " +
+      "service saves its counts if that is the default of its checkout.",
+    measurements: subjects.map(({ contender, values }) => ({
+      contender,
+      unit: "per second",
+      values,
+    })),
+    comparator: names.there,
+    goals: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
   };
 }
 

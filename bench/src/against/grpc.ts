@@ -57,6 +57,44 @@ export async function measureGrpc(
   }
 }
 
+/** No key is denied, and none expires. */
+export const MANY_KEYS_POLICIES = `maxMemory: 256MiB
+policies: { api: { limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/d }] } }`;
+
+/** Starts a load for many keys, and calls the service once for each. */
+export async function fillKeys({ grpcPort }: TidegateProcess, keys: number): Promise<Contender> {
+  const file = new URL("./many-keys-load.ts", import.meta.url);
+  const load = await startContender("the load", file, [String(grpcPort)]);
+  while ((await load.measure({ sliceMs: 1_000, keys, fills: 1 })).sent! < keys);
+  return load;
+}
+
+/** Like measureGrpc(), with many keys in use. Each subject gets one figure, so that rare work counts in full. */
+export async function measureManyKeys(
+  subjects: readonly GrpcSubject[],
+  keys: number,
+  { rounds, sliceMs }: Effort,
+): Promise<void> {
+  const services: TidegateProcess[] = [];
+  const loads: Contender[] = [];
+  try {
+    for (const { checkout } of subjects) {
+      services.push(await startServiceOf(checkout, MANY_KEYS_POLICIES));
+      loads.push(await fillKeys(services.at(-1)!, keys));
+    }
+    const before = await Promise.all(services.map(readTotals));
+    for (let round = 0; round < rounds; round += 1)
+      for (const load of round % 2 === 0 ? loads : loads.toReversed())
+        await load.measure({ sliceMs: 15 * sliceMs, keys });
+    for (const [at, { values }] of subjects.entries()) {
+      const { decisions, seconds } = await readTotals(services[at]!);
+      values.push((decisions - before[at]!.decisions) / (seconds - before[at]!.seconds));
+    }
+  } finally {
+    for (const one of [...loads, ...services]) await one.stop();
+  }
+}
+
 /** Returns a service's decisions and its processor time so far. */
 export async function readTotals({ adminPort }: TidegateProcess) {
   const lines = (await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text()).split("\n");

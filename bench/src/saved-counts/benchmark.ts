@@ -15,17 +15,14 @@ import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { freePort } from "../../../test/support/free-port.ts";
 import { restartTidegate, startTidegate } from "../../../test/support/tidegate-process.ts";
-import { readTotals } from "../against/grpc.ts";
+import { fillKeys, MANY_KEYS_POLICIES, readTotals } from "../against/grpc.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
-import { startContender } from "../process/contender.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { measureLongLists } from "./long-lists.ts";
 import type { LongestTimes } from "./longest-turn.ts";
 
-const POLICIES = `maxMemory: 256MiB
-policies: { api: { limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/d }] } }`;
 const NAMES = ["in memory only", "saved"] as const;
 /** Several saves, and with all keys in use a part of a snapshot. */
 const TURN_MS = 3_000;
@@ -37,9 +34,9 @@ export const savedCountsBenchmark: Benchmark = {
   async *run(effort) {
     const keys = effort.quick ? 50_000 : 1_000_000;
     const directory = mkdtempSync(join(tmpdir(), "tidegate-counts-"));
-    const yaml = `data: { directory: ${directory} }\n${POLICIES}`;
+    const yaml = `data: { directory: ${directory} }\n${MANY_KEYS_POLICIES}`;
     const nodes = [
-      await fill(`data: { counts: false }\n${POLICIES}`, keys),
+      await fill(`data: { counts: false }\n${MANY_KEYS_POLICIES}`, keys),
       await fill(yaml, keys),
     ];
     try {
@@ -68,9 +65,7 @@ async function fill(yaml: string, keys: number) {
     readings.push((await (await fetch(`http://127.0.0.1:${turnPort}`)).json()) as LongestTimes);
     return readings.at(-1)!.turn;
   };
-  const file = new URL("./load.ts", import.meta.url);
-  const load = await startContender("the load", file, [String(service.grpcPort)]);
-  while ((await load.measure({ sliceMs: 1_000, keys, fills: 1 })).sent! < keys);
+  const load = await fillKeys(service, keys);
   const probe = new Worker(new URL("../changes/probe.ts", import.meta.url), {
     workerData: service.httpPort,
   });

@@ -17,6 +17,12 @@ import { STATUS } from "./status.ts";
 /** Streams that this server has reset, and on which frames may still arrive. */
 const MAX_RESET = 1_000;
 
+/**
+ * Calls after which their map is replaced by a copy. Once a map is in V8's old generation, each of its later tables is
+ * too, and keeps ended calls alive. With a million keys, that caused a full garbage collection each second.
+ */
+const RENEW_AFTER = 256;
+
 /** The handlers of all calls of a server. */
 export interface StreamHandlers {
   readonly methods: Methods;
@@ -31,7 +37,7 @@ export class Streams implements CallOwner {
   readonly socket: Socket;
   readonly account: Account;
   readonly authenticate: CallOwner["authenticate"];
-  readonly calls = new Map<number, Http2Stream>();
+  calls = new Map<number, Http2Stream>();
   /** The highest stream that was accepted. */
   lastId = 0;
   readonly #unexpected: (error: unknown) => void;
@@ -41,6 +47,7 @@ export class Streams implements CallOwner {
   /** Memory of the calls, with their unfinished messages and their waiting answers. */
   #callBytes = 0;
   #unacknowledged = 0;
+  #ended = 0;
   /** Set by close(). */
   #closed: (() => void) | undefined;
 
@@ -88,6 +95,8 @@ export class Streams implements CallOwner {
 
   over(call: Http2Stream): void {
     this.calls.delete(call.id);
+    this.#ended = (this.#ended + 1) % RENEW_AFTER;
+    if (this.#ended === 0) this.calls = new Map(this.calls);
     this.#callBytes -= call.head.heldBytes;
     if (this.calls.size === 0) this.#closed?.();
   }
