@@ -46,14 +46,17 @@ interface Cost {
 export async function costsSection(quick: boolean): Promise<Section> {
   const rows: Measurement[] = [];
   const lates: number[] = [];
+  const failures: string[] = [];
   for (const each of CASES) {
-    const local = await weigh(each, "local", quick);
-    const gossip = await weigh(each, "gossip", quick);
-    const due = each.keys * each.times * (each.onAll ? NODES : 1);
-    if (!quick && gossip.perSecond < ANSWERED * due) {
-      throw new Error(
-        `${each.name}: ${gossip.perSecond} of ${due} requests/s were answered; the machine is too busy`,
-      );
+    let local: Cost;
+    let gossip: Cost;
+    try {
+      local = await weigh(each, "local", quick);
+      gossip = await weigh(each, "gossip", quick);
+    } catch (error) {
+      // The largest cases overload a small machine. The other figures are still valid.
+      failures.push(`**${each.name}: failed** (${(error as Error).message}).`);
+      continue;
     }
     lates.push(local.latestMs, gossip.latestMs);
     rows.push({
@@ -75,10 +78,14 @@ export async function costsSection(quick: boolean): Promise<Section> {
       `${NODES} service processes on the loopback, \`gossip.interval: ${INTERVAL_MS / 1_000}s\`, with a ` +
       "secret. Each key gets one request per second (or ten), on a random node or on all nodes, in calls of " +
       "CheckLimits. The cost of gossip is the processor time of a service, less that of a service without gossip " +
-      "under the same load; in per cent of one core, mean of the nodes.",
+      "under the same load; in per cent of one core, mean of the nodes. Both save their counts, and have a " +
+      "`maxMemory` of 256 MiB: 100,000 keys in use on five nodes exceed the default.",
     valuesTitle: "CPU for gossip",
     measurements: rows,
-    remarks: [`The latest call was made ${Math.round(Math.max(...lates))} ms after it was due.`],
+    remarks: [
+      `The latest call was made ${Math.round(Math.max(...lates))} ms after it was due.`,
+      ...failures,
+    ],
   };
 }
 
@@ -114,6 +121,12 @@ async function weigh(
     const after = await counts();
     const seconds = (performance.now() - beganMs) / 1_000;
     const { answered, latestMs } = await load.report;
+    const perSecond = answered / (warmUp + measured);
+    const due = keys * times * (onAll ? NODES : 1);
+    if (!quick && perSecond < ANSWERED * due)
+      throw new Error(
+        `with ${coordination}, ${Math.round(perSecond)} of ${due} requests/s were answered`,
+      );
     const mean = (field: keyof ServiceCounts) => {
       const grown = after.map((count, place) => count[field] - before[place]![field]);
       return grown.reduce((sum, value) => sum + value, 0) / NODES / seconds;
@@ -123,7 +136,7 @@ async function weigh(
       bytes: mean("bytes"),
       messages: mean("messages"),
       latestMs,
-      perSecond: answered / (warmUp + measured),
+      perSecond,
     };
   } finally {
     load?.kill();

@@ -62,6 +62,7 @@ export async function startServices(options: ServicesOptions): Promise<readonly 
       `host: ${place.host}`,
       `ports: { http: ${http}, grpc: ${grpc}, admin: ${admin} }`,
       "store: memory",
+      "maxMemory: 256MiB",
       `coordination: ${options.coordination}`,
       ...(options.coordination === "gossip" ? gossip : []),
       `policies: { users: ${options.policy} }`,

@@ -78,7 +78,7 @@ export async function findUnread(
   const others = names.filter((name) => /^port-\d+$/.test(name));
   if (others.length > 0)
     warnings.push(
-      `${folder} is new, so this service starts without counts and changes; ` +
+      `${folder} is new, so this service starts without saved counts and changes; ` +
         `if it only has another port now, stop it and replace that folder with its old one: ${sayFirst(others)}`,
     );
   return warnings;
