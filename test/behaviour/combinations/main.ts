@@ -17,7 +17,7 @@ try {
   for (const [name, kind] of chosen) {
     let faults = 0;
     for (let seed = Number(from); seed < Number(from) + Number(histories); seed += 1) {
-      const fault = await findFault(name, kind, seed);
+      const fault = await findFault(`npm run combinations -- 1 ${name}`, kind, seed);
       if (fault === undefined) continue;
       faults += 1;
       // The first fault with its history; the others in two lines.

@@ -34,14 +34,17 @@ interface Open {
   readonly door: number;
 }
 
-/** Returns undefined if the history keeps all promises; otherwise its steps, the fault and the command to replay it. */
-export async function findFault(name: string, kind: WorldKind, seed: number) {
+/**
+ * Returns undefined if the history keeps all promises; otherwise its steps, the fault and the command to replay it.
+ * @param replay that command, without the seed at its end.
+ */
+export async function findFault(replay: string, kind: WorldKind, seed: number) {
   const fault = await runHistory(drawHistory(seed, kind.coordination), kind, seed);
   // A service needs the plans of the other histories for its gates.
   const hasPlain = kind.canWait && seed % 4 === 1;
   const lines =
     fault ?? (hasPlain ? await runHistory(drawPlainHistory(seed), kind, seed) : undefined);
-  return lines && [...lines, `Replay: npm run combinations -- 1 ${name} ${seed}`].join("\n");
+  return lines && [...lines, `Replay: ${replay} ${seed}`].join("\n");
 }
 
 /** Returns the steps up to a fault, and the fault; undefined if there is none. */

@@ -46,8 +46,9 @@ for (const coordination of ["central", "hybrid"] as const) {
       const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
       return { store, idle: settled };
     });
+    const replay = "npm test -- test/behaviour/integration/object-store.test.ts --seed";
     for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
-      assert.equal(await findFault(`${coordination}-slots`, world, seed), undefined);
+      assert.equal(await findFault(replay, world, seed), undefined);
   });
 }
 

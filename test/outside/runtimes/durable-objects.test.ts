@@ -240,7 +240,8 @@ for (const coordination of ["central", "hybrid"] as const) {
       };
       return { store: durableObjectStore({ binding, waitUntil() {}, objects: 4 }), idle };
     });
+    const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
     for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
-      assert.equal(await findFault(`${coordination}-slots`, world, seed), undefined);
+      assert.equal(await findFault(replay, world, seed), undefined);
   });
 }

@@ -55,8 +55,9 @@ equalsMemory(HISTORIES, onDatabase(openEmpty));
 for (const coordination of ["central", "hybrid"] as const) {
   test(`random histories match the model: ${coordination}`, async () => {
     const world = libraryWorld(coordination, 2, inDatabase(openEmpty));
+    const replay = "npm run test:outside -- test/outside/stores/postgres.test.ts --seed";
     for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
-      assert.equal(await findFault(`${coordination}-postgres`, world, seed), undefined);
+      assert.equal(await findFault(replay, world, seed), undefined);
   });
 }
 
