@@ -118,15 +118,16 @@ test("central: four isolates admit exactly the limit", async () => {
 
 test("hybrid: few calls reach the object, the limit holds, and unspent units return", async (t) => {
   const before = await countFetches();
-  const { admitted, failed } = await flood("hybrid", "k", 1_200);
+  const { admitted, failed } = await flood("hybrid", "k", 3_000);
   const fetches = (await countFetches()) - before;
   t.diagnostic(`${admitted} admitted, ${failed} failed, ${fetches} calls`);
-  assert.ok(admitted > 500 && admitted <= 600 && failed < 100, `${admitted}, ${failed} failed`);
+  assert.ok(admitted > 1_400 && admitted <= 1_500 && failed < 100, `${admitted}, ${failed} failed`);
+  // About 50 if the flood takes three seconds. A slower flood makes more.
   assert.ok(fetches < 600, `${fetches} calls`);
   const some = await flood("hybrid", "some", 200);
   await eventually(async () => {
     const { remaining } = await call(0, "peek", { policy: "hybrid", key: "some" });
-    assert.ok(some.failed > 0 || remaining === 600 - some.admitted, `${remaining} remain`);
+    assert.ok(some.failed > 0 || remaining === 1_500 - some.admitted, `${remaining} remain`);
   }, 20_000);
 });
 

@@ -6,7 +6,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { after, type TestContext, test } from "node:test";
 import pg from "pg";
 import { createLimiter, fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
-import { postgresSchema, postgresStore } from "tidegate/postgres";
+import { type PostgresClient, postgresSchema, postgresStore } from "tidegate/postgres";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
@@ -242,6 +242,49 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
   const decision = await new InRows(database).decide(createPolicy("api", api), "frozen", 1, true);
   assert.ok(runs > 1 && decision.allowed);
   assert.equal(await used(other, "frozen"), 2);
+});
+
+for (const [statement, source] of Object.entries({ BEGIN: "store", COMMIT: "fail-closed" })) {
+  test(`a check counts once if the answer to its ${statement} is lost`, async (context) => {
+    context.after(extendDeadlines());
+    const { limiter, pool } = open(context, {});
+    await limiter.ping();
+    let lost = 0;
+    pool.once("acquire", (client: PostgresClient) => {
+      const query = client.query.bind(client);
+      client.query = async (text) => {
+        const result = await query(text);
+        if (!text.split(" ").includes(statement)) return result;
+        lost += 1;
+        throw new Error("Connection terminated unexpectedly");
+      };
+    });
+    assert.equal(await take(limiter, statement), source);
+    assert.equal(lost, 1);
+    assert.equal(await used(limiter, statement), 1);
+  });
+}
+
+test("the circuit opens and closes, and the default deadline is 250 ms", async (context) => {
+  const { pool } = open(context, { role: "late" });
+  const changes: string[] = [];
+  const limiter = createLimiter({
+    store: postgresStore({ pool }),
+    policies: { api },
+    telemetry: {
+      circuitChanged: ({ state, deadlineMs }) => changes.push(`${state} ${deadlineMs}`),
+    },
+  });
+  context.after(() => limiter.close());
+  await eventually(async () => {
+    assert.equal(await take(limiter, "circuit"), "fail-open");
+    assert.equal(changes[0], "open 250");
+  });
+  await server.query("CREATE ROLE late LOGIN; GRANT ALL ON tidegate_counts TO late");
+  await eventually(async () => {
+    assert.equal(await take(limiter, "circuit"), "store");
+    assert.match(changes.at(-1)!, /^closed/);
+  });
 });
 
 test("out of connections: the policy answers, with the reason, until there is one", async (context) => {

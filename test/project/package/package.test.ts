@@ -192,7 +192,7 @@ test("a limiter in memory bundles for any platform into 50 kB, without leases an
   t.diagnostic(`minified and gzipped: ${bytes} bytes`);
   assert.ok(bytes <= 50_000, `${bytes} bytes`);
   assert.ok(files.includes("src/create-limiter.ts"));
-  assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis)\//);
+  assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis|rows|sql)\//);
   assert.equal(hasSharedCalls, false);
 });
 

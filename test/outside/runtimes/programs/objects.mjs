@@ -32,7 +32,11 @@ const limiter = createLimiter({
   store: durableObjectStore({ binding, waitUntil, objects: 2 }),
   policies: {
     central: { ...patient, limits },
-    hybrid: { ...patient, limits, coordination: "hybrid" },
+    hybrid: {
+      ...patient,
+      limits: [fixedWindow({ limit: 1_500, window: "36500d" })],
+      coordination: "hybrid",
+    },
     jobs: { ...patient, limits: [concurrency({ limit: 1, ttl: "1h" }), ...limits] },
   },
 });
