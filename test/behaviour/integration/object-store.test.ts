@@ -46,8 +46,9 @@ for (const coordination of ["central", "hybrid"] as const) {
       const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
       return { store, idle: settled };
     });
+    const replay = "npm test -- test/behaviour/integration/object-store.test.ts --seed";
     for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
-      assert.equal(await findFault(`${coordination}-slots`, world, seed), undefined);
+      assert.equal(await findFault(replay, world, seed), undefined);
   });
 }
 
@@ -107,6 +108,18 @@ test("a failing object has a circuit of its own, which later calls close without
     states.slice(-3),
     ["open", "half-open", "closed"].map((one) => `tidegate-0 ${one}`),
   );
+});
+
+test("the default deadline is 500 ms", async () => {
+  const fetch = () => Promise.reject(new Error("overloaded"));
+  const deadlines: number[] = [];
+  const limiter = createLimiter({
+    store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
+    policies: { api: { limits } },
+    telemetry: { circuitChanged: ({ deadlineMs }) => deadlines.push(deadlineMs) },
+  });
+  for (let count = 0; count < 10; count += 1) await limiter.check({ policy: "api", key: "k" });
+  assert.equal(deadlines[0], 500);
 });
 
 test("wrong options are refused, and a failing object gives the policy's answer", async () => {
