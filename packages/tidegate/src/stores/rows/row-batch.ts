@@ -57,6 +57,8 @@ export class RowBatch {
   readonly names = new Set<string>();
   /** The rows that the calls may change, and that must be locked. A look changes none. */
   readonly #written = new Map<string, SaveRow | undefined>();
+  /** The policy of each key's last check. To name the same rows again took a fifth of a busy key's time in SQLite. */
+  readonly #checked = new Map<string, Policy>();
 
   get written(): string[] {
     return [...this.#written.keys()];
@@ -66,6 +68,10 @@ export class RowBatch {
     this.calls.push(call);
     const isLook =
       call.kind === "usage" || (call.kind === "decide" && !(call.consume && call.part.cost > 0));
+    if (call.kind === "decide" && !isLook) {
+      if (this.#checked.get(call.part.key) === call.part.policy) return;
+      this.#checked.set(call.part.key, call.part.policy);
+    }
     for (const [name, save] of rowsOf(call)) {
       this.names.add(name);
       if (!isLook) this.#written.set(name, save);
