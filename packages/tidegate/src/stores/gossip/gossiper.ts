@@ -352,7 +352,7 @@ export class Gossiper {
 
   #setJoined(): void {
     this.#context.cluster.hasJoined = true;
-    this.#options.replica.isEmpty = false;
+    this.#options.replica.start = undefined;
     this.#received.clear();
     this.#joining.resolve();
   }

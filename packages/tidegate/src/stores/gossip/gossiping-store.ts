@@ -73,10 +73,8 @@ export class GossipingStore implements Store {
     this.#shares = new Shares(context);
     this.#evict = () => evictKeys(context, this.#shares, telemetry);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
-    const replica = new Replica(own, this.#keys, (register, previous) => {
-      return this.#saved?.isLoading || usage.add(register, previous);
-    });
-    replica.isEmpty = true;
+    const replica = new Replica(own, this.#keys, usage.add.bind(usage));
+    replica.start = "empty";
     this.#replica = replica;
     this.#publisher = new Publisher(context, own, Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY));
     const peers = new Peers(

@@ -10,7 +10,7 @@
 //   digest: number of nodes; for each its instance, version, version less floor, age in ms, age of its knowledge in ms
 //   deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version after which the
 //     delta starts, version up to which writes may be missing; registers; 0; version at which the delta ends, 1 if
-//     there are no later ones (byte), age in ms
+//     there are no later ones (byte), age in ms, `wholeAt` less the version at which it ends
 //   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
 //   register: version less the one before; id less the one before (signed);
 //     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
@@ -28,8 +28,9 @@ export type MessageKind = "syn" | "ack" | "push";
 
 export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
-/** Version of the layout. */
-export const MESSAGE_VERSION = 2;
+/** Version of the layout, and those that are read. A delta of version 2 has no `wholeAt`. */
+const MESSAGE_VERSION = 3;
+export const READ_VERSIONS: readonly number[] = [2, MESSAGE_VERSION];
 
 /** The start of a message. */
 export interface Header {
@@ -95,6 +96,8 @@ export interface Delta {
   readonly to: number;
   /** Whether the sender has no later writes. */
   readonly isComplete: boolean;
+  /** At least `to`. See `NodeState.wholeAt`. */
+  readonly wholeAt: number;
   readonly ageUs: number;
 }
 
@@ -222,6 +225,7 @@ export class MessageWriter {
     writer.number(to);
     writer.byte(to === node.version ? 1 : 0);
     writer.number(this.#ageMs(node.asOf));
+    writer.number(Math.max(node.wholeAt, node.version) - to);
     return to;
   }
 

@@ -109,8 +109,13 @@ export class NodeState {
   region = "";
   /** Whether the node announced that it stops. */
   hasLeft = false;
-  /** All writes up to this version have arrived. */
+  /** All writes up to this version have arrived, or a later write has replaced them. */
   version = 0;
+  /**
+   * No such later write is after this version. Until it has arrived, as after a message that was full, a register in
+   * use may look idle, so the floor of a peer must not close it.
+   */
+  wholeAt = 0;
   /** Registers whose last write is not after this version are closed: they are never written again. */
   floor = 0;
   /** Writes up to this version may be missing from the log. At least `floor`. */

@@ -40,8 +40,8 @@ export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "pa
 /** The registers of all nodes. */
 export class Replica {
   readonly own: NodeState;
-  /** Whether this node has started without counts, and has not joined yet. */
-  isEmpty = false;
+  /** How this node has started, until it has joined. While it loads, saved states count the units of registers. */
+  start: "empty" | "loading" | "loaded" | undefined;
   /** Whether the store lacks writes up to the versions here, since they were folded. A copy from a peer ends it. */
   lacksCounts = false;
   /** Policies whose units the store lacks, because this node did not have them. */
@@ -113,7 +113,7 @@ export class Replica {
       if (node === undefined || node === this.own || node.version < version) continue;
       node.asOf = Math.max(node.asOf, writtenAt - ageUs);
       node.knownAsOf = Math.max(node.knownAsOf, writtenAt - knownAgeUs);
-      this.#keys.fold(node, floor);
+      if (node.version >= node.wholeAt) this.#keys.fold(node, floor);
     }
     const versions = new Map(digest.map(({ instance, version }) => [instance, version]));
     return { header, digest, page, isAnswer, versions, isComplete };
@@ -178,14 +178,17 @@ export class Replica {
       if (!node.isForgotten) this.recordGap();
     }
     // The totals of a running cluster do not show how much has been refilled.
-    const isOld = this.isEmpty && hasJoined && before === 0 && delta.registers.length > 0;
+    const isOld = this.start === "empty" && hasJoined && before === 0 && delta.registers.length > 0;
     if (isOld || delta.loggedAfter > node.version) this.recordGap();
-    if (delta.to > before)
+    if (delta.to > before) {
       node.loggedAfter = Math.max(node.loggedAfter, Math.min(delta.loggedAfter, MAX_VERSION));
+      node.wholeAt = Math.max(node.wholeAt, delta.wholeAt);
+    }
     for (const received of delta.registers) {
       if (received.version <= node.version) continue;
-      // The next round makes room, and the sender repeats the rest.
-      if (received.names !== undefined && this.#keys.fill >= 1) return node.version > before;
+      // The next round makes room, and the sender repeats the rest. A file repeats nothing.
+      if (received.names !== undefined && this.#keys.fill >= 1 && this.start !== "loading")
+        return node.version > before;
       this.#merge(node, received, now);
     }
     // A node that still writes has not left, even if a forged message contained that.
@@ -237,7 +240,7 @@ export class Replica {
     node.recordWrite(register, version);
     if (!isNewer) return;
     // A late reset does not show which units of other nodes came before it.
-    if (node.isAway && received.resets > resets) this.recordGap();
+    if ((node.isAway || this.start === "loaded") && received.resets > resets) this.recordGap();
     register.version = names?.version ?? version;
     register.life = names?.life ?? register.life;
     register.updatedAt = now - received.ageUs;
@@ -250,6 +253,7 @@ export class Replica {
       register,
       windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before })),
     );
+    if (this.start === "loading") return;
     const previous = { units, resets, isInitial: names !== undefined && this.lacksCounts };
     if (this.#onUpdate(register, previous) === false && this.unknownPolicies.size < MAX_NAMES)
       this.unknownPolicies.add(register.key.policyName);

@@ -14,9 +14,9 @@ import type { Copier } from "./copier.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
 import { MessageWriter } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
-import { readMessage } from "./read-message.ts";
-import type { CountedKey, Register } from "./register.ts";
-import type { ReceivedMessage, Replica } from "./replica.ts";
+import type { CountedKey, NodeState, Register } from "./register.ts";
+import type { Replica } from "./replica.ts";
+import { type LineMark, loadLines, writeLine } from "./saved-lines.ts";
 
 export interface SavedGossipOptions {
   readonly replica: Replica;
@@ -29,13 +29,10 @@ export interface SavedGossipOptions {
 /** The registers of one line. Their keys must fit one page. */
 const DELTA_BYTES = 8_192;
 const SNAPSHOT_KEYS = 1_000;
-
-/** A line has its number in the run of its node, a mark, and the message. Marks show the ends of a snapshot. */
-type LineMark = "first" | "next" | "last";
+/** For each write that is due at its start, a save takes at most this many later ones. */
+const LATER_WRITES = 2;
 
 export class SavedGossip implements SavedLines {
-  /** Whether saved lines are being read. Their pages count the units of their registers. */
-  isLoading = false;
   readonly #context: NodeContext;
   readonly #options: SavedGossipOptions;
   readonly #records: SavedStore;
@@ -60,33 +57,20 @@ export class SavedGossip implements SavedLines {
 
   /** Reads lines, and empties the list. Call it before the first message. */
   load(lines: string[]): void {
-    const { replica, states } = this.#options;
-    const rows = this.#records.reader();
-    this.isLoading = true;
-    replica.isEmpty = lines.length === 0;
-    let hasAllCounts = true;
-    let fault: string | undefined;
-    /** Whether a snapshot has begun, and whether one has ended, since the last line that is missing. */
-    let [hasBegun, isWhole, next] = [false, replica.isEmpty, 0];
-    // All registers come first, because a state may include those of later lines.
-    const received = lines.map((line) => this.#readRegisters(line));
-    for (const [index, line] of lines.splice(0).entries()) {
+    if (lines.length === 0) return;
+    const { replica } = this.#options;
+    const { rows = [], messages = [] } = Object.groupBy(lines.splice(0), (line) =>
+      line.startsWith("[") ? "rows" : "messages",
+    );
+    replica.start = "loading";
+    let fault = loadLines(messages, this.#context, this.#options);
+    replica.start = "loaded";
+    const reader = this.#records.reader();
+    for (const row of rows) {
       try {
-        if (line.startsWith("[")) {
-          rows.read(line);
-          continue;
-        }
-        const [number, mark] = line.split(" ", 2);
-        const { header, page } = readMessage(bytesOf(line));
-        states.apply({ ...received[index]!, page }, { replaces: true, offsetUs: 0 });
-        hasAllCounts = header.hasAllCounts;
-        if (Number(number) !== next && number !== "0") [hasBegun, isWhole] = [false, false];
-        hasBegun ||= mark === "first";
-        isWhole ||= hasBegun && mark === "last";
-        next = Number(number) + 1;
+        reader.read(row);
       } catch (error) {
         fault ??= messageOf(error);
-        isWhole = false;
       }
     }
     if (fault !== undefined) {
@@ -95,28 +79,10 @@ export class SavedGossip implements SavedLines {
         "They are lost unless a peer has them.";
       this.#options.warn({ code: "TIDEGATE_OTHER_VERSION", message });
     }
-    replica.lacksCounts = !(hasAllCounts && isWhole);
-    this.isLoading = false;
     for (const node of replica.listed()) {
       // A node that had left may have come back since, and must be waited for.
       node.hasLeft = false;
       this.#saved.set(node.instance, node.version);
-    }
-  }
-
-  /** Returns undefined for rows, and for a line that cannot be read. load() reports that. */
-  #readRegisters(line: string): ReceivedMessage | undefined {
-    if (line.startsWith("[")) return undefined;
-    const { replica } = this.#options;
-    const { wall, steady } = this.#context;
-    try {
-      const message = readMessage(bytesOf(line), { skipsStates: true });
-      const writtenAt = steady() - Math.max(wall() - message.page!.date, 0);
-      const received = replica.receive(message, writtenAt, writtenAt);
-      replica.adoptForgotten(message.page!, writtenAt);
-      return received;
-    } catch {
-      return undefined;
     }
   }
 
@@ -133,13 +99,22 @@ export class SavedGossip implements SavedLines {
   *changes(): Generator<string, void> {
     const { replica } = this.#options;
     yield* this.#records.changes();
-    // Later writes wait for the next call, or a busy node would never finish.
-    const due = replica.listed().map((node) => [node, node.version] as const);
-    const isDue = ([node, version]: (typeof due)[number]) =>
+    // A busy key keeps moving to the end of its node's log, and a load folds only there. So each node is followed to
+    // its end, unless its writes come nearly as fast as they are saved.
+    const savedOf = ({ instance }: NodeState) => this.#versions.get(instance) ?? 0;
+    let due = replica.listed().map((node) => {
+      const unsaved = node.version - Math.max(savedOf(node), node.floor);
+      return { node, most: node.version + LATER_WRITES * unsaved };
+    });
+    const isDue = ({ node, most }: (typeof due)[number]) =>
       !node.isForgotten &&
       replica.find(node.instance) === node &&
-      (this.#versions.get(node.instance) ?? 0) < version;
-    while (due.some(isDue)) yield this.#line("next");
+      savedOf(node) < Math.min(node.version, most);
+    while (due.some(isDue)) {
+      const line = this.#line("next");
+      due = due.filter(isDue);
+      yield line;
+    }
   }
 
   *snapshot(): Generator<string, void> {
@@ -195,12 +170,8 @@ export class SavedGossip implements SavedLines {
     const head = { listing: 0, from: 0, date: wall(), forgottenAsOf };
     const page = listing === undefined ? states.readCounted(changed) : states.read(listing);
     writer.page(head, page, Number.POSITIVE_INFINITY);
-    return `${this.#lines++} ${mark} ${Buffer.from(writer.bytes).toString("base64")}`;
+    return writeLine(this.#lines++, mark, writer.bytes);
   }
-}
-
-function bytesOf(line: string): Uint8Array {
-  return Buffer.from(line.split(" ", 3)[2]!, "base64");
 }
 
 const UNUSED = {

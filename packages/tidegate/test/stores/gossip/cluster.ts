@@ -37,6 +37,8 @@ export interface ClusterNode {
   warnings: string[];
   /** Brings the file of the node up to date, as a service does twice a second, and returns its lines. */
   save(): string[];
+  /** The source of these lines, to save them step by step. */
+  lines: SavedLines;
 }
 
 /** Options of a cluster. */
@@ -68,6 +70,7 @@ function createNode(address: string): ClusterNode {
 function withFile(node: ClusterNode, lines: readonly string[], options: GossipOptions): Gossip {
   let file: string[] | undefined;
   const save = (source: SavedLines) => {
+    node.lines = source;
     node.save = () => {
       if (file === undefined || source.needsSnapshot) file = [...source.snapshot()];
       file.push(...source.changes());

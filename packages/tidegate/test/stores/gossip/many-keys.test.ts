@@ -1,4 +1,4 @@
-// The memory and the files of nodes that have many keys in use.
+// The memory of nodes that have many keys in use.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,9 +6,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { slidingWindow } from "../../../src/index.ts";
-import { readMessage } from "../../../src/stores/gossip/read-message.ts";
-import type { Cluster } from "./cluster.ts";
-import { createCluster, remaining } from "./quota-cluster.ts";
+import { askAll, createCluster, expectLeft, remaining } from "./quota-cluster.ts";
 
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
@@ -17,17 +15,6 @@ function bytes(): number {
   collect();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return heapUsed + arrayBuffers;
-}
-
-/** Sends one request for each of some keys to each node. */
-async function askAll(cluster: Cluster, keys: number, from = 0): Promise<void> {
-  for (let key = from; key < from + keys; key += 1)
-    for (const node of cluster.nodes.keys()) await cluster.ask(node, "api", `k${key}`);
-}
-
-function countStates(lines: readonly string[]): number {
-  const messages = lines.filter((line) => !line.startsWith("[")).map((line) => line.split(" ")[2]!);
-  return messages.flatMap((text) => readMessage(Buffer.from(text, "base64")).page!.states).length;
 }
 
 test("keys with one request on each of three nodes take less than 500 bytes on average", {
@@ -76,33 +63,22 @@ test("of many keys, each leaves the gossip within two seconds of its last reques
   }
 });
 
-test("a save has the state of a key once, however many nodes have counted it", async () => {
-  const cluster = await createCluster();
-  const { length } = cluster.nodes[0]!.save();
-  for (const _ of ["first write", "last write"]) {
-    await askAll(cluster, 1_000);
+test("full messages close no register that comes into use just before it is folded", async () => {
+  const cluster = await createCluster({ nodes: 4, interval: "100ms", maxMessageBytes: 1_024 });
+  Object.assign(cluster.weather, { loss: 0.15, latencyUs: 10_000 });
+  const left = new Array<number>(200).fill(1_000);
+  const ask = async (skipped?: number) => {
+    for (const key of left.keys())
+      if (key % 3 !== skipped) left[key]! -= await cluster.ask(0, "api", `k${key}`);
+  };
+  for (let idleMs = 29_500; idleMs < 30_100; idleMs += 50) {
+    await ask();
+    await cluster.pass(idleMs);
+    for (let round = 0; round < 8; round += 1) {
+      await ask(round % 3);
+      await cluster.pass(100);
+    }
     await cluster.pass(3_000);
   }
-  assert.equal(countStates(cluster.nodes[0]!.save().slice(length)), 1_000);
-});
-
-test("if all nodes are killed and one was saving, each unit comes back once", async () => {
-  const cluster = await createCluster();
-  await askAll(cluster, 600);
-  await cluster.pass(3_000);
-  const { length } = cluster.nodes[0]!.save();
-  await askAll(cluster, 1_200);
-  await cluster.pass(3_000);
-  const files = cluster.nodes.map((node) => node.save());
-  assert.ok(files[0]!.length > length + 3, "states come lines before some of their registers");
-  for (let lines = length; lines <= files[0]!.length; lines += 1) {
-    for (const node of files.keys()) cluster.kill(node);
-    for (const [node, file] of files.entries())
-      cluster.start(node, node === 0 ? file.slice(0, lines) : file);
-    await cluster.pass(5_000);
-    for (let key = 0; key < 1_200; key += 13) {
-      const left = key < 600 ? 994 : 997;
-      assert.deepEqual(await remaining(cluster, `k${key}`), [left, left, left], `${lines} lines`);
-    }
-  }
+  await expectLeft(cluster, left.length, (key) => left[key]!);
 });

@@ -72,7 +72,7 @@ test("registers survive encoding, with names only for receivers that need them",
     from: 0,
     loggedAfter: 0,
   };
-  assert.deepEqual(ends, { ...start, to: 4, isComplete: true, ageUs: now });
+  assert.deepEqual(ends, { ...start, to: 4, wholeAt: 4, isComplete: true, ageUs: now });
   assert.deepEqual(delta!.registers[0], {
     version: 2,
     id: 2,
@@ -194,7 +194,7 @@ test("invalid versions, addresses, regions and names are rejected", () => {
 
 test("other versions, unknown kinds and data after the end are rejected", () => {
   const message = messageOf([]);
-  assert.equal(versionOf(message), 2);
+  assert.equal(versionOf(message), 3);
   assert.equal(versionOf(new Uint8Array(4)), undefined);
   assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
   const changed = (at: number, to: number) => {

@@ -63,3 +63,20 @@ export async function restartAll(
     await cluster.pass(5_000);
   }
 }
+
+/** Sends one request for each of some keys to each node. */
+export async function askAll(cluster: Cluster, keys: number, from = 0): Promise<void> {
+  for (let key = from; key < from + keys; key += 1)
+    for (const node of cluster.nodes.keys()) await cluster.ask(node, "api", `k${key}`);
+}
+
+/** Asserts the units that each running node has left of these keys. */
+export async function expectLeft(
+  cluster: Cluster,
+  keys: number,
+  left: (key: number) => number,
+): Promise<void> {
+  for (let key = 0; key < keys; key += 1)
+    for (const shown of await remaining(cluster, `k${key}`))
+      assert.equal(shown, left(key), `k${key}`);
+}
