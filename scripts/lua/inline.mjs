@@ -3,7 +3,8 @@
 //
 // - A call that stands on a line of its own is replaced by the body of its function.
 // - `forPlainKind(name, function(kind) … end)` becomes a branch for each plain kind. In each, the calls of its members
-//   are replaced by their bodies, and the tables `limit` and `s` by a variable for each field.
+//   are replaced by their bodies, and the tables `limit` and `s` by a variable for each field. `kind.format` is the
+//   format of `s` for `struct`, and `return` ends the loop around the branch.
 
 import { functionAt, functionsOf, namesIn, replaceNames } from "./module.mjs";
 
@@ -49,12 +50,12 @@ function inlineAll(code, functions) {
     const found = functions.get(name);
     return found === undefined
       ? line
-      : inlineAll(inline(found, args.split(", "), results), functions);
+      : inlineAll(inline(found, args.split(", "), results, code.replace(line, "")), functions);
   });
 }
 
 /** Returns the body of a function as a block. `repeat … until true` lets `break` take the place of `return`. */
-function inline({ parameters, body }, args, results) {
+function inline({ parameters, body }, args, results, caller = "") {
   const plain = body.replace(FOR_KINDS, "");
   if (/^( *)(while|for) .*\bdo(\n\1 .*)*?(\n\1 )?.*\breturn\b/m.test(plain))
     throw new Error(`a function that returns from a loop cannot be inlined:\n${body}`);
@@ -66,6 +67,9 @@ function inline({ parameters, body }, args, results) {
   const isDirect = ([, arg]) =>
     /^\w+$/.test(arg) && ![...declared, ...namesIn(parameters)].includes(arg);
   const bound = names.filter((pair) => !isDirect(pair) && pair[0] !== "_" && pair[0] !== pair[1]);
+  const paste = (code) => withoutKnownTests(replaceNames(code, new Map(names.filter(isDirect))));
+  const open = bound.length === 0 && withoutBlock(body, namesIn(results), caller);
+  if (open) return paste(open);
   // If the caller has the function's own names for its results, they need no copies.
   const isShared = body.includes(`\n  local ${results} = `) && body.endsWith(`return ${results}`);
   const own = isShared
@@ -74,7 +78,7 @@ function inline({ parameters, body }, args, results) {
   const isHidden =
     !isShared && namesIn(results).some((name) => [...declared, ...names.flat()].includes(name));
   const targets = namesIn(results).map((name) => (isHidden ? `${name}_` : name));
-  const block = withoutKnownTests(replaceNames(own, new Map(names.filter(isDirect)))).replaceAll(
+  const block = paste(own).replaceAll(
     new RegExp(`${FOR_KINDS.source}|\\breturn\\b(.*?)(?= end$|$)`, "gm"),
     (all, _indent, _name, _body, value, at, whole) => {
       if (value === undefined) return all;
@@ -92,6 +96,22 @@ function inline({ parameters, body }, args, results) {
   ]
     .filter(Boolean)
     .join("\n");
+}
+
+/**
+ * Returns a body that needs neither a block nor copies of its results: a single expression, or one whose results have
+ * the caller's names, and whose other variables do not. Else returns false.
+ */
+function withoutBlock(body, results, caller) {
+  const [before, returned, ...more] = body.replace(FOR_KINDS, "").split(/\breturn\b/);
+  if (results.length === 0 || more.length > 0) return false;
+  if (before === "") return `local ${results} =${returned}`;
+  const own = [...before.matchAll(/^ {2}local ([\w, ]+)/gm)].flatMap(([, list]) => namesIn(list));
+  const isSame = results.every(
+    (name, at) => name === "_" || name === returned.split(",")[at].trim(),
+  );
+  const hides = own.some((name) => !results.includes(name) && namesIn(caller).includes(name));
+  return isSame && !hides && body.slice(0, body.lastIndexOf("\n"));
 }
 
 /** Drops the last results of a function if its caller does not take them, and they are variables. */
@@ -125,7 +145,6 @@ function branchOf({ numbers, members }, body) {
   const args = namesIn(create.parameters).map((_, index) => `given[at + ${index + 1}]`);
   const parameters = replaceNames(`local ${create.parameters}`, variables);
   const created = `${parameters} = ${args}\n${replaceNames(before, variables)}`;
-  // The loop around the branch ends by itself after a `return`.
   const block = body
     .replaceAll(/\breturn\b/g, "break")
     .replace(/^ *local limit = kind\.create.*/m, created)
@@ -145,6 +164,9 @@ function branchOf({ numbers, members }, body) {
   const state = ["s1", "s2", "s3", "s4"].slice(0, numbers.get("width"));
   return block
     .replace(/local s = \{.*\}/, `local ${state} = ${state.map(() => 0)}`)
+    .replace(/\bs = \{ (.*) \}/, `${state} = $1`)
+    .replaceAll("unpack(s)", state.join(", "))
+    .replaceAll("' .. kind.format", `${"d".repeat(state.length)}'`)
     .replaceAll(/\bs\[(\d)\]/g, "s$1")
     .replaceAll(/\blimit\.(\w+)/g, (_all, name) => variables.get(name) ?? "nil")
     .replaceAll(/\bkind\.(\w+)/g, (_all, name) => numbers.get(name) ?? "nil")

@@ -76,8 +76,8 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   );
   const second = replace(
     replace(both, "commons and letter == 't'", "false"),
-    "while given[from] and not nextKey do",
-    "nextKey = 1 while false do",
+    "for position = 1, #values do",
+    "nextKey = 1 for position = 1, 0 do",
   );
   const open = (prefix: string, text: string) => {
     return { prefix, store: openManualRedis(server, { now: () => nowUs }, prefix, text) };

@@ -14,10 +14,9 @@ local function calendarWindow()
     arity = 4,
     period = 1,
     isPlain = true,
-    -- The arguments are the boundaries of two adjacent windows, in seconds. One of the windows contains now.
-    create = function(capacity, start, middle, finish)
-      if now < middle * 1e6 then finish = middle else start = middle end
-      start, finish = start * 1e6, finish * 1e6
+    -- The arguments are the boundaries of one window or of two adjacent ones. One of them contains now.
+    create = function(capacity, start, finish, following)
+      if following and now >= finish then start, finish = finish, following end
       return { kind = 'cw', capacity = capacity, start = start, finish = finish }
     end,
     advance = function(limit, s, at)

@@ -8,9 +8,8 @@ local function calendarWithPrevious()
     arity = 4,
     period = 1,
     isPlain = true,
-    create = function(capacity, start, middle, finish)
-      if now < middle * 1e6 then finish = middle else start = middle end
-      start, finish = start * 1e6, finish * 1e6
+    create = function(capacity, start, finish, following)
+      if following and now >= finish then start, finish = finish, following end
       return { kind = 'cp', capacity = capacity, start = start, finish = finish }
     end,
     advance = function(limit, s, at)

@@ -162,15 +162,17 @@ export class ScriptBatch {
     const list = this.#listed.length === 0 ? undefined : this.#writeList(keys);
     const hour = Math.floor(nowUs / HOUR_US);
     let policies = "";
-    let expected = "";
+    let first = 0;
+    let endHour = 0;
     for (const { policy, keys: own } of this.#groups) {
       let text = texts.get(policy);
       if (text?.hour !== hour) {
         text = writePolicy(policy, hour);
         texts.set(policy, text);
       }
-      if (text.hasCalendar) expected = String(Math.floor(nowUs / 1e6));
-      policies += `${policies === "" ? "[" : ","}${text.before}${own.size}${text.after}`;
+      if (text.hasCalendar) endHour = hour + 2;
+      policies += first === 0 ? text.json : `,"",${text.size},${text.json}`;
+      first ||= text.size;
       for (const commands of own.values()) {
         const count = commands.own.length;
         const one = commands.text === "1" ? ",true" : `,${commands.text}`;
@@ -179,8 +181,8 @@ export class ScriptBatch {
           for (const suffix of text.suffixes) keys.push(commands.name + suffix);
       }
     }
-    const args = ["EVALSHA", sha, String(keys.length), ...keys, `${policies}]`];
-    if (expected !== "" || list !== undefined) args.push(expected);
+    const args = ["EVALSHA", sha, String(keys.length), ...keys];
+    args.push(`[${first + 100 * endHour},${policies}]`);
     if (list !== undefined) args.push(list);
     return args;
   }

@@ -5,15 +5,15 @@ import { type CompiledLimit, hasEntries } from "../../algorithms/dispatch.ts";
 import { idsOf } from "../../algorithms/limit-base.ts";
 import type { Policy } from "../../policy/policy.ts";
 
-/** The boundaries of calendar windows are chosen for a whole hour. */
+/** The boundaries of calendar windows are chosen for a whole hour, the hour before it and the hour after it. */
 export const HOUR_US = 3_600_000_000;
 
 export interface PolicyText {
   /** The hour since the epoch for which it was written. */
   readonly hour: number;
-  /** The JSON before and after the number of its keys. */
-  readonly before: string;
-  readonly after: string;
+  /** Its first value, which counts all of them, and the others. */
+  readonly size: number;
+  readonly json: string;
   /** What its logs and permits append to the Redis key of a policy key. */
   readonly suffixes: readonly string[];
   readonly hasCalendar: boolean;
@@ -22,7 +22,7 @@ export interface PolicyText {
 export function writePolicy(policy: Policy, hour: number): PolicyText {
   const { limits, blockUs } = policy;
   const ids = idsOf(limits);
-  const values: unknown[] = [];
+  const values: unknown[] = [`${headerOf(policy)}|`];
   const suffixes: string[] = [];
   for (const [index, limit] of limits.entries()) {
     values.push(...valuesOf(limit, hour * HOUR_US));
@@ -36,11 +36,16 @@ export function writePolicy(policy: Policy, hour: number): PolicyText {
   if (policy.thresholds !== undefined) values.push("watch");
   return {
     hour,
-    before: `${JSON.stringify(`${headerOf(policy)}|`)},`,
-    after: `,${JSON.stringify([3 + values.length, ...values]).slice(1, -1)}`,
+    size: 1 + values.length,
+    json: values.map(jsonOf).join(),
     suffixes,
     hasCalendar: limits.some(({ algorithm }) => algorithm === "calendar-window"),
   };
+}
+
+/** Writes 60000000 as 6e7: each digit costs Redis about 50 instructions. */
+function jsonOf(value: unknown): string {
+  return JSON.stringify(value).replace(/(?<=^\d+)0{4,}$/, (zeros) => `e${zeros.length}`);
 }
 
 /** Returns the kind of a limit, its capacity, and the other arguments of the kind's `create`. */
@@ -53,10 +58,8 @@ function valuesOf(limit: CompiledLimit, nowUs: number): unknown[] {
     case "fixed-window":
       return [kind, limit.limit, limit.windowUs, limit.gridUs === 1 && 1];
     case "calendar-window": {
-      // The two windows that meet at the nearest boundary. They reach half a window beyond now, in both directions.
-      const boundaries = [...limit.calendar.boundariesAround(nowUs)];
-      const first = nowUs - boundaries[1]! < boundaries[2]! - nowUs ? 0 : 1;
-      return [kind, limit.limit, ...boundaries.slice(first, first + 3).map((us) => us / 1e6)];
+      const [, start, end, following] = limit.calendar.boundariesAround(nowUs - HOUR_US);
+      return [kind, limit.limit, start, end, end! < nowUs + 2 * HOUR_US && following];
     }
     case "fair-share": {
       const { units, periodUs, weight, guaranteed } = limit;

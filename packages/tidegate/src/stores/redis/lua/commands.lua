@@ -125,7 +125,7 @@ local function runCommands()
     local first, policy = #policyOf + 1, readPolicy(from)
     if policy.limits[1].kind == 'fs' then readCommon(policy, first) end
     isWatched = isWatched or policy.isWatched
-    from = from + given[from + 2] + given[from + 1]
+    from = #policyOf + policy.shift + 2
   end
   for position = nextKey or 1, nextKey and #policyOf or 0 do
     local own = given[position + policyOf[position].shift]

@@ -2,13 +2,12 @@
 --
 -- KEYS  policy keys in the order of ARGV, then records and waiters, then logs and permits; all in one slot.
 --       The common bucket of a fair share is a policy key without commands, see common-buckets.lua.
--- ARGV  1. The policies, as one JSON array. For each policy:
+-- ARGV  1. The policies, as one JSON array, with "" between them. For each policy:
+--         the number of its values, from this one up to those of its keys, which is below 100;
 --         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
---         the number of its keys;
---         the number of its values, from the header up to those of its keys;
 --         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
 --           tb, lb  period in us, units           fw  window in us; 1 if a key's first request starts it, else false
---           sw      window in us                  cw, cp  three boundaries of windows, in seconds
+--           sw      window in us                  cw, cp  start and end in us; the next window's end, or false
 --           sl, cc  window or ttl in us, suffix   fs  units and period in us, weight, units and period of the guarantee
 --           The suffix turns a policy key into the key of its log or permits.
 --         "block" and its `blockFor` in us, if it has one; "watch" if it has thresholds;
@@ -17,8 +16,9 @@
 --           true         one check of cost 1, which Redis reads faster than a number;
 --           "l…"         a lease request, see leases.lua;
 --           false        its commands are in the list.
---       2. With calendar windows: the time for which their boundaries were chosen, in seconds. Else "" or nothing.
---       3. Optionally the list, in JSON: the number of policy keys and records, then the commands.
+--         Calendar windows cover three hours. If the call has any, 100 times the end of these, in hours since 1970, is
+--         added to the first number of the array. An argument of its own would cost Redis 3,000 instructions.
+--       2. Optionally the list, in JSON: the number of policy keys and records, then the commands.
 --       A command is its letter, the number of its parts and of its arguments, three values for each part, and the
 --       arguments. A part has the position of its key in KEYS, and its cost. Its third value is true in shadow mode;
 --       for "s" and "e" it is the position of a record to look at. Else it is false. Optional arguments are left out
@@ -57,16 +57,18 @@
 --       With "watch", levels follow each answer of the second stage: "!", then a number for each limit of each such
 --         part before the command, and the same after it. See policy/crossings.ts.
 --       "!?" ends the reply if a key had a count that this version cannot read.
---       If now is more than an hour from the second argument, the script returns only now and changes nothing.
+--       If now is outside of the three hours of calendar windows, the script returns only now and changes nothing.
 --
 -- Redis runs a script from its first line in each call, and defining a function takes as long as running it several
 -- times. So the script has two stages. Most calls end with the first, whose functions are all pasted in. The second has
 -- the other files, and defines each function on first use. `npm run lua` links them, as scripts/lua.mjs describes.
 
-local now, reply, list, expected = link('prelude')
-if expected and expected ~= '' then
-  local ahead = expected - now / 1e6
-  if ahead > 3600 or ahead < -3600 then return { now } end
+local now, reply, list, given = link('prelude')
+if given[1] > 100 then
+  local size = given[1] % 100
+  local leftUs = (given[1] - size) / 100 * 3600e6 - now
+  if leftUs <= 0 or leftUs > 3 * 3600e6 then return { now } end
+  given[1] = size
 end
 link('leases')
 link('claims')

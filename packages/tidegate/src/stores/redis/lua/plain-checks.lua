@@ -12,18 +12,19 @@ local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply
 -- and the start of the newest period (with `isHeld`).
 local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
   -- Each limit has several values, so a single one at the end is "watch".
-  local header, at, last = given[from], from + 3, from + given[from + 2] - 1
-  local size, offset, room, since = value and #value, #header + 1, NEVER, 0
-  local new, isAdmitted, old, later = (not value or find(value, header, 1, true) == 1) and header, true, 0, now
-  while new and at < last do
+  local new, at, last = given[from + 1], from + 2, from + given[from] - 1
+  local size, offset, isAdmitted, old, later = value and #value, #new + 1, true, 0, now
+  local room, since, kept1, kept2
+  if isLease then room = NEVER end
+  if isHeld then since = 0 end
+  if value and find(value, new, 1, true) ~= 1 then new = nil end
+  while new do
     forPlainKind(given[at], function(kind)
       local limit = kind.create(unpack(given, at + 1))
       local s = { 0, 0, 0, 0 }
       if value then
         if size < offset + (8 * kind.width - 1) then new = nil return end
-        if kind.width == 2 then s[1], s[2] = unpackNumbers('<dd', value, offset) end
-        if kind.width == 3 then s[1], s[2], s[3] = unpackNumbers('<ddd', value, offset) end
-        if kind.width == 4 then s[1], s[2], s[3], s[4] = unpackNumbers('<dddd', value, offset) end
+        s = { unpackNumbers('<' .. kind.format, value, offset) }
         offset = offset + 8 * kind.width
         if not (s[1] >= 0 and s[1] < LARGEST and s[2] >= 0 and s[2] < LARGEST) then new = nil return end
         if kind.width > 2 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil return end
@@ -43,9 +44,6 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
       end
       local ends = kind.unusedFrom(limit, s, 1)
       if ends > later then later = ends end
-      if kind.width == 2 then new = pack('<c0dd', new, s[1], s[2]) end
-      if kind.width == 3 then new = pack('<c0ddd', new, s[1], s[2], s[3]) end
-      if kind.width == 4 then new = pack('<c0dddd', new, s[1], s[2], s[3], s[4]) end
       filled, at = filled + 1, at + (1 + kind.arity)
       if isCheck then reply[filled] = 2 * (s[1] - now) end
       if not isCheck then reply[filled] = isLease and s[1] - now or s[1] end
@@ -54,9 +52,14 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
         if kind.width == 3 then reply[filled] = s[3] end
         if kind.width == 4 then reply[filled - 1], reply[filled] = s[3], s[4] end
       end
+      -- Each pack copies and hashes the whole value. To keep two numbers for the next one saves 2,000 instructions.
+      if kept1 then new, kept1 = pack('<c0dd' .. kind.format, new, kept1, kept2, unpack(s)), nil
+      elseif kind.width == 2 and at < last then kept1, kept2 = s[1], s[2]
+      else new = pack('<c0' .. kind.format, new, unpack(s)) end
+      if at >= last then return end
     end)
   end
-  if not isLease and new and value and size >= offset then
+  if not isLease and value and size >= offset and new then
     -- A history stays as it is. It begins with its end, see history.lua.
     local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
     new = ends and ends >= 0 and ends < LARGEST and new .. string.sub(value, offset)
@@ -69,24 +72,25 @@ end
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
 -- or if units may be held, and a check is denied or has thresholds.
 local function checkKey(from, position, costs)
-  local stored, n, cost = values[position], 1, costs == true and 1 or costs
-  local value, isWhole, isList, begin, before, unused = stored, true, false, filled, nil, nil
-  if costs ~= true and type(costs) == 'table' then isList, cost = true, costs[1] end
-  while cost do
-    local start, isTaking = filled, cost > 0 and isWhole
+  local stored, cost, n = values[position], 1, 1
+  if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
+  local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
+  while true do
+    local start = filled
     local new, isAdmitted, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
-    local hasClaims = new and value and #value >= offset + 24
-    if not new or hasClaims and (not isAdmitted or cost < 0 or given[from + given[from + 2] - 1] == 'watch') then
+    -- Claims follow the first 24 bytes of a history.
+    if not new or value and #value >= offset + 24
+      and (not isAdmitted or cost < 0 or given[from + given[from] - 1] == 'watch') then
       filled, value = begin, nil
       break
-    elseif isTaking and not isAdmitted and new ~= value then
+    elseif not isAdmitted and isTaking and new ~= value then
       -- One limit denies, and another one may have given its units: decide again, and take nothing.
-      filled, isWhole = start, false
+      filled, isTaking = start, false
     else
       if isAdmitted and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
       if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
-      n, isWhole = n + 1, true
-      cost = isList and costs[n]
+      if costs == true or costs == cost or n == #costs then break end
+      cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
     end
   end
   if value and value ~= stored then
@@ -145,7 +149,7 @@ local function takeParts(first, last, starts, number)
       if ends > later then later = ends end
       new = isAdded and head .. pack('<ddd', ends, resetAt, #claims / CLAIM_SIZE) .. claims
       reply[flags], reply[filled + 1], filled = TAKEN + CLAIMED, since, filled + 1
-      local rules = string.sub(given[from], (find(given[from], '@', 1, true) or 0) + 1, -2)
+      local rules = string.sub(given[from + 1], (find(given[from + 1], '@', 1, true) or 0) + 1, -2)
       local text = partText(KEYS[list[i]], rules, cost, flags)
       parts = parts .. text
     end
@@ -167,25 +171,22 @@ end
 local nextKey, nextCommand = nil, 2
 do
   -- By position in KEYS: the index of the key's policy in `given`.
-  local starts, from, position = list and list[2] == 'T' and {}, 1, 0
-  while given[from] and not nextKey do
-    local first = from + given[from + 2]
-    local last = first + given[from + 1] - 1
-    for at = first, last do
-      local costs = given[at]
-      position = position + 1
-      if starts then starts[position] = from end
-      if costs then
-        if costs ~= true and type(costs) == 'string' then
-          local isDone = leaseKey(from, position, costs)
-          if not isDone then nextKey = position break end
-        else
-          local isDone = checkKey(from, position, costs)
-          if not isDone then nextKey = position break end
-        end
-      end
+  local starts, from, index = list and list[2] == 'T' and {}, 1, given[1]
+  for position = 1, #values do
+    index = index + 1
+    local costs = given[index]
+    if costs == '' then
+      from, index = index + 1, index + 1 + given[index + 1]
+      costs = given[index]
     end
-    from = last + 1
+    if starts then starts[position] = from end
+    if costs ~= true and costs and type(costs) == 'string' then
+      local isDone = leaseKey(from, position, costs)
+      if not isDone then nextKey = position break end
+    elseif costs then
+      local isDone = checkKey(from, position, costs)
+      if not isDone then nextKey = position break end
+    end
   end
   while starts and not nextKey and list[nextCommand] == 'T' do
     local last = nextCommand + 3 * list[nextCommand + 1]

@@ -12,7 +12,7 @@ local policyOf = { nil }
 -- then follow `width` numbers in `format`: `length` bytes in all. `kinds`, `ats` and `marks` have, by limit, its kind
 -- and the indexes of its first number and of its mark. `shift` leads from a key's position to its checks in `given`.
 local function readPolicy(from)
-  local header, at, last, width = given[from], from + 3, from + given[from + 2], 0
+  local header, at, last, width = given[from + 1], from + 2, from + given[from], 0
   local chosen, limits, kinds, ats, marks = find(header, '@', 1, true) or 0, { nil }, { nil }, { nil }, { nil }
   local choice, rules = chosen > 0 and sub(header, 1, chosen - 1) or '', sub(header, chosen + 1, -2)
   local policy = {
@@ -45,7 +45,7 @@ local function readPolicy(from)
     -- The value of a key after its last permit. A missing key is the same, and takes less time.
     policy.vacant = header .. string.rep('\0', 8 * width)
   end
-  for _ = 1, given[from + 1] do policyOf[#policyOf + 1] = policy end
+  while given[at] ~= nil and given[at] ~= '' do policyOf[#policyOf + 1], at = policy, at + 1 end
   return policy
 end
 

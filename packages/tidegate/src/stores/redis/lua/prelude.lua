@@ -14,8 +14,7 @@ local NEVER = 2 ^ 1024
 local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
 
-local given, expected = cjson.decode(ARGV[1]), ARGV[2]
-local list = expected and ARGV[3] and cjson.decode(ARGV[3])
+local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
 local values = call('MGET', unpack(KEYS, 1, list and list[1]))
 
 -- The numbers that the script returns. Here and elsewhere, `nil` makes room: a table that grows is copied.
@@ -41,5 +40,5 @@ local function write(key, written, unused, before)
   call('PEXPIREAT', key, lastExpiryText)
 end
 
-return now, reply, list, expected, pack, unpackNumbers, find, call, EXPIRY_SLACK_MS, LARGEST, NEVER, given, values,
-  filled, write
+return now, reply, list, given, pack, unpackNumbers, find, call, EXPIRY_SLACK_MS, LARGEST, NEVER, values, filled,
+  write
