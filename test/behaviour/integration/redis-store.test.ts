@@ -80,7 +80,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     const decisions = await Promise.all(asks);
     assert.equal(decisions.filter(({ allowed }) => allowed).length, 100);
     const seen = await calls(server);
-    assert.deepEqual([seen.evalsha, seen.mget, seen.set], [1, 1, 1]);
+    assert.deepEqual([seen.evalsha, seen.mget, seen.setrange, seen.set], [1, 1, 1, undefined]);
   });
 
   test("keys are named with their version, and always expire", async () => {
@@ -122,7 +122,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
       assert.ok(ttl <= decision.resetAfterMs + 2_000, `${ttl} ms at step ${step}`);
     }
     const seen = await calls(server);
-    assert.equal(seen.set, 100);
+    assert.deepEqual([seen.set, seen.setrange], [1, 99]);
     assert.ok(seen.pexpireat! >= 9 && seen.pexpireat! <= 12, `${seen.pexpireat} moves in 10 s`);
   });
 
@@ -132,7 +132,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     for (const cost of [50, 99, 101, 0]) await limiter.check({ policy: "api", key: "full", cost });
     await limiter.peek({ policy: "hourly", key: "unknown" });
     const seen = await calls(server);
-    assert.deepEqual([seen.set, seen.del, seen.unlink], [undefined, undefined, undefined]);
+    assert.equal(seen.set ?? seen.setrange ?? seen.del ?? seen.unlink, undefined);
   });
 
   test("lost scripts are sent again, and nothing is charged twice", async () => {

@@ -94,7 +94,7 @@ local function checkKey(from, position, costs)
     end
   end
   if value and value ~= stored then
-    write(KEYS[position], value, unused, before)
+    write(KEYS[position], value, unused, before, stored)
   end
   return value ~= nil
 end
@@ -124,7 +124,7 @@ local function leaseKey(from, position, text)
   if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #claims / CLAIM_SIZE) .. claims end
   if lasts > unused then unused = lasts end
   if new ~= value and (value or unused > now) then
-    write(KEYS[position], new, unused, before)
+    write(KEYS[position], new, unused, before, value)
   end
   return true
 end
@@ -157,8 +157,8 @@ local function takeParts(first, last, starts, number)
     writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, later, old
   end
   for i = first, filled > start and last or 0, 3 do
+    write(KEYS[list[i]], writes[i - first + 1], writes[i - first + 2], writes[i - first + 3], values[list[i]])
     values[list[i]] = writes[i - first + 1]
-    write(KEYS[list[i]], writes[i - first + 1], writes[i - first + 2], writes[i - first + 3])
   end
   if number and filled > start then
     writeRecord(number, 'A', list[last + 7], list[last + 8], list[last + 9], parts)

@@ -27,8 +27,10 @@ local lastExpiry, lastExpiryText
 -- slack. `before` is the same instant for the value that the key has now, if this function wrote it; else 0. An expiry
 -- that stays the same is not set again: SET with an expiry would remove and add it, and Redis rewrites a relative
 -- expiry to an absolute one for replicas, even without any. Together that takes longer than the rest of the call.
-local function write(key, written, unused, before)
-  if written then call('SET', key, written, 'KEEPTTL') end
+-- `stored` is the key's value, if it is known. To overwrite it in place saves 1,500 instructions.
+local function write(key, written, unused, before, stored)
+  if stored and #stored == #written then call('SETRANGE', key, '0', written)
+  elseif written then call('SET', key, written, 'KEEPTTL') end
   -- Operators are faster than calls of ceil.
   local expiry = unused + -unused % 1000000
   if before <= expiry and before > expiry - 1000000 then return end
