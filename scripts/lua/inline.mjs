@@ -36,6 +36,7 @@ function withoutKnownTests(code) {
     .replaceAll(/\bnot (true|false)\b/g, (_all, value) => value === "false")
     .replaceAll(/\bif (true and )+/g, "if ")
     .replaceAll(/^ *if false(?: and (?:(?! or ).)*?)? then .* end\n/gm, "")
+    .replaceAll(/^ *elseif false and (?:(?! or ).)* then .+\n(?= *else )/gm, "")
     .replaceAll(/^( *)if false(?: and (?:(?! or ).)*)? then\n(?:\1 .*\n)+\1end\n/gm, "")
     .replaceAll(/\b(true|false) and ('.*?') or ('.*?')/g, (_all, test, yes, no) =>
       test === "true" ? yes : no,
@@ -55,7 +56,7 @@ function inlineAll(code, functions) {
 }
 
 /** Returns the body of a function as a block. `repeat … until true` lets `break` take the place of `return`. */
-function inline({ parameters, body }, args, results, caller = "") {
+function inline({ parameters, body }, args, results, caller) {
   const plain = body.replace(FOR_KINDS, "");
   if (/^( *)(while|for) .*\bdo(\n\1 .*)*?(\n\1 )?.*\breturn\b/m.test(plain))
     throw new Error(`a function that returns from a loop cannot be inlined:\n${body}`);
@@ -70,15 +71,9 @@ function inline({ parameters, body }, args, results, caller = "") {
   const paste = (code) => withoutKnownTests(replaceNames(code, new Map(names.filter(isDirect))));
   const open = bound.length === 0 && withoutBlock(body, namesIn(results), caller);
   if (open) return paste(open);
-  // If the caller has the function's own names for its results, they need no copies.
-  const isShared = body.includes(`\n  local ${results} = `) && body.endsWith(`return ${results}`);
-  const own = isShared
-    ? body.replace(`local ${results} = `, `${results} = `).replace(/\n {2}return .*$/, "")
-    : body;
-  const isHidden =
-    !isShared && namesIn(results).some((name) => [...declared, ...names.flat()].includes(name));
+  const isHidden = namesIn(results).some((name) => [...declared, ...names.flat()].includes(name));
   const targets = namesIn(results).map((name) => (isHidden ? `${name}_` : name));
-  const block = paste(own).replaceAll(
+  const block = paste(body).replaceAll(
     new RegExp(`${FOR_KINDS.source}|\\breturn\\b(.*?)(?= end$|$)`, "gm"),
     (all, _indent, _name, _body, value, at, whole) => {
       if (value === undefined) return all;
@@ -106,6 +101,7 @@ function withoutBlock(body, results, caller) {
   const [before, returned, ...more] = body.replace(FOR_KINDS, "").split(/\breturn\b/);
   if (results.length === 0 || more.length > 0) return false;
   if (before === "") return `local ${results} =${returned}`;
+  if (caller === undefined) return false;
   const own = [...before.matchAll(/^ {2}local ([\w, ]+)/gm)].flatMap(([, list]) => namesIn(list));
   const isSame = results.every(
     (name, at) => name === "_" || name === returned.split(",")[at].trim(),

@@ -308,6 +308,29 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
     assert.ok((await server.client.pttl(name)) > 0);
   });
 
+  test("a calendar window is right near its end, for any difference between the clocks", async () => {
+    const [hourUs, midnightUs] = [3_600_000_000, Date.UTC(2026, 4, 2) * 1_000];
+    const bucket = createPolicy("bucket", policies.bucket);
+    const daily = createPolicy("daily", { limits: [calendarWindow({ limit: 5, per: "day" })] });
+    const offsets = [-3, -2, -1, 0, 1, 2].flatMap((hours) => [
+      hours * hourUs - 1_000,
+      hours * hourUs,
+    ]);
+    for (const nodeUs of offsets) {
+      for (const redisUs of offsets) {
+        clock.setUs(midnightUs + nodeUs);
+        await setRedisClock(server, midnightUs + redisUs);
+        const store = openManualRedis(server, clock, `${nodeUs}:${redisUs}`);
+        // If the call is repeated with other boundaries, its first key must not be charged twice.
+        const [first, second] = await Promise.all(
+          [bucket, daily].map((policy) => store.decide(policy, "k", 1, true)),
+        );
+        const leftUs = redisUs < 0 ? -redisUs : 24 * hourUs - redisUs;
+        assert.deepEqual([first!.remaining, second!.resetAfterMs], [99, leftUs / 1_000]);
+      }
+    }
+  });
+
   test("trap 18: calendar windows follow the clock of Redis, not of the node", async () => {
     const redisUs = Date.UTC(2026, 2, 29, 12) * 1_000;
     const nodeUs = Date.UTC(2024, 0, 31, 23, 59) * 1_000;

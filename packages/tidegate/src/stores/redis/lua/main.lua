@@ -17,7 +17,7 @@
 --           "l…"         a lease request, see leases.lua;
 --           false        its commands are in the list.
 --         Calendar windows cover three hours. If the call has any, 100 times the end of these, in hours since 1970, is
---         added to the first number of the array. An argument of its own would cost Redis 3,000 instructions.
+--         added to the first number of the array. An argument of its own would cost Redis 2,000 instructions.
 --       2. Optionally the list, in JSON: the number of policy keys and records, then the commands.
 --       A command is its letter, the number of its parts and of its arguments, three values for each part, and the
 --       arguments. A part has the position of its key in KEYS, and its cost. Its third value is true in shadow mode;
