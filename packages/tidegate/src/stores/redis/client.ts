@@ -152,18 +152,15 @@ function adapt(client: RedisClient): RedisCommands {
   const seen = client as Partial<IoredisLike & NodeRedisClusterLike & NodeRedisSentinelLike>;
   if (typeof seen?.evalsha === "function" && typeof seen.call === "function") {
     const ioredis = client as IoredisLike;
-    const send: RedisCommands["send"] = (_key, args) => ioredis.call(args[0]!, ...args.slice(1));
+    // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
+    // only to the keys of commands in lower case, so with a prefix all names must be written alike.
+    const hasPrefix = Boolean(ioredis.options?.keyPrefix);
+    const send: RedisCommands["send"] = (_key, args) =>
+      ioredis.call(!hasPrefix && args[0] === "EVALSHA" ? "evalsha" : args[0]!, ...args.slice(1));
     const holdWrites = () => corkAll(ioredis);
     if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, holdWrites };
-    const sendFast: typeof send = (_key, args) => ioredis.call(commandName(args), ...args.slice(1));
-    return {
-      cluster: true,
-      ordered: false,
-      // ioredis 5 adds its prefix only to the keys of commands in lower case, so all names must be written alike.
-      send: ioredis.options?.keyPrefix ? send : sendFast,
-      holdWrites,
-      nodeOf: (slot) => ioredis.slots?.[slot]?.[0] ?? "",
-    };
+    const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
+    return { cluster: true, ordered: false, send, holdWrites, nodeOf };
   }
   if (typeof seen?.evalSha === "function" && typeof seen.sendCommand === "function") {
     if (typeof seen.getMasterNode === "function") {
@@ -188,11 +185,6 @@ function adapt(client: RedisClient): RedisCommands {
   const expected = "a client of the package ioredis, redis or @upstash/redis";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
-}
-
-/** ioredis turns a name into lower case many times. That matters in a Cluster, where each check is a command. */
-export function commandName([name]: readonly string[]): string {
-  return name === "EVALSHA" ? "evalsha" : name!;
 }
 
 /** What ioredis shows of its connections. */

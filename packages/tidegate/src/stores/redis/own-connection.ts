@@ -6,7 +6,7 @@ import { messageOf } from "../../errors.ts";
 import { parseRedisUrl } from "../../options/redis-url.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type ConnectionEvents, commandName, corkAll, type RedisCommands } from "./client.ts";
+import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
@@ -107,7 +107,9 @@ export class OwnConnection implements RedisCommands {
   async send(key: string, args: string[], waitMs: number): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
     const sentAt = this.#clock.steady();
-    const call = new this.#Call(commandName(args), args.slice(1), { replyEncoding: "utf8" });
+    // ioredis is faster with a name in lower case.
+    const name = args[0] === "EVALSHA" ? "evalsha" : args[0]!;
+    const call = new this.#Call(name, args.slice(1), { replyEncoding: "utf8" });
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
     if (this.#isOpen) this.#client.sendCommand(call);
