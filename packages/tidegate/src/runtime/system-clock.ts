@@ -51,8 +51,7 @@ export function createSystemClock(): SteadyClock {
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */
 function uptimeMs(): number {
-  const os = nodeModule("os");
-  return os === undefined ? 0 : 1_000 * os.uptime();
+  return 1_000 * (nodeModule("os")?.uptime() ?? 0);
 }
 
 /**

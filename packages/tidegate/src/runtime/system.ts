@@ -14,7 +14,12 @@ export const systemTimer: Timer = {
   after(delayMs, work) {
     if (delayMs <= LONGEST_MS) {
       const timer = setTimeout(work, delayMs);
-      return () => clearTimeout(timer);
+      return () => {
+        // Without unref(), Node drops its list of timers with this delay, and the next check must make a new one.
+        // With it, the empty list stays until the delay is over, so it is only for delays as short as a deadline.
+        if (delayMs <= 1_000) timer.unref?.();
+        clearTimeout(timer);
+      };
     }
     let cancel = systemTimer.after(LONGEST_MS, () => {
       cancel = systemTimer.after(delayMs - LONGEST_MS, work);
@@ -43,7 +48,7 @@ export function maxHeapBytes(): number {
 /** Characters of an id, five random bits each. */
 const ID_LENGTH = 25;
 const pool = new Uint8Array(160 * ID_LENGTH);
-const codes = new Array<number>(ID_LENGTH).fill(0);
+const codes: number[] = [];
 let used = pool.length;
 
 /**
@@ -56,9 +61,8 @@ export function createSystemId(): string {
     used = 0;
   }
   for (let index = 0; index < ID_LENGTH; index += 1) {
-    const digit = pool[used + index]! & 31;
-    codes[index] = digit < 10 ? 48 + digit : 87 + digit;
+    const digit = pool[used++]! & 31;
+    codes[index] = digit + (digit < 10 ? 48 : 87);
   }
-  used += ID_LENGTH;
   return String.fromCharCode(...codes);
 }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemTimer } from "../../src/runtime/system.ts";
+import { heapUsed } from "../support/heap-used.ts";
 import { settled } from "../support/manual-timer.ts";
 
 const DAY_MS = 86_400_000;
@@ -44,6 +45,15 @@ test("supports delays longer than the maximum of setTimeout, 25 days", (t) => {
   assert.deepEqual(runs, ["25"]);
   t.mock.timers.tick(1);
   assert.deepEqual(runs, ["25", "90"]);
+});
+
+test("cancelled timers with long delays leave nothing behind", async () => {
+  const before = heapUsed();
+  // As for requests that each wait until a deadline of their own.
+  for (let index = 0; index < 30_000; index += 1) systemTimer.after(DAY_MS + index, () => {})();
+  await settled();
+  const bytes = heapUsed() - before;
+  assert.ok(bytes < 1_500_000, `${bytes} bytes`);
 });
 
 test("turns still end if the library was loaded under the fake timers of a test", async (t) => {
