@@ -65,7 +65,9 @@ async function measure(options: {
   const redis = await (options.isCluster ? startRedisCluster() : startRedis());
   const ports = ("nodes" in redis ? redis.nodes : [redis]).map(({ port }) => port);
   const args = [KEYS, ...ports].map(String);
-  return measureInTurn({ ...options, file: FILE, args }).finally(redis.stop);
+  // With few checks in flight, V8 still compiles after two seconds, in each contender.
+  const warmUpRounds = Math.ceil(options.rounds / 2) + 1;
+  return measureInTurn({ ...options, file: FILE, args, warmUpRounds }).finally(redis.stop);
 }
 
 function nameOf({ inFlight, isCluster }: Load): string {

@@ -59,21 +59,22 @@ async function interleave(
 }
 
 /**
- * Starts `file` once for each name, which is its first argument. Measures all in turn, after two rounds of warm-up, and
- * stops them. Returns their results in the order of the names.
+ * Starts `file` once for each name, which is its first argument. Measures all in turn, after a warm-up, and stops them.
+ * Returns their results in the order of the names.
  */
 export async function measureInTurn(options: {
   readonly file: URL;
   readonly names: readonly string[];
   readonly args: readonly string[];
   readonly rounds: number;
+  readonly warmUpRounds?: number;
   readonly request: Readonly<Record<string, unknown>>;
 }): Promise<Record<string, number>[][]> {
-  const { file, names, args, rounds, request } = options;
+  const { file, names, args, rounds, warmUpRounds = 2, request } = options;
   const contenders: Contender[] = [];
   try {
     for (const name of names) contenders.push(await startContender(name, file, [name, ...args]));
-    await interleave(contenders, 2, request);
+    await interleave(contenders, warmUpRounds, request);
     return await interleave(contenders, rounds, request);
   } finally {
     await Promise.all(contenders.map((contender) => contender.stop()));
