@@ -51,12 +51,13 @@ test("a save that lasts for several rounds has the key that changes in each", as
   await askAll(cluster, 1);
   await cluster.pass(200);
   const file = cluster.nodes[0]!.save();
-  await askAll(cluster, 2_000, 1);
+  await askAll(cluster, 1_200, 1);
+  await cluster.pass(200);
   await cluster.ask(0, "api", "k0", 100);
   await cluster.pass(200);
   for (const line of cluster.nodes[0]!.lines.changes()) {
     file.push(line);
-    await askAll(cluster, 150, 10_000 * file.length);
+    await askAll(cluster, 200, 10_000 * file.length);
     await cluster.pass(110);
     await cluster.ask(0, "api", "k0");
     await cluster.pass(110);
