@@ -22,10 +22,12 @@ const CASES: readonly Case[] = [
   { name: "20,000 keys, each on all nodes", keys: 20_000, times: 1, onAll: true },
   { name: "20,000 keys, each on one node", keys: 20_000, times: 1, onAll: false },
   { name: "20,000 keys, each on one node, ten times", keys: 20_000, times: 10, onAll: false },
+  { name: "4,000 keys, each on all nodes", keys: 4_000, times: 1, onAll: true },
 ];
 /** Time until every node has seen nearly every key, and has compiled its code. */
 const WARM_UP_S = 40;
 const MEASURED_S = 15;
+const READING_MS = 1_500;
 const QUICK_S = { warmUp: 10, measured: 5 };
 const LOAD_FILE = new URL("./costs-load.ts", import.meta.url);
 const REQUESTS = "requests";
@@ -103,9 +105,19 @@ async function weigh(
     // Never denies, and no key becomes as if unused during the run.
     policy: "{ limits: [{ algorithm: token-bucket, capacity: 1000000, refill: 100/h }] }",
   });
-  const counts = () => Promise.all(services.map((service) => service.counts()));
+  const readAll = () => Promise.all(services.map((service) => service.counts()));
+  // A late reading would move the measured time beyond the end of the load.
+  const counts = async () => {
+    const read = await Promise.race([readAll(), sleep(READING_MS)]);
+    if (read !== undefined) return read;
+    throw new Error(
+      `with ${coordination}, the machine is too busy to read the metrics in ${READING_MS} ms`,
+    );
+  };
   let load: Load<CostsReport> | undefined;
   try {
+    // The first reading takes much longer than later ones.
+    await readAll();
     load = await startLoad<CostsReport>(LOAD_FILE, {
       targets: services.map(({ host, grpcPort }) => ({ host, port: grpcPort })),
       keys,
@@ -117,7 +129,7 @@ async function weigh(
     await sleep(1_000 * warmUp);
     const before = await counts();
     const beganMs = performance.now();
-    await sleep(1_000 * measured - 500);
+    await sleep(1_000 * measured - 2 * READING_MS);
     const after = await counts();
     const seconds = (performance.now() - beganMs) / 1_000;
     const { answered, latestMs } = await load.report;
