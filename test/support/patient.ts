@@ -5,6 +5,7 @@ import type { PolicyOptions } from "tidegate";
 import type { Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { STEPS } from "../../packages/tidegate/src/stores/guarded/deadline.ts";
+import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 
 /** The longest deadline, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;
@@ -18,11 +19,18 @@ const FACTOR = 30;
  */
 export function extendDeadlines(): () => void {
   const { after } = systemTimer;
-  const patientTimer: Timer = {
-    after: (delayMs, work) => after(DELAYS_MS.includes(delayMs) ? FACTOR * delayMs : delayMs, work),
-  };
+  const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
+  const patientTimer: Timer = { after: (delayMs, work) => after(extend(delayMs), work) };
   Object.assign(systemTimer, patientTimer);
-  return () => void Object.assign(systemTimer, { after });
+  // The time to repeat a call, as after NOSCRIPT, is read from the clock.
+  const { requireTime } = ScriptCalls.prototype;
+  ScriptCalls.prototype.requireTime = function (call) {
+    requireTime.call(this, { ...call, deadlineMs: extend(call.deadlineMs) });
+  };
+  return () => {
+    Object.assign(systemTimer, { after });
+    Object.assign(ScriptCalls.prototype, { requireTime });
+  };
 }
 
 /** Returns policies with the longest deadline, which admit nothing after it. */

@@ -139,6 +139,8 @@ describe("Redis store", { skip: withoutRedis }, () => {
     operations.length = 0;
     await limiter.reset({ policy: "api", key: "s" });
     await server.client.script("FLUSH");
+    // As on a busy machine: longer than a deadline that is not extended.
+    await server.client.client("PAUSE", 1_200);
     const asks = Array.from({ length: 120 }, () => limiter.check({ policy: "api", key: "s" }));
     const decisions = await Promise.all(asks);
     assert.equal(decisions.filter(({ allowed }) => allowed).length, 100);

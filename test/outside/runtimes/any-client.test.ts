@@ -139,6 +139,8 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
   });
   await t.test("sends a lost script again", async () => {
     await onAll("SCRIPT", "FLUSH");
+    // As on a busy machine: longer than a deadline that is not stretched.
+    await onAll("CLIENT", "PAUSE", "1200");
     assert.partialDeepStrictEqual(await check("flushed"), { source: "store", remaining: 9 });
     assert.deepEqual(await call("warnings"), []);
   });
@@ -147,15 +149,14 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
 async function testFaults(t: TestContext, running: Running): Promise<void> {
   const { call, check, onAll, turn, healed, warned } = running;
   await call("stretchTimers", 1);
-  await t.test("reports an error of Redis with its remedy, and without the key", async () => {
+  await t.test("reports an error of Redis with its remedy, and without the key", async (t) => {
     await onAll("ACL", "SETUSER", "default", "-evalsha");
+    t.after(() => onAll("ACL", "SETUSER", "default", "+evalsha").then(healed));
     await assert.rejects(
       call("reset", { policy: "bucket", key: "secret" }),
       ({ message }) => /lacks a permission/.test(message) && !message.includes("secret"),
     );
     await warned(/lacks a permission/);
-    await onAll("ACL", "SETUSER", "default", "+evalsha");
-    await healed();
   });
   await t.test("trap 4: does not repeat a check whose reply was lost", async () => {
     await check("lost");

@@ -6,6 +6,17 @@ import { concurrency, createLimiter, slidingLog, tokenBucket } from "tidegate";
 let factor = 30;
 const { setTimeout } = globalThis;
 globalThis.setTimeout = (work, ms = 0) => setTimeout(work, ms < 100 ? ms : factor * ms);
+// The clocks slow down with them: the store reads the time before it repeats a call.
+const realNow = performance.now.bind(performance);
+const startDate = Date.now() - realNow();
+let [realMs, slowMs] = [realNow(), realNow()];
+performance.now = () => {
+  const passedMs = realNow() - realMs;
+  realMs += passedMs;
+  slowMs += passedMs / factor;
+  return slowMs;
+};
+Date.now = () => Math.floor(startDate + performance.now());
 
 const bucket = { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], deadline: "1s" };
 const warnings = [];
