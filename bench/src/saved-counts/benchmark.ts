@@ -22,6 +22,7 @@ import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { measureLongLists } from "./long-lists.ts";
 import type { LongestTimes } from "./longest-turn.ts";
+import { measureOverload } from "./overload.ts";
 
 const NAMES = ["in memory only", "saved"] as const;
 /** Several saves, and with all keys in use a part of a snapshot. */
@@ -48,6 +49,7 @@ export const savedCountsBenchmark: Benchmark = {
       yield describeWrites(saved.readings, keys);
       yield await measureStarts(yaml, { httpPort: saved.httpPort, folder, keys });
       yield await measureLongLists(keys);
+      yield await measureOverload();
     } finally {
       for (const node of nodes) await node.stop();
       rmSync(directory, { recursive: true });

@@ -46,37 +46,57 @@ export function nextTurn(timers: Pick<Timers, "afterTurn">): Promise<void> {
   return new Promise((resolve) => timers.afterTurn(resolve));
 }
 
-/** Runs a calculation step by step, with a pause after each, and returns its result. */
-export async function lastOf<T>(
-  steps: Iterable<T>,
-  timers: Pick<Timers, "afterTurn">,
-): Promise<T | undefined> {
-  let last: T | undefined;
-  for (const step of steps) {
-    last = step;
-    await nextTurn(timers);
-  }
-  return last;
-}
-
 /** A long calculation that yields wherever it may pause. */
 export type Steps<Result = void> = Generator<undefined, Result, undefined>;
 
-/** The longest time for which a calculation delays requests, besides one of its steps. */
+export type TurnTimers = Pick<Timers, "now" | "afterTurn">;
+
+/** The longest time for which a calculation delays requests, besides one of its steps, unless turns are long. */
 const SLICE_MS = 2;
+/** The time of all calculations together, as a part of the turn before. */
+const SHARE = 1 / 4;
+/** After a longer turn, the process was probably frozen. */
+const LONGEST_TURN_MS = 1_000;
+let pausing = 0;
+
+/**
+ * Lets the event loop answer requests. Returns the caller's share of the time that this took, in milliseconds. Under
+ * overload a turn takes hundreds of milliseconds, so a calculation with slices of a fixed length would hardly advance.
+ */
+export async function pause(timers: TurnTimers): Promise<number> {
+  const startMs = timers.now();
+  pausing += 1;
+  await nextTurn(timers);
+  const shareMs = (SHARE * Math.min(timers.now() - startMs, LONGEST_TURN_MS)) / pausing;
+  pausing -= 1;
+  return shareMs;
+}
+
+/** Returns a function to call after each step of a calculation. If it returns a promise, wait for that. */
+export function createSlicer(timers: TurnTimers): () => Promise<void> | undefined {
+  let endMs = timers.now() + SLICE_MS;
+  const startSlice = (shareMs: number) => {
+    endMs = timers.now() + Math.max(SLICE_MS, shareMs);
+  };
+  return () => (timers.now() < endMs ? undefined : pause(timers).then(startSlice));
+}
 
 /** Runs a calculation, and lets the event loop answer requests every few milliseconds. */
-export async function inSlices<Result>(
-  steps: Steps<Result>,
-  timers: Pick<Timers, "now" | "afterTurn">,
-): Promise<Result> {
-  for (let endMs = timers.now() + SLICE_MS; ; ) {
+export async function inSlices<Result>(steps: Steps<Result>, timers: TurnTimers): Promise<Result> {
+  for (const pauseIfDue = createSlicer(timers); ; ) {
     const step = steps.next();
     if (step.done) return step.value;
-    if (timers.now() < endMs) continue;
-    await nextTurn(timers);
-    endMs = timers.now() + SLICE_MS;
+    const paused = pauseIfDue();
+    if (paused !== undefined) await paused;
   }
+}
+
+/** Like inSlices(), for a calculation that yields its result so far. */
+export async function lastOf<T>(steps: Iterable<T>, timers: TurnTimers): Promise<T | undefined> {
+  const pauseIfDue = createSlicer(timers);
+  let last: T | undefined;
+  for (last of steps) await pauseIfDue();
+  return last;
 }
 
 /** Like map(), with a step for each item. */

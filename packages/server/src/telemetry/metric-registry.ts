@@ -1,6 +1,6 @@
 // Collects the metrics of all features for a scrape. Their names are public: they do not change.
 
-import { nextTurn, type Timers } from "../base/timers.ts";
+import { createSlicer, type TurnTimers } from "../base/timers.ts";
 import { histogramSamples, type Metric, writeMetric } from "./exposition.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
 
@@ -27,13 +27,14 @@ export class MetricRegistry {
     return (durationMs) => seconds.observe(durationMs / 1_000);
   }
 
-  /** Writes all metrics, and `more`. Pauses after each one, so that a scrape does not delay checks. */
-  async write(timers: Pick<Timers, "afterTurn">, more: Iterable<Metric> = []): Promise<string> {
+  /** Writes all metrics, and `more`. Pauses now and then, so that a scrape does not delay checks. */
+  async write(timers: TurnTimers, more: Iterable<Metric> = []): Promise<string> {
+    const pauseIfDue = createSlicer(timers);
     let text = "";
     for (const source of [...this.#sources, () => more]) {
       for await (const metric of source()) {
         text += writeMetric(metric);
-        await nextTurn(timers);
+        await pauseIfDue();
       }
     }
     return text;

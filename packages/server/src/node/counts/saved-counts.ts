@@ -5,10 +5,10 @@ import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
 import { type SavedLines, SavedStore } from "tidegate/internal/saved-store";
 import { messageOf } from "tidegate/validation";
-import { type Timers, within } from "../../base/timers.ts";
+import { nextTurn, pause, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
-import { CountsFile, listFiles, readFile, SNAPSHOT_END } from "./counts-file.ts";
+import { CountsFile, listFiles, pathOfFile, readFile, SNAPSHOT_END } from "./counts-file.ts";
 import { CountsFolder } from "./counts-folder.ts";
 
 export interface CountsOptions {
@@ -32,8 +32,11 @@ type Pages = Generator<string, void>;
 
 /** Half of the second that a crash may lose. The other half is for the write. */
 export const SAVE_EVERY_MS = 500;
-/** The longest time for which pages delay requests, besides one page. */
+/** The longest time for which pages delay requests, besides one page, unless turns of the event loop are long. */
 const SLICE_MS = 3;
+/** Changes that may be this old are saved with a multiple of the usual share of a turn. */
+const LATE_MS = 700;
+const LATE_SHARES = 6;
 /** Spares small stores a snapshot every few seconds. */
 const LEAST_GROWTH_BYTES = 8 * 2 ** 20;
 /** A disk that hangs must not keep the service from stopping. */
@@ -58,11 +61,16 @@ export class SavedCounts {
   #startMs = 0;
   #stopTimer: (() => void) | undefined;
   #file: CountsFile | undefined;
+  #lastNumber = 0;
   #isFileGone = false;
   /** The pages that are still to be written. They stay if a write fails. */
   #changes: Pages | undefined;
   #snapshot: Pages | undefined;
   #snapshotBytes = 0;
+  /** All changes before this time are saved. */
+  #savedMs = 0;
+  /** The result of the last pause(). */
+  #shareMs = 0;
   /** The removal of the earlier files, once the snapshot is on the disk. */
   #replacing: Promise<void> | undefined;
 
@@ -83,16 +91,18 @@ export class SavedCounts {
       );
     const hold = () => this.#hold().catch(() => undefined);
     await hold();
-    // A long write must not delay the sign of life.
+    // A long write must not delay the sign of life. Nor does a write wait for that: it takes six turns.
     this.#stopTimer = timers.every(SAVE_EVERY_MS, () => {
       hold();
-      if (this.#watcher) this.save();
+      if (this.#watcher) this.#save();
     });
     const folder = this.#folder.path;
     const reader = this.store.reader();
     const listed = await listFiles(folder).catch((error) => {
       this.#faults.set(folder, messageOf(error));
+      this.#isFileGone = true;
     });
+    this.#lastNumber = listed?.lastNumber ?? 0;
     if (!listed?.paths.length) return;
     let hasSnapshot = false;
     for (const path of listed.paths) {
@@ -126,13 +136,18 @@ export class SavedCounts {
     this.#report();
   }
 
-  /** Saves the changes so far, or joins the save that is in flight. Reports a failure, and never rejects. */
-  readonly save = withoutOverlap(() =>
+  /** Checks that the folder is still its own, and saves. Reports a failure, and never rejects. */
+  readonly save = () => this.#hold().then(this.#save, (error) => this.#report(error));
+
+  /** Saves the changes so far, or joins the save that is in flight. */
+  readonly #save = withoutOverlap(() =>
     this.#write().then(
       () => this.#report(),
-      (error) => {
-        // A service that started at the same moment has taken the name.
-        if (error.code === "EEXIST") this.#isFileGone = true;
+      async (error) => {
+        // Another service has taken the name, or the file was deleted to make room.
+        const isGone =
+          error.code === "EEXIST" || (await this.#file?.isDeleted().catch(() => false));
+        if (isGone) this.#isFileGone = true;
         this.#report(error);
       },
     ),
@@ -144,6 +159,8 @@ export class SavedCounts {
     const finish = async () => {
       // The first call may join a save that began before the last request, and the second may finish a failed one.
       if (this.#watcher) await this.save().then(this.save).then(this.save);
+      // A snapshot that is due waits for the end of the last one.
+      if (this.#watcher) await Promise.resolve(this.#replacing).then(this.save);
       await this.#replacing;
       await this.#file?.sync();
       await this.#file?.close();
@@ -164,52 +181,68 @@ export class SavedCounts {
   }
 
   readonly #hold = withoutOverlap(async () => {
-    if (await this.#folder.hold(this.#watcher?.isStopping() ?? false)) this.#isFileGone = true;
+    try {
+      if (await this.#folder.hold(this.#watcher?.isStopping() ?? false)) this.#isFileGone = true;
+    } catch (error) {
+      // The next save then tries again, and reports the error.
+      this.#isFileGone = true;
+      throw error;
+    }
   });
 
+  /** Each call to the disk takes a turn of the event loop, which is long under overload. So it makes few in a row. */
   async #write(): Promise<void> {
-    await this.#hold();
     const file = await this.#currentFile();
     // The changes take turns with the snapshot, so that a crash during a long one loses no more.
     do {
       await this.#writeChanges(file);
       const endMs = this.#options.timers.now() + SAVE_EVERY_MS / 2;
       while (this.#snapshot && this.#options.timers.now() < endMs) await this.#writeSnapshot(file);
-      await file.noteSize();
+      const isDeleted = file.isDeleted();
+      await this.#pauseFor(Promise.all([isDeleted, file.noteSize()]));
+      if (await isDeleted) this.#isFileGone = true;
     } while (this.#snapshot && !this.#isFileGone);
   }
 
   async #currentFile(): Promise<CountsFile> {
     const file = this.#file;
-    if (await file?.isDeleted()) this.#isFileGone = true;
     if (file !== undefined && !this.#isFileGone) {
       // A file that cannot be written is tried again. New ones would pile up on a full disk.
       await file.write();
       const hasDoubled = file.size > 2 * this.#snapshotBytes + LEAST_GROWTH_BYTES;
-      const isBusy = this.#snapshot !== undefined || this.#replacing !== undefined;
       const needsSnapshot = this.store.needsSnapshot || this.#gossip?.needsSnapshot;
-      if (!needsSnapshot && (isBusy || !hasDoubled)) return file;
+      const isDue = needsSnapshot || (hasDoubled && this.#snapshot === undefined);
+      if (!isDue || this.#replacing !== undefined) return file;
     }
     await this.#replacing;
-    const { next } = await listFiles(this.#folder.path);
-    await file?.close().catch(() => undefined);
-    this.#file = new CountsFile(next);
+    // If another service has taken the folder, it has deleted this file, or the next name is refused to one of the two.
+    if ((await file?.isDeleted()) || this.#isFileGone) {
+      await this.#hold();
+      this.#lastNumber = (await listFiles(this.#folder.path)).lastNumber;
+    }
+    file?.close().catch(() => undefined);
+    this.#lastNumber += 1;
+    this.#file = new CountsFile(pathOfFile(this.#folder.path, this.#lastNumber));
     [this.#isFileGone, this.#snapshot, this.#snapshotBytes] = [false, this.#pages("snapshot"), 0];
     return this.#file;
   }
 
   async #writeChanges(file: CountsFile): Promise<void> {
+    const { timers } = this.#options;
+    const startMs = timers.now();
     this.#changes ??= this.#pages("changes");
     while (this.#changes) {
-      if (this.#addSlice(file, this.#changes).isDone) this.#changes = undefined;
-      await file.write();
+      const shares = timers.now() - this.#savedMs < LATE_MS ? 1 : LATE_SHARES;
+      if (this.#addSlice(file, this.#changes, shares).isDone) this.#changes = undefined;
+      await this.#pauseFor(file.write());
     }
+    this.#savedMs = startMs;
   }
 
   async #writeSnapshot(file: CountsFile): Promise<void> {
     const { isDone, bytes } = this.#addSlice(file, this.#snapshot!);
     this.#snapshotBytes += bytes;
-    await file.write();
+    await this.#pauseFor(file.write());
     if (!isDone) return;
     // Rows that the snapshot has left to the changes must be in the file too.
     await this.#writeChanges(file);
@@ -228,9 +261,9 @@ export class SavedCounts {
     for (const line of this.#gossip?.[kind]() ?? []) yield GOSSIP + line;
   }
 
-  #addSlice(file: CountsFile, pages: Pages): { isDone: boolean; bytes: number } {
+  #addSlice(file: CountsFile, pages: Pages, shares = 1): { isDone: boolean; bytes: number } {
     const { timers } = this.#options;
-    const endMs = timers.now() + SLICE_MS;
+    const endMs = timers.now() + Math.max(SLICE_MS, shares * this.#shareMs);
     let bytes = 0;
     do {
       const page = pages.next();
@@ -238,6 +271,13 @@ export class SavedCounts {
       bytes += file.add(page.value);
     } while (timers.now() < endMs);
     return { isDone: false, bytes };
+  }
+
+  /** Waits for the disk. The next slice depends only on the length of a turn: a slow disk must not delay requests. */
+  async #pauseFor(work: Promise<unknown>): Promise<void> {
+    const { timers } = this.#options;
+    // It goes on at the end of a turn, so that the next pause is a whole one.
+    [this.#shareMs] = await Promise.all([pause(timers), work.then(() => nextTurn(timers))]);
   }
 
   /** Runs beside the next saves, because a sync can take seconds. */

@@ -1,7 +1,7 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/validation";
-import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
+import { createSlicer, inSlices, mapSteps } from "../../base/timers.ts";
 import { sayFirst } from "../../base/words.ts";
 import { hasOutage } from "../readiness.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
@@ -18,6 +18,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   const degraded: string[] = [];
   const reports: NodeReport[] = [];
   const unknownNodes: string[] = [];
+  const pauseIfDue = createSlicer(node.timers);
   try {
     for (const [name, text] of await node.otherReports()) {
       if (text === undefined) unknownNodes.push(name);
@@ -27,7 +28,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
         else
           degraded.push(`Node ${name} is left out, because it runs a newer version of Tidegate.`);
       }
-      await nextTurn(node.timers);
+      await pauseIfDue();
     }
   } catch (error) {
     degraded.push(`Only the traffic of this node is shown, because ${messageOf(error)}.`);

@@ -83,9 +83,9 @@ export class KeyStates {
     const included = ({ node, id, units, resets }: Register) => {
       return { node: nodes.indexOf(node), id, units, resets };
     };
-    return ({ policyName: policy, name: key, slot, registers: others, own, active }) => {
-      const registers = own === undefined ? [] : [included(own)];
-      for (const register of others) registers.push(included(register));
+    return (counted) => {
+      const { policyName: policy, name: key, slot, active } = counted;
+      const registers = registersOf(counted).map(included);
       const count = store.countOf(policy, key, now, slot);
       return { policy, key, count, unpublished: active?.unpublished ?? 0, registers };
     };

@@ -15,7 +15,6 @@ import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { widthOf } from "../../algorithms/state.ts";
 import { MAX_FILL_US } from "../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../policy/counted-key.ts";
-import { memoize } from "../../policy/memoize.ts";
 import { CANDIDATE } from "../../policy/policy.ts";
 import { readLimits, writeLimits } from "../rows/limit-text.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
@@ -120,10 +119,8 @@ function writeState(
     writeWhole(writer, number);
 }
 
-const textOf = memoize(writeLimits);
-
 function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
-  writer.repeatedText(textOf(limits));
+  writer.repeatedText(writeLimits(limits));
   for (let index = at, end = at + widthOf(limits); index < end; index += 1)
     writeWhole(writer, numbers[index]!);
 }

@@ -5,11 +5,12 @@ import { DEFINITIONS } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { widthOf } from "../../algorithms/state.ts";
 import { bucketOf } from "../../algorithms/token-bucket/arithmetic.ts";
+import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 
-export function writeLimits(limits: readonly CompiledLimit[]): string {
+export const writeLimits = memoize((limits: readonly CompiledLimit[]): string => {
   return limits.map((limit) => wordsOf(limit).join(" ").trimEnd()).join(";");
-}
+});
 
 /** The limits have no `unit`: it is part of the name of their counts. */
 export function readLimits(text: string): CompiledLimit[] {

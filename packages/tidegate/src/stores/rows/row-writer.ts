@@ -5,7 +5,6 @@ import { EntryLog } from "../../algorithms/entry-log.ts";
 import { extrasOf, type KeyExtras } from "../../algorithms/extras.ts";
 import type { LinkedPermit, Permits } from "../../algorithms/permits.ts";
 import type { State } from "../../algorithms/state.ts";
-import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Part } from "../../ports/store.ts";
 import type { KeyHistory } from "../memory/key-histories.ts";
@@ -35,8 +34,6 @@ import {
 /** The weight of a page that takes less than a millisecond. */
 const PAGE_WEIGHT = 2_000;
 const PIECE_ENTRIES = 1_000;
-
-const textOfLimits = memoize(writeLimits);
 
 /** A record belongs to the first part of the command that made it. */
 export interface RecordPlace {
@@ -94,7 +91,7 @@ export class RowWriter {
   /** Returns the rows so far without their pieces, and begins anew. It takes a fraction of the time of pages(). */
   page(): Page {
     const page: Page = [VERSION, [], this.#rows, this.#pieces.length];
-    for (const limits of this.#limits.keys()) page[1].push(textOfLimits(limits));
+    for (const limits of this.#limits.keys()) page[1].push(writeLimits(limits));
     this.#limits.clear();
     this.#rows = [];
     this.#pieces = [];

@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inSlices, lastOf, type Steps } from "../../src/base/timers.ts";
+import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
+import { timersWithTurnsOf } from "../long-turns.ts";
+
+function* work(timers: { nowMs: number }, ms: number): Steps {
+  for (let step = 0; step < ms; step += 1) {
+    timers.nowMs += 1;
+    yield;
+  }
+}
+
+for (const run of [inSlices, lastOf]) {
+  for (const [turnMs, turns] of [
+    [1, 500],
+    [200, 20],
+    [60_000, 4],
+  ] as const) {
+    test(`${run.name}: a second of work takes ${turns} turns of ${turnMs} ms`, async () => {
+      const timers = timersWithTurnsOf(turnMs);
+      await run(work(timers, 1_000), timers);
+      assert.equal(timers.turns, turns);
+    });
+  }
+}
+
+test("many calculations do not lengthen each other's slices", async () => {
+  const timers = timersWithTurnsOf(200);
+  await Promise.all(Array.from({ length: 10 }, () => inSlices(work(timers, 1_000), timers)));
+  assert.ok(10_000 / timers.turns < 200 / 2, `${timers.turns} turns`);
+});
+
+test("a scrape under overload does not take a turn for each metric", async () => {
+  const timers = timersWithTurnsOf(200);
+  const metrics = new MetricRegistry();
+  metrics.add(() => work(timers, 100).map((_, at) => ({ name: `m${at}`, help: "", samples: 1 })));
+  assert.match(await metrics.write(timers), /^m99 1$/m);
+  assert.equal(timers.turns, 2);
+});

@@ -1,0 +1,21 @@
+import { systemTimers, type Timers } from "../src/base/timers.ts";
+
+/** Timers whose time passes only in a turn of the event loop that is waited for, and by `nowMs`. */
+export function timersWithTurnsOf(turnMs: number) {
+  const waiting: (() => void)[] = [];
+  const timers = {
+    ...systemTimers,
+    nowMs: 0,
+    turns: 0,
+    now: (): number => timers.nowMs,
+    afterTurn(work: () => void): void {
+      if (waiting.push(work) > 1) return;
+      setImmediate(() => {
+        timers.turns += 1;
+        timers.nowMs += turnMs;
+        for (const one of waiting.splice(0)) setImmediate(one);
+      });
+    },
+  };
+  return timers satisfies Timers;
+}

@@ -1,0 +1,96 @@
+// Saves keep up with the changes while the event loop or the disk is slow.
+
+import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
+import { type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow, manualClock } from "tidegate";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { nextTurn } from "../../../src/base/timers.ts";
+import { CountsFile } from "../../../src/node/counts/counts-file.ts";
+import { CountsFolder } from "../../../src/node/counts/counts-folder.ts";
+import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
+import { timersWithTurnsOf } from "../../long-turns.ts";
+import { createLogLines } from "../../service-support.ts";
+
+async function open(turnMs: number) {
+  const [directory, clock, logger] = [temporaryFolder("admin"), manualClock(), createLogLines()];
+  const timers = timersWithTurnsOf(turnMs);
+  let tick: () => void;
+  timers.after = () => () => undefined;
+  timers.every = (_, work) => {
+    tick = work;
+    return () => undefined;
+  };
+  const counts = new SavedCounts({ directory, name: "", maxBytes: 2 ** 27, clock, timers, logger });
+  await counts.load();
+  counts.start({ isStopping: () => true, report() {} });
+  const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
+  const limiter = createLimiter({ policies: { api: { limits } }, store: counts.store, clock });
+  const take = (key: string) => limiter.checkNow({ policy: "api", key });
+  const files = () => globSync(`${directory}/counts/*.rows`);
+  const assertSaves = (key: string) => {
+    take(key);
+    return eventually(() => {
+      tick();
+      assert.ok(files().some((file) => readFileSync(file, "utf8").includes(key)));
+    });
+  };
+  return { counts, timers, take, files, assertSaves };
+}
+
+/** Saves many changed keys, of which each page takes a millisecond. Returns the pages of each write. */
+async function pagesOfWrites(t: TestContext, { turnMs = 0, diskMs = 0 }): Promise<number[]> {
+  const { counts, timers, take } = await open(turnMs);
+  t.after(() => counts.close());
+  await counts.save();
+  for (let key = 0; key < 60_000; key += 1) take(`${key}`);
+  timers.nowMs += 500;
+  const pages = [0];
+  const { add, write } = CountsFile.prototype;
+  t.mock.method(CountsFile.prototype, "add", function (this: CountsFile, page: string) {
+    timers.nowMs += 1;
+    pages.push(pages.pop()! + 1);
+    return add.call(this, page);
+  });
+  t.mock.method(CountsFile.prototype, "write", async function (this: CountsFile) {
+    pages.push(0);
+    await write.call(this);
+    await nextTurn(timers).then(() => nextTurn(timers));
+    timers.nowMs += diskMs;
+  });
+  await counts.save();
+  return pages.filter((count) => count > 0);
+}
+
+test("under overload, the changes are saved in one turn", async (t) => {
+  assert.deepEqual(await pagesOfWrites(t, { turnMs: 200 }), [60]);
+});
+
+test("a slow disk does not lengthen the slices", async (t) => {
+  assert.equal(Math.max(...(await pagesOfWrites(t, { diskMs: 200 }))), 3);
+});
+
+test("no save waits for the heartbeat", async (t) => {
+  const { counts, assertSaves } = await open(0);
+  const held = Promise.withResolvers<boolean>();
+  t.mock.method(CountsFolder.prototype, "hold", () => held.promise);
+  await assertSaves("the first key");
+  await assertSaves("the second key");
+  held.resolve(false);
+  await counts.close();
+});
+
+test("changes are saved while a snapshot waits for the sync of the last one", async (t) => {
+  const { counts, files, assertSaves } = await open(0);
+  const synced = Promise.withResolvers<void>();
+  t.mock.method(CountsFile.prototype, "sync", () => synced.promise);
+  await counts.save();
+  Object.defineProperty(counts.store, "needsSnapshot", { get: () => true });
+  await assertSaves("a later key");
+  const closed = counts.close();
+  for (let saves = 0; saves < 5; saves += 1) await counts.save();
+  synced.resolve();
+  await closed;
+  assert.match(files().join(), /^[^,]*2\.rows$/);
+});
