@@ -19,6 +19,7 @@ const file = join(address, `${policy}.db`);
 const keyOf = (index: number) => `user:${1_000_000 + (index % Number(keyCount))}`;
 /** Large enough that nothing is denied. */
 const LIMIT = 1_000_000_000;
+const WARM_UP_CHECKS = 3_000;
 extendDeadlines();
 
 function withTidegate(limit: Limit): Send {
@@ -75,7 +76,15 @@ async function open(): Promise<Send> {
     : withTidegate(tokenBucket({ capacity: LIMIT, refill: "10/s" }));
 }
 
-const opened = open();
+let sent = 0;
+/** Each round goes on with the next key. A round is too short for a slow contender to reach all of them. */
+const opened = open().then(async (send) => {
+  const next = () => send(sent++);
+  // Until each key has its row, and the code is compiled.
+  const inFlight = keyCount === "1" ? 1 : 64;
+  while (sent < Math.max(WARM_UP_CHECKS, Number(keyCount))) await closedLoop(next, inFlight, 100);
+  return next;
+});
 answerMeasurements(async ({ sliceMs, concurrency }) => {
   return { perSecond: await closedLoop(await opened, concurrency as number, sliceMs as number) };
 });

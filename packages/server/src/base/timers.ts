@@ -55,30 +55,33 @@ export type TurnTimers = Pick<Timers, "now" | "afterTurn">;
 const SLICE_MS = 2;
 /** The time of all calculations together, as a part of the turn before. */
 const SHARE = 1 / 4;
-/** After a longer turn, the process was probably frozen. */
-const LONGEST_TURN_MS = 1_000;
 let pausing = 0;
 
 /**
- * Lets the event loop answer requests. Returns the caller's share of the time that this took, in milliseconds. Under
- * overload a turn takes hundreds of milliseconds, so a calculation with slices of a fixed length would hardly advance.
+ * Returns a function that lets the event loop answer requests, and returns the caller's share of a turn in
+ * milliseconds. Under overload a turn takes hundreds of them, so slices of a fixed length would hardly advance.
  */
-export async function pause(timers: TurnTimers): Promise<number> {
-  const startMs = timers.now();
-  pausing += 1;
-  await nextTurn(timers);
-  const shareMs = (SHARE * Math.min(timers.now() - startMs, LONGEST_TURN_MS)) / pausing;
-  pausing -= 1;
-  return shareMs;
+export function createPause(timers: TurnTimers): () => Promise<number> {
+  let shares = [0, 0, 0];
+  return async () => {
+    const startMs = timers.now();
+    pausing += 1;
+    await nextTurn(timers);
+    shares = [...shares.slice(1), (SHARE * (timers.now() - startMs)) / pausing];
+    pausing -= 1;
+    // The median: one long turn is no overload.
+    return shares.toSorted((a, b) => a - b)[1]!;
+  };
 }
 
 /** Returns a function to call after each step of a calculation. If it returns a promise, wait for that. */
 export function createSlicer(timers: TurnTimers): () => Promise<void> | undefined {
+  const pause = createPause(timers);
   let endMs = timers.now() + SLICE_MS;
   const startSlice = (shareMs: number) => {
     endMs = timers.now() + Math.max(SLICE_MS, shareMs);
   };
-  return () => (timers.now() < endMs ? undefined : pause(timers).then(startSlice));
+  return () => (timers.now() < endMs ? undefined : pause().then(startSlice));
 }
 
 /** Runs a calculation, and lets the event loop answer requests every few milliseconds. */

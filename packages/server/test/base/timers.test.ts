@@ -14,8 +14,7 @@ function* work(timers: { nowMs: number }, ms: number): Steps {
 for (const run of [inSlices, lastOf]) {
   for (const [turnMs, turns] of [
     [1, 500],
-    [200, 20],
-    [60_000, 4],
+    [200, 21],
   ] as const) {
     test(`${run.name}: a second of work takes ${turns} turns of ${turnMs} ms`, async () => {
       const timers = timersWithTurnsOf(turnMs);
@@ -24,6 +23,14 @@ for (const run of [inSlices, lastOf]) {
     });
   }
 }
+
+test("one long turn does not lengthen a slice", async () => {
+  const timers = timersWithTurnsOf(1);
+  const done = inSlices(work(timers, 1_000), timers);
+  timers.nowMs += 700;
+  await done;
+  assert.equal(timers.turns, 500);
+});
 
 test("many calculations do not lengthen each other's slices", async () => {
   const timers = timersWithTurnsOf(200);
@@ -36,5 +43,5 @@ test("a scrape under overload does not take a turn for each metric", async () =>
   const metrics = new MetricRegistry();
   metrics.add(() => work(timers, 100).map((_, at) => ({ name: `m${at}`, help: "", samples: 1 })));
   assert.match(await metrics.write(timers), /^m99 1$/m);
-  assert.equal(timers.turns, 2);
+  assert.equal(timers.turns, 3);
 });

@@ -13,19 +13,15 @@ export const SNAPSHOT_END = "end";
 const SUM_CHARACTERS = 8;
 const SIZE = "size ";
 
-/** Returns the paths of a folder's files, the oldest first, and the highest number in a name. */
-export async function listFiles(folder: string): Promise<{ paths: string[]; lastNumber: number }> {
+/** Returns the paths of a folder's files, the oldest first, and the path of the next one. */
+export async function listFiles(folder: string): Promise<{ paths: string[]; next: string }> {
   const names = await namesIn(folder);
   const numbers = names.map((name) => Number.parseInt(name, 10) || 0);
   const paths = names
     .filter((name) => /^\d+\.rows$/.test(name))
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
     .map((name) => join(folder, name));
-  return { paths, lastNumber: Math.max(0, ...numbers) };
-}
-
-export function pathOfFile(folder: string, number: number): string {
-  return join(folder, `${number}.rows`);
+  return { paths, next: join(folder, `${Math.max(0, ...numbers) + 1}.rows`) };
 }
 
 /** Passes on each page that is intact. Returns the first fault of the file, if it has one. */

@@ -5,10 +5,10 @@ import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
 import { type SavedLines, SavedStore } from "tidegate/internal/saved-store";
 import { messageOf } from "tidegate/validation";
-import { nextTurn, pause, type Timers, within } from "../../base/timers.ts";
+import { createPause, nextTurn, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
-import { CountsFile, listFiles, pathOfFile, readFile, SNAPSHOT_END } from "./counts-file.ts";
+import { CountsFile, listFiles, readFile, SNAPSHOT_END } from "./counts-file.ts";
 import { CountsFolder } from "./counts-folder.ts";
 
 export interface CountsOptions {
@@ -51,6 +51,7 @@ export class SavedCounts {
   readonly store: SavedStore;
   readonly #options: CountsOptions;
   readonly #folder: CountsFolder;
+  readonly #pause: () => Promise<number>;
   /** The fault of each damaged file, by its path. */
   readonly #faults = new Map<string, string>();
   #gossip: SavedLines | undefined;
@@ -61,7 +62,10 @@ export class SavedCounts {
   #startMs = 0;
   #stopTimer: (() => void) | undefined;
   #file: CountsFile | undefined;
-  #lastNumber = 0;
+  /** The file that takes over at the next save, and the wait for it. */
+  #next: CountsFile | undefined;
+  #opening: Promise<void> | undefined;
+  #hasHoldFailed = false;
   #isFileGone = false;
   /** The pages that are still to be written. They stay if a write fails. */
   #changes: Pages | undefined;
@@ -69,7 +73,7 @@ export class SavedCounts {
   #snapshotBytes = 0;
   /** All changes before this time are saved. */
   #savedMs = 0;
-  /** The result of the last pause(). */
+  /** The result of the last pause. */
   #shareMs = 0;
   /** The removal of the earlier files, once the snapshot is on the disk. */
   #replacing: Promise<void> | undefined;
@@ -78,6 +82,7 @@ export class SavedCounts {
     const { directory, name, maxBytes, clock, timers } = options;
     this.#options = options;
     this.#folder = new CountsFolder(directory, name, timers);
+    this.#pause = createPause(timers);
     this.store = new SavedStore(clock ? { maxBytes, clock } : { maxBytes });
   }
 
@@ -91,18 +96,12 @@ export class SavedCounts {
       );
     const hold = () => this.#hold().catch(() => undefined);
     await hold();
-    // A long write must not delay the sign of life. Nor does a write wait for that: it takes six turns.
-    this.#stopTimer = timers.every(SAVE_EVERY_MS, () => {
-      hold();
-      if (this.#watcher) this.#save();
-    });
+    this.#stopTimer = timers.every(SAVE_EVERY_MS, () => (this.#watcher ? this.save() : hold()));
     const folder = this.#folder.path;
     const reader = this.store.reader();
     const listed = await listFiles(folder).catch((error) => {
       this.#faults.set(folder, messageOf(error));
-      this.#isFileGone = true;
     });
-    this.#lastNumber = listed?.lastNumber ?? 0;
     if (!listed?.paths.length) return;
     let hasSnapshot = false;
     for (const path of listed.paths) {
@@ -136,8 +135,12 @@ export class SavedCounts {
     this.#report();
   }
 
-  /** Checks that the folder is still its own, and saves. Reports a failure, and never rejects. */
-  readonly save = () => this.#hold().then(this.#save, (error) => this.#report(error));
+  /** Gives a sign of life, and saves. Neither waits for the other. Reports a failure, and never rejects. */
+  readonly save = async (): Promise<void> => {
+    await Promise.allSettled([this.#hold(), this.#save()]);
+    await this.#opening;
+    if (this.#next || this.#isFileGone || this.#hasHoldFailed) await this.#save();
+  };
 
   /** Saves the changes so far, or joins the save that is in flight. */
   readonly #save = withoutOverlap(() =>
@@ -159,8 +162,6 @@ export class SavedCounts {
     const finish = async () => {
       // The first call may join a save that began before the last request, and the second may finish a failed one.
       if (this.#watcher) await this.save().then(this.save).then(this.save);
-      // A snapshot that is due waits for the end of the last one.
-      if (this.#watcher) await Promise.resolve(this.#replacing).then(this.save);
       await this.#replacing;
       await this.#file?.sync();
       await this.#file?.close();
@@ -183,15 +184,16 @@ export class SavedCounts {
   readonly #hold = withoutOverlap(async () => {
     try {
       if (await this.#folder.hold(this.#watcher?.isStopping() ?? false)) this.#isFileGone = true;
+      this.#hasHoldFailed = false;
     } catch (error) {
-      // The next save then tries again, and reports the error.
-      this.#isFileGone = true;
+      this.#hasHoldFailed = true;
       throw error;
     }
   });
 
   /** Each call to the disk takes a turn of the event loop, which is long under overload. So it makes few in a row. */
   async #write(): Promise<void> {
+    if (this.#hasHoldFailed) await this.#hold();
     const file = await this.#currentFile();
     // The changes take turns with the snapshot, so that a crash during a long one loses no more.
     do {
@@ -206,26 +208,38 @@ export class SavedCounts {
 
   async #currentFile(): Promise<CountsFile> {
     const file = this.#file;
-    if (file !== undefined && !this.#isFileGone) {
-      // A file that cannot be written is tried again. New ones would pile up on a full disk.
-      await file.write();
-      const hasDoubled = file.size > 2 * this.#snapshotBytes + LEAST_GROWTH_BYTES;
-      const needsSnapshot = this.store.needsSnapshot || this.#gossip?.needsSnapshot;
-      const isDue = needsSnapshot || (hasDoubled && this.#snapshot === undefined);
-      if (!isDue || this.#replacing !== undefined) return file;
-    }
-    await this.#replacing;
-    // If another service has taken the folder, it has deleted this file, or the next name is refused to one of the two.
-    if ((await file?.isDeleted()) || this.#isFileGone) {
-      await this.#hold();
-      this.#lastNumber = (await listFiles(this.#folder.path)).lastNumber;
-    }
+    if (file === undefined || this.#isFileGone) await this.#openNext();
+    if (this.#next === undefined) return this.#continueFile(file!);
     file?.close().catch(() => undefined);
-    this.#lastNumber += 1;
-    this.#file = new CountsFile(pathOfFile(this.#folder.path, this.#lastNumber));
+    [this.#file, this.#next] = [this.#next, undefined];
     [this.#isFileGone, this.#snapshot, this.#snapshotBytes] = [false, this.#pages("snapshot"), 0];
     return this.#file;
   }
+
+  /** A file that is due for replacement still gets the changes until the next one is open. */
+  async #continueFile(file: CountsFile): Promise<CountsFile> {
+    // A file that cannot be written is tried again. New ones would pile up on a full disk.
+    await file.write();
+    const hasDoubled = file.size > 2 * this.#snapshotBytes + LEAST_GROWTH_BYTES;
+    const isBusy = this.#snapshot !== undefined || this.#replacing !== undefined;
+    if (this.store.needsSnapshot || this.#gossip?.needsSnapshot || (hasDoubled && !isBusy)) {
+      this.#opening = this.#openNext().catch(() => {
+        // The next save tries again, and reports the error.
+        this.#isFileGone = true;
+      });
+    }
+    return file;
+  }
+
+  readonly #openNext = withoutOverlap(async () => {
+    await this.#replacing;
+    await this.#hold();
+    const file = new CountsFile((await listFiles(this.#folder.path)).next);
+    // Created while the folder is still this service's own. If that fails, the first save tries again.
+    await file.write().catch(() => undefined);
+    this.#next?.close().catch(() => undefined);
+    this.#next = file;
+  });
 
   async #writeChanges(file: CountsFile): Promise<void> {
     const { timers } = this.#options;
@@ -277,7 +291,7 @@ export class SavedCounts {
   async #pauseFor(work: Promise<unknown>): Promise<void> {
     const { timers } = this.#options;
     // It goes on at the end of a turn, so that the next pause is a whole one.
-    [this.#shareMs] = await Promise.all([pause(timers), work.then(() => nextTurn(timers))]);
+    [this.#shareMs] = await Promise.all([this.#pause(), work.then(() => nextTurn(timers))]);
   }
 
   /** Runs beside the next saves, because a sync can take seconds. */

@@ -71,8 +71,9 @@ test("a slow disk does not lengthen the slices", async (t) => {
   assert.equal(Math.max(...(await pagesOfWrites(t, { diskMs: 200 }))), 3);
 });
 
-test("no save waits for the heartbeat", async (t) => {
+test("changes do not wait for the heartbeat", async (t) => {
   const { counts, assertSaves } = await open(0);
+  await counts.save();
   const held = Promise.withResolvers<boolean>();
   t.mock.method(CountsFolder.prototype, "hold", () => held.promise);
   await assertSaves("the first key");
@@ -86,10 +87,9 @@ test("changes are saved while a snapshot waits for the sync of the last one", as
   const synced = Promise.withResolvers<void>();
   t.mock.method(CountsFile.prototype, "sync", () => synced.promise);
   await counts.save();
-  Object.defineProperty(counts.store, "needsSnapshot", { get: () => true });
+  t.mock.getter(counts.store, "needsSnapshot", () => !files().join().includes("2.rows"));
   await assertSaves("a later key");
   const closed = counts.close();
-  for (let saves = 0; saves < 5; saves += 1) await counts.save();
   synced.resolve();
   await closed;
   assert.match(files().join(), /^[^,]*2\.rows$/);

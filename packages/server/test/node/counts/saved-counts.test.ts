@@ -325,3 +325,18 @@ test("a service that has lost its folder while it was frozen moves to another on
     await node.close();
   }
 });
+
+test("a service that has lost its folder writes no file into it, and saves at once", async () => {
+  const directory = temporaryFolder("admin");
+  const frozen = await open(directory, 1);
+  const other = await open(directory, 2);
+  frozen.take("the frozen key");
+  await frozen.save();
+  assert.deepEqual(filesOf(directory), ["owner"]);
+  const file = join(directory, "counts-2", "1.rows");
+  assert.match(readFileSync(file, "utf8"), /the frozen key/);
+  rmSync(file);
+  await frozen.save();
+  assert.match(readFileSync(file, "utf8"), /the frozen key/);
+  await Promise.all([frozen.close(), other.close()]);
+});
