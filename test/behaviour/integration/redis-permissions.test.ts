@@ -101,6 +101,13 @@ test("trap 24: a ping fails without a permission that the policies need", {
   const message = /lacks a permission; `redis-cli ACL LOG` names it/;
   await assert.rejects(ping(slidingLog({ limit: 3, window: "1h" })), message);
   await assert.rejects(ping(concurrency({ limit: 3, ttl: "1m" })), message);
+
+  // Only the second check of a key needs SETRANGE.
+  await redis.client.call("ACL", "SETUSER", "tidegate", "+rpush", "-setrange");
+  for (const algorithm of [slidingWindow, slidingLog]) {
+    await redis.client.flushall();
+    await assert.rejects(ping(algorithm({ limit: 9, window: "1h" })), message);
+  }
 });
 
 test("in a Redis Cluster the user needs the two commands that SECURITY.md adds", {

@@ -8,7 +8,7 @@ import { createPolicy, type Policy } from "../../policy/policy.ts";
 import { ScriptBatch } from "./batch.ts";
 import type { Pending } from "./command.ts";
 
-const PLAIN = fixedWindow({ limit: 1_000_000_000, window: "1s" });
+const PLAIN = createPolicy("ping", { limits: [fixedWindow({ limit: 1e9, window: "1s" })] });
 /** Algorithms that need Redis commands of their own. */
 const OTHERS = [
   slidingLog({ limit: 1_000_000, window: "1s" }),
@@ -16,31 +16,30 @@ const OTHERS = [
 ];
 
 export class Probe {
-  #policy = createPolicy("ping", { limits: [PLAIN] });
+  /** The first take creates its key, and the second overwrites it, with another Redis command. */
+  #policies = [PLAIN, PLAIN];
   readonly #used = new Set<string>();
 
   /** Adds the algorithms of a policy to later probes. */
   use({ limits }: Policy): void {
     for (const { algorithm } of limits) this.#used.add(algorithm);
     const others = OTHERS.filter(({ algorithm }) => this.#used.has(algorithm));
-    this.#policy = createPolicy("ping", { limits: [PLAIN, ...others] });
+    if (others.length > 0)
+      this.#policies = [PLAIN, PLAIN, createPolicy("others", { limits: others })];
   }
 
-  /** Returns the call for a check of the Redis key `name`. */
+  /** Returns the call. Its Redis keys begin with `name`. */
   write(sha: string, name: string): string[] {
-    const batch = new ScriptBatch(() => name);
-    const policy = this.#policy;
-    const take = {
-      kind: "take",
-      parts: [{ policy, key: "", cost: 1 }],
-      permit: "ping",
-      freshPermit: true,
-    } as const;
-    const pending: Partial<Pending> = policy.hasPermits
-      ? { command: take }
-      : { cost: 1, consume: true };
-    // Its answer is never read.
-    batch.add(policy, "", pending as Pending);
+    const batch = new ScriptBatch((policy) => (policy === PLAIN.name ? name : `${name}:${policy}`));
+    for (const policy of this.#policies) {
+      const parts = [{ policy, key: "", cost: 1 }];
+      const permit = policy.hasPermits ? "ping" : "";
+      const pending: Partial<Pending> = {
+        command: { kind: "take", parts, permit, freshPermit: policy.hasPermits },
+      };
+      // Its answer is never read.
+      batch.add(policy, "", pending as Pending);
+    }
     return batch.write(sha, 0);
   }
 }
