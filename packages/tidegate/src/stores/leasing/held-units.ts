@@ -36,6 +36,11 @@ export class HeldUnits {
     return units;
   }
 
+  /** Whether there are no units, not even expired ones. */
+  get isEmpty(): boolean {
+    return this.#grants.length + this.#aside.length === 0;
+  }
+
   /** Whether to renew: few units or little time left, and no second grant. */
   isLow(now: number): boolean {
     if (this.#grants.length !== 1) return this.#grants.length === 0;

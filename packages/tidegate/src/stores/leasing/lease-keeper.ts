@@ -230,7 +230,7 @@ export class LeaseKeeper {
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();
     else this.#trackDebt(lease);
-    this.#leases.hurry(lease, now);
+    this.#leases.hurry(lease);
     if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#queue(lease);
   }
 
@@ -258,6 +258,8 @@ export class LeaseKeeper {
       this.#cancelSweep = undefined;
       const now = this.#options.clock.now();
       for (const lease of this.#leases.takeDue(now)) this.#inspect(lease, now);
+      // Other nodes may need the returned units, so they do not wait for a batch.
+      this.#requests.flush();
       if (this.#leases.size > 0) this.#sweepLater();
     });
   }

@@ -47,9 +47,9 @@ export class LeaseTable {
     else this.#watched.set(lease, now + WATCH_US);
   }
 
-  /** Call it after a grant: a lease with units is inspected at the next sweep. */
-  hurry(lease: Lease, now: number): void {
-    if (lease.held.unitsAt(now) > 0 && this.#watched.delete(lease)) this.#holding.push(lease);
+  /** Call it after a grant: a lease with units is inspected at the next sweep, even if they expired on the way. */
+  hurry(lease: Lease): void {
+    if (!lease.held.isEmpty && this.#watched.delete(lease)) this.#holding.push(lease);
   }
 
   /** Number of scheduled inspections. */
