@@ -1,6 +1,6 @@
-# Four nodes with gossip count quotas of a month for three hours. Every five minutes, one of them stops or crashes, and
-# a new one joins, often during a partition. Each seed draws another sequence. In the end, every node must have the
-# exact count of every key.
+# Four nodes with gossip count quotas of a month for three hours. Every five minutes, one or all of them stop or crash,
+# often during a partition. Most start again with their files. Each seed draws another sequence. In the end, every node
+# must have the exact count of every key.
 name: quotas of a month through three hours of restarts
 duration: 3h
 churn: 5m

@@ -16,6 +16,7 @@ import { withChurn } from "./world/churn.ts";
 import { planFaults } from "./world/fault-plan.ts";
 import { createSeededRandom } from "./world/seeded-random.ts";
 import { SimulatedBackend } from "./world/simulated-backend.ts";
+import { SimulatedFile } from "./world/simulated-file.ts";
 import { SimulatedNetwork } from "./world/simulated-network.ts";
 import { SimulatedNode } from "./world/simulated-node.ts";
 import { SimulatedStore } from "./world/simulated-store.ts";
@@ -98,6 +99,7 @@ class Run {
     const stores = [...this.#stores.values()];
     const victims = { time: this.#time, network: this.#network, stores, nodes: this.#nodes };
     planFaults(scenario.faults, victims, START_US);
+    this.#checkers.watch(this.#nodes);
   }
 
   #createNode(index: number, skew: Random): SimulatedNode {
@@ -115,6 +117,7 @@ class Run {
       configuration: this.#configuration,
       store,
       backend: this.#backend,
+      file: this.#scenario.churnUs > 0 ? new SimulatedFile() : undefined,
       random: createSeededRandom(seed, 1_000 + index),
       skewUs: Math.round((2 * skew.next() - 1) * clockSkewMs * 1_000),
       witness: {
@@ -161,7 +164,7 @@ class Run {
     const lostUnits = new Map(this.#undebited);
     for (const [key, units] of stores.flatMap((store) => [...store.lostUnits]))
       addTo(lostUnits, key, units);
-    const totals = { ...measured, lostUnits };
+    const totals = { ...measured, lostUnits, returns: stores.flatMap(({ returns }) => returns) };
     return {
       name,
       coordination,

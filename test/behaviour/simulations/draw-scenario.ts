@@ -24,15 +24,19 @@ import {
   ratioBetween,
   type SeededRandom,
 } from "../../support/seeded-random.ts";
+import { drawChurn } from "./draw-churn.ts";
 import { drawFault, drawNetwork } from "./draw-fault.ts";
 import { withFeatures } from "./draw-features.ts";
+import { drawHandover } from "./draw-handover.ts";
 import { drawLeases } from "./draw-leases.ts";
 
 const MAX_RATE = 800;
 
-/** Draws a scenario. Two of five are for `hybrid` alone, and one has the features of requests. */
+/** Draws a scenario. Four of ten are for `hybrid` alone, one has `churn`, and two have the features of requests. */
 export function drawScenario(seed: number): Scenario {
   const random = createSeededRandom(seed);
+  if (seed % 10 === 6) return drawHandover(seed, random);
+  if (seed % 10 === 7) return drawChurn(seed, random);
   if (seed % 5 < 2) return drawLeases(seed, random);
   if (chance(random) < 0.1) return drawSteady(seed, random);
   return seed % 5 === 4 ? withFeatures(drawAny(seed, random), random) : drawAny(seed, random);

@@ -8,6 +8,7 @@ import { sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { failoversOf } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
+import type { LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Admitted, accountOf, judge, roundedUp } from "./judge.ts";
@@ -20,6 +21,7 @@ export interface Totals {
   readonly idealUnits: number;
   /** By part, units whose debit is missing in the store because of a failover, or because a node ended before it. */
   readonly lostUnits: ReadonlyMap<string, number>;
+  readonly returns?: readonly LeaseReturn[];
 }
 
 /** Returns the units of a key that remain in the store. */

@@ -10,8 +10,9 @@ import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Remaining, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
-import { checkCounts } from "./counts-check.ts";
+import { type Crash, checkCounts, watchCrashes } from "./counts-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
+import { HandoverCheck } from "./handover-check.ts";
 import { leaseUs } from "./lease-allowance.ts";
 
 /** Estimates of the time until gossip drops an idle key, and of the number of keys that it checks per round. */
@@ -26,6 +27,8 @@ export class Checkers {
   readonly #bound: BoundCheck;
   readonly #fairness: FairnessCheck;
   readonly #convergence: ConvergenceCheck;
+  readonly #handover: HandoverCheck;
+  #crashes: readonly Crash[] = [];
   #denialsWithoutWait = 0;
 
   /** @param count returns the units requested and admitted so far. */
@@ -35,6 +38,13 @@ export class Checkers {
     this.#convergence = new ConvergenceCheck(subject, time, count);
     this.#bound = new BoundCheck(subject);
     this.#fairness = new FairnessCheck(subject);
+    this.#handover = new HandoverCheck(subject);
+  }
+
+  /** Call it after the faults are planned. */
+  watch(nodes: readonly SimulatedNode[]): void {
+    if (this.#subject.scenario.churnUs)
+      this.#crashes = watchCrashes(this.#subject, this.#time, nodes);
   }
 
   answered(answer: DecidedRequest): void {
@@ -42,6 +52,7 @@ export class Checkers {
     if (!allowed && retryAfterMs === 0) this.#denialsWithoutWait += 1;
     this.#bound.answered(answer);
     this.#fairness.answered(answer);
+    this.#handover.answered(answer);
   }
 
   /** Time without traffic that must pass before `verdicts`, so that nodes can release their leases and keys. */
@@ -64,8 +75,9 @@ export class Checkers {
     const verdicts = [
       hasBound ? this.#bound.verdict(totals) : undefined,
       this.#convergence.verdict(),
-      checkCounts(this.#subject, this.#bound.admitted, nodes),
+      checkCounts(this.#subject, this.#bound.admitted, nodes, this.#crashes),
       this.#fairness.verdict(),
+      this.#handover.verdict(totals.returns ?? []),
       this.#memory(up, remaining),
       this.#answers(up),
     ];

@@ -2,21 +2,54 @@
 
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
+import { SAVE_EVERY_MS } from "../world/simulated-file.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
+import type { VirtualTime } from "../world/virtual-time.ts";
+import { LONGEST_ROUND } from "./gossip-bound.ts";
 import type { Admitted } from "./judge.ts";
 import { windowOf } from "./limit-account.ts";
 
-/** Gossip rounds within which a peer has the units of a node. */
-const ROUNDS = 3;
+/** The longest time that an orderly stop may take. */
+const STOP_US = 500_000;
+
+/** A crash. The units that its node admitted between the two times may be lost. */
+export interface Crash {
+  readonly node: number;
+  readonly keptUs: number;
+  readonly atUs: number;
+}
+
+/** Returns a list that gets each crash when it happens. A unit is kept if a running peer or a kept file has it. */
+export function watchCrashes(
+  { scenario, configuration, startUs }: Subject,
+  time: VirtualTime,
+  nodes: readonly SimulatedNode[],
+): Crash[] {
+  const crashes: Crash[] = [];
+  const record = (node: number, keepsFiles = false) => {
+    const { instance } = nodes[node]!.gossip()!;
+    const peers = nodes.flatMap((one) => (one.isDown ? [] : one.gossip()!.peers));
+    const lagsMs = peers.flatMap((peer) => (peer.instance === instance ? (peer.lagMs ?? []) : []));
+    if (keepsFiles) lagsMs.push(SAVE_EVERY_MS);
+    const lostMs = Math.min(...lagsMs) + LONGEST_ROUND * configuration.gossip!.intervalMs;
+    crashes.push({ node, keptUs: time.nowUs - 1_000 * lostMs, atUs: time.nowUs });
+  };
+  for (const { fault, nodes: ended, atUs, keepsFiles } of scenario.faults)
+    if (fault === "crash") time.at(startUs + atUs, () => record(ended[0]!, keepsFiles));
+  return crashes;
+}
 
 /** Returns undefined unless each key has one count, from which no unit has come back. */
 export function checkCounts(
   { scenario, configuration, startUs }: Subject,
   admitted: readonly Admitted[],
   nodes: readonly SimulatedNode[],
+  crashes: readonly Crash[],
 ): CheckResult | undefined {
-  const { options, limits, gossip } = configuration;
+  const { options, limits } = configuration;
+  if (nodes.some(({ longestStopUs }) => longestStopUs > STOP_US))
+    return { check: "counts", held: false, detail: "a stop took more than half a second" };
   if (!scenario.churnUs || scenario.backend || options.regions || limits.length > 1) return;
   const limit = limits[0]!;
   const isKept = ({ clockUs }: SimulatedNode) =>
@@ -24,12 +57,8 @@ export function checkCounts(
       ? clockUs - startUs < limit.periodUs / limit.units
       : windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, clockUs);
   if (!nodes.every(isKept)) return;
-  const lagUs = 1_000 * ROUNDS * gossip!.intervalMs;
-  const crashes = scenario.faults.filter(({ fault }) => fault === "crash");
   const isSafe = ({ node, trueUs }: Admitted) =>
-    crashes.every(({ nodes, atUs }) => {
-      return !nodes.includes(node) || startUs + atUs < trueUs || startUs + atUs > trueUs + lagUs;
-    });
+    crashes.every((one) => one.node !== node || trueUs < one.keptUs || trueUs > one.atUs);
   const leftAfter = (own: Admitted[]) =>
     Math.max(limit.limit - sum(own.map(({ cost }) => cost)), 0);
   for (const [key, own] of Map.groupBy(admitted, ({ key }) => key)) {

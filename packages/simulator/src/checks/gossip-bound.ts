@@ -8,7 +8,7 @@ import { sum } from "../world/sums.ts";
 import { type AdmittedRequest, type Excess, excessOf, windowOf } from "./limit-account.ts";
 
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
-const LONGEST_ROUND = 1.1;
+export const LONGEST_ROUND = 1.1;
 
 /** Levelling may give a node this part of a bucket back, and one unit, because it rounds at random. */
 const LEVELLED = 1 / 3;

@@ -34,17 +34,18 @@ export function leastRemaining(
   return Math.floor(Math.min(...remaining));
 }
 
-/**
- * Whether no unit can get lost: all answers arrive well within the deadline, `maxOvershoot` is 0, nothing is settled,
- * and no key changes its limits.
- */
-export function keepsUnits({ scenario, configuration }: Subject): boolean {
+/** Whether all answers of the store arrive well within the deadline. */
+export function isCalm({ scenario, configuration }: Subject): boolean {
   const { network, faults, regions } = scenario;
-  const { policy, options } = configuration;
-  const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
+  const isOrderly = faults.every(({ fault }) => fault === "restart" || fault === "reload");
   const slowestMs = network.latencyMs + 10 * network.jitterMs;
-  const isOneRegion = new Set(regions).size === 1;
-  const isInTime = network.loss === 0 && 8 * slowestMs <= policy.deadlineMs;
-  const isPlain = !scenario.backend && !options.plans && !options.overrides;
-  return isPlain && isCalm && isInTime && isOneRegion && policy.maxOvershoot === 0;
+  const isInTime = network.loss === 0 && 8 * slowestMs <= configuration.policy.deadlineMs;
+  return isOrderly && isInTime && new Set(regions).size === 1;
+}
+
+/** Whether no unit can get lost: the run is calm, no node lends or settles, and no key changes its limits. */
+export function keepsUnits(subject: Subject): boolean {
+  const { policy, options } = subject.configuration;
+  const isPlain = !subject.scenario.backend && !options.plans && !options.overrides;
+  return isPlain && isCalm(subject) && policy.maxOvershoot === 0;
 }

@@ -17,7 +17,15 @@ export interface ReportRow {
   readonly values: readonly string[];
 }
 
-const CHECKS = ["bound", "convergence", "counts", "fairness", "memory", "answers"] as const;
+const CHECKS = [
+  "bound",
+  "convergence",
+  "counts",
+  "fairness",
+  "handover",
+  "memory",
+  "answers",
+] as const;
 
 /** Returns the rows of a report. Rows that do not apply to it are left out. */
 export function createRows({ configurations, nodes, durationMs }: Report): ReportRow[] {

@@ -87,10 +87,18 @@ export interface CheckResult {
    * - "convergence": soon after a partition, gossip admits as much as the ideal again.
    * - "counts": after `churn`, all nodes count the admitted units.
    * - "fairness": nodes with equal traffic admit equal shares of it.
+   * - "handover": a node returns unused units in time, and another node gets them.
    * - "memory": idle nodes release their leases and forget their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
    */
-  readonly check: "bound" | "convergence" | "counts" | "fairness" | "memory" | "answers";
+  readonly check:
+    | "bound"
+    | "convergence"
+    | "counts"
+    | "fairness"
+    | "handover"
+    | "memory"
+    | "answers";
   readonly held: boolean;
   /** The finding as a sentence. */
   readonly detail: string;

@@ -110,6 +110,8 @@ export interface FaultDetails {
   readonly forgets?: true;
   /** Store fault: a replica took over that lacked the writes of the last `losesMs` before the fault. */
   readonly losesMs?: number;
+  /** Stop or crash of `churn`: whether the node starts again with its files. */
+  readonly keepsFiles?: boolean;
   /** Network fault: the options that changed. */
   readonly network?: NetworkOptions;
   /** Clock step: how far the clock jumped; negative is back. */

@@ -45,6 +45,7 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
   const all = (action: (node: FaultyNode) => void) => () => {
     for (const index of fault.nodes) action(nodes[index]!);
   };
+  const restart = all((node) => node.restart(fault.keepsFiles));
   switch (fault.fault) {
     case "store-refuses":
     case "store-hangs":
@@ -60,12 +61,12 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
       };
     }
     case "crash":
-      return { begin: all((node) => node.crash()), end: all((node) => node.restart()) };
+      return { begin: all((node) => node.crash()), end: restart };
     case "pause":
       return { begin: all((node) => node.pause()), end: all((node) => node.resume()) };
     case "restart":
       if (fault.untilUs === fault.atUs) return { begin: all((node) => node.redeploy()) };
-      return { begin: all((node) => node.stop!()), end: all((node) => node.restart()) };
+      return { begin: all((node) => node.stop!()), end: restart };
     case "reload":
       return { begin: all((node) => node.reload()) };
     case "clock-step":

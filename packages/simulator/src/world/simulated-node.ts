@@ -6,6 +6,7 @@ import { gossip } from "tidegate/gossip";
 import { costOf, nameOfPart, unitsOf } from "tidegate/internal";
 import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
 import type { Served, SimulatedBackend } from "./simulated-backend.ts";
+import type { SimulatedFile } from "./simulated-file.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
 import { addTo, sum } from "./sums.ts";
@@ -43,6 +44,7 @@ export interface NodeOptions {
   readonly configuration: CheckedConfiguration;
   readonly store: SimulatedStore;
   readonly backend: SimulatedBackend | undefined;
+  readonly file: SimulatedFile | undefined;
   readonly random: Random;
   /** Offset of the node's clock at the start. */
   readonly skewUs: number;
@@ -60,6 +62,7 @@ export class SimulatedNode {
   steps = 0;
   /** The virtual time at which the clock was last set. */
   steppedUs = 0;
+  longestStopUs = 0;
   /** True if a check has started whose promise may have to settle before time goes on. */
   isUnsettled = false;
   readonly #options: NodeOptions;
@@ -137,14 +140,21 @@ export class SimulatedNode {
     this.#pending.clear();
   }
 
-  /** Closes the limiter in order. Then the process ends. */
+  /** Closes the limiter in order, and saves the counts. Then the process ends. */
   stop(): void {
+    const { file, store } = this.#options;
+    const sinceUs = store.time.nowUs;
     this.isDown = true;
-    void this.#limiter.close().then(() => this.crash());
+    void this.#limiter.close().then(() => {
+      this.longestStopUs = Math.max(this.longestStopUs, store.time.nowUs - sinceUs);
+      file?.save();
+      this.crash();
+    });
   }
 
   /** Starts a new limiter after a crash. With gossip, the node is not ready until it has the counts of its peers. */
-  restart(): void {
+  restart(keepsFiles = false): void {
+    if (!keepsFiles) this.#options.file?.lines.splice(0);
     this.isDown = false;
     this.#limiter = this.#start();
     if (this.#transport === undefined) return;
@@ -246,7 +256,7 @@ export class SimulatedNode {
   }
 
   #start(): Limiter {
-    const { index, sharing, region, configuration, store, random } = this.#options;
+    const { index, sharing, region, configuration, store, random, file } = this.#options;
     const { options: policy, coordination } = configuration;
     const { time } = store;
     const life = this.life;
@@ -259,12 +269,13 @@ export class SimulatedNode {
     if (this.#connection !== undefined) this.#connections.add(this.#connection);
     this.#unitsHeld = undefined;
     this.#status = undefined;
+    const unsaved = transport && gossip({ ...configuration.gossip!.options, transport });
     return createLimiter({
       policies: { [POLICY]: policy },
       region,
       store: this.#connection,
       expectedNodes: isShared ? sharing : undefined,
-      gossip: transport && gossip({ ...configuration.gossip!.options, transport }),
+      gossip: file?.attach(unsaved!) ?? unsaved,
       clock: {
         now: () => this.clockUs,
         steady: () => time.nowUs,

@@ -39,6 +39,13 @@ interface StoreStandby {
   readonly lostUnits: Map<string, number>;
 }
 
+/** Unused units of a lease: when the store debited them, and when their node sent them back. */
+export interface LeaseReturn extends Part {
+  readonly node: number;
+  readonly takenUs: number;
+  readonly sentUs: number;
+}
+
 /** The store, with counts of its calls. */
 export class SimulatedStore {
   /** Number of calls. A call carries the operations that a node starts at the same instant. */
@@ -47,6 +54,7 @@ export class SimulatedStore {
   keyUpdates = 0;
   /** By part, units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
+  readonly returns: LeaseReturn[] = [];
   /** Whether the store has the Lua scripts cached and accepts calls by hash. False once its server was replaced. */
   hasScripts = true;
   readonly time: VirtualTime;
@@ -166,6 +174,9 @@ export function connect(
       return connection.callScript(() => fromStore(store.do(decide, taken)));
     },
     run: (command) => {
+      if (command.kind === "lease")
+        for (const { takenAt } of command.ask.backs)
+          store.returns.push({ ...command.part, node, takenUs: takenAt, sentUs: store.time.nowUs });
       return connection.callScript(() => {
         const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));

@@ -32,10 +32,11 @@ for (let number = 0; number < (isRelease ? 3 : 1); number += 1) {
   });
 }
 
-/** A single node has no peer to keep its counts. */
+/** A single node has no peer to keep its counts if it loses its files. */
 async function countsOfOneNode(limit: Limit) {
   const scenario: Scenario = {
     ...shipped,
+    seed: 2,
     duration: "5m",
     churn: "1m",
     nodes: { count: 1 },
@@ -51,21 +52,26 @@ async function countsOfOneNode(limit: Limit) {
 test("the check fails if restarts hand out units", async () => {
   const verdict = await countsOfOneNode(calendarWindow({ limit: 1_000, per: "month" }));
   assert.equal(verdict?.held, false);
-  assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 7\d\d$/);
+  assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 8\d\d$/);
 });
 
-test("a crash excuses the last units of the crashed node, and of no other", () => {
+test("a crash excuses the last units of the crashed node, and no others", () => {
   const result = validateScenario(shipped);
   assert.ok("checked" in result);
-  const crash = { fault: "crash", nodes: [0], atUs: 1_000, untilUs: 2_000 } as const;
-  const scenario = { ...result.checked, faults: [crash] };
+  const scenario = result.checked;
+  const crashes = [{ node: 0, keptUs: 500, atUs: 1_000 }];
   const subject = { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
   const unaware = { clockUs: 3_000, remaining: () => 1_000 } as unknown as SimulatedNode;
-  const areHeld = [0, 1].map((node) => {
-    const admitted = { node, key: "k", cost: 1, trueUs: 0 } as Admitted;
-    return checkCounts(subject, [admitted], [unaware])?.held;
+  const areHeld = [
+    [0, 500],
+    [1, 500],
+    [0, 499],
+    [0, 1_001],
+  ].map(([node, trueUs]) => {
+    const admitted = { node, key: "k", cost: 1, trueUs } as Admitted;
+    return checkCounts(subject, [admitted], [unaware], crashes)?.held;
   });
-  assert.deepEqual(areHeld, [true, false]);
+  assert.deepEqual(areHeld, [true, false, false, false]);
 });
 
 test("the check does not apply to a window that ends during the run", async () => {

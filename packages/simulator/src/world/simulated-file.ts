@@ -1,0 +1,40 @@
+// The file in which a node with gossip saves its counts, as a service does. It outlasts the node's limiters.
+
+import type { Gossip } from "tidegate/gossip";
+import type { SavedLines } from "tidegate/internal/saved-store";
+
+export const SAVE_EVERY_MS = 500;
+/** A service begins a new file when the old one has grown. Here, that happens after this many saves. */
+const SAVES_IN_FILE = 200;
+
+export class SimulatedFile {
+  lines: string[] = [];
+  #source: SavedLines | undefined;
+  #saves = 0;
+
+  /** Returns a gossip that loads this file at its start, and saves to it from then on. */
+  attach(gossip: Gossip): Gossip {
+    const save = (source: SavedLines) => {
+      this.#source = source;
+      this.#saves = 0;
+      return [...this.lines];
+    };
+    const open: Gossip["open"] = (context) => {
+      const saveLater = () =>
+        context.timer.after(SAVE_EVERY_MS, () => {
+          this.save();
+          saveLater();
+        });
+      saveLater();
+      return gossip.open({ ...context, save });
+    };
+    return { ...gossip, open };
+  }
+
+  save(): void {
+    const source = this.#source!;
+    if (this.#saves++ % SAVES_IN_FILE === 0 || source.needsSnapshot)
+      this.lines = [...source.snapshot()];
+    this.lines.push(...source.changes());
+  }
+}
