@@ -203,8 +203,10 @@ export class Lease {
 
   #denial(cost: number, now: number): Decision | undefined {
     const held = this.held.unitsAt(now);
-    // The last answer counts returned units as taken, so its wait would be too long.
-    if (held < this.#unspent && !this.isBackingOff(now)) return undefined;
+    // The last answer counts returned units as taken, so its wait would be too long. If they cover the cost, the
+    // store is asked even in a back-off.
+    if (held < this.#unspent && (cost <= this.#unspent || !this.isBackingOff(now)))
+      return undefined;
     return this.#answer?.denial(cost, held, Math.max(this.#unspent - held, 0), now);
   }
 
