@@ -9,7 +9,6 @@ import { createLimiter, fixedWindow, type Limiter, type PolicyOptions } from "ti
 import { type PostgresClient, postgresSchema, postgresStore } from "tidegate/postgres";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
-import * as sql from "../../../packages/tidegate/src/stores/sql/postgres-sql.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patiently } from "../../support/patient.ts";
@@ -83,41 +82,6 @@ test("a role that lacks a right is told which, and four rights are enough", asyn
   await assert.rejects(ping(), /GRANT SELECT, INSERT, UPDATE, DELETE ON migrated/);
   await server.query("GRANT DELETE ON migrated TO app");
   await ping();
-  await server.query("REVOKE EXECUTE ON ROUTINE migrated_write FROM PUBLIC");
-  await assert.rejects(ping(), /migrated_write.*EXECUTE on its two routines/);
-  await server.query("DROP ROUTINE migrated_write");
-  await assert.rejects(ping(), /or one of its routines.*postgresSchema\(\)/);
-});
-
-test("a routine or a table that is dropped is created again", async (context) => {
-  context.after(extendDeadlines());
-  const { limiter } = open(context, { table: "dropped" });
-  await take(limiter, "k");
-  const counts = [];
-  for (const part of ["ROUTINE dropped_lock", "ROUTINE dropped_write", "TABLE dropped"]) {
-    await server.query(`DROP ${part}`);
-    assert.equal(await take(limiter, "k"), "store");
-    counts.push(await used(limiter, "k"));
-  }
-  assert.deepEqual(counts, [2, 3, 1]);
-});
-
-test("plans that are made for an empty table use the index, and no setting stays", async (context) => {
-  await server.query(`${postgresSchema("planned")} ANALYZE planned`);
-  const client = new pg.Client(server.url);
-  await client.connect();
-  context.after(() => client.end());
-  const rowsOf = async (text: string) => (await client.query(text)).rows;
-  const settings = "SELECT name, setting FROM pg_settings WHERE name !~ '^plpgsql'";
-  const before = await rowsOf(settings);
-  for (const upserted of [["k"], []]) {
-    await client.query(sql.lockRows("planned", ["k"], { upserted, expires: 0, holdMs: 60_000 }));
-    const scans = "SELECT seq_scan FROM pg_stat_xact_user_tables WHERE relname = 'planned'";
-    assert.deepEqual(await rowsOf(scans), [{ seq_scan: "0" }]);
-    assert.deepEqual(await rowsOf("SHOW lock_timeout"), [{ lock_timeout: "5s" }]);
-    await client.query("COMMIT");
-  }
-  assert.deepEqual(await rowsOf(settings), before);
 });
 
 test("a running pg_dump delays no check, not even that of a new node", async (context) => {

@@ -2,7 +2,7 @@
 // statements. They leave no state in the session, so a pooler may pass each transaction to another one.
 
 import { messageOf } from "../../errors.ts";
-import { deleteRows, lockRows, readRows, schemaOf, sweepRows, writeRows } from "./postgres-sql.ts";
+import type { RowChange } from "../rows/row-batch.ts";
 import type { RowDatabase, RowTransaction } from "./sql-store.ts";
 
 /** The part of a `Pool` of the package `pg` that the store uses. */
@@ -26,7 +26,8 @@ export interface PostgresClient {
 }
 
 interface PostgresResult {
-  readonly rows: readonly [{ readonly lines: string }];
+  /** Each line has the name of a row, a tab and its text. */
+  readonly rows: readonly { readonly lines: string | null; readonly time: string }[];
 }
 
 /** The rows that exist, by name, and the database's time in microseconds. */
@@ -38,10 +39,30 @@ interface RowsRead {
 /** The server takes the locks from a node that is silent for this long. It doubles for a node that is only slow. */
 const LEAST_HOLD_MS = 100;
 const MOST_HOLD_MS = 1_000;
+/** The server may not notice that the store has given up, as while it waits for a lock. */
+const STATEMENT_MS = 5_000;
+
+/** In microseconds. Not now(): that is the time before the wait for the locks. */
+const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint AS time";
+/** Only a damaged row has a line break. */
+const LINE = "name || E'\\t' || replace(state, E'\\n', ' ')";
+const ONE_LINE = `${LINE} AS lines, ${CLOCK}`;
+const ALL_LINES = `string_agg(${LINE}, E'\\n') AS lines, ${CLOCK}`;
+/** Up to this many rows, the time goes into planning the statements. Beyond it, into the rows. */
+const FEW_ROWS = 8;
 /** After this many transactions that found all their rows, the next one expects that too. */
 const EXPECTS_AFTER = 4;
 
-const [NO_TABLE, NO_ROUTINE, NO_RIGHT, HELD_TOO_LONG] = ["42P01", "42883", "42501", "25P03"];
+const [NO_TABLE, NO_RIGHT, HELD_TOO_LONG] = ["42P01", "42501", "25P03"];
+
+export function schemaOf(table: string): string {
+  return `CREATE TABLE IF NOT EXISTS ${quoted(table)} (
+  name text COLLATE "C" PRIMARY KEY,
+  state text NOT NULL,
+  expires bigint NOT NULL
+) WITH (fillfactor = 50);
+CREATE INDEX IF NOT EXISTS "${table.split(".").at(-1)}_expires" ON ${quoted(table)} (expires);`;
+}
 
 export class InPostgres implements RowDatabase {
   readonly name = "PostgreSQL";
@@ -79,7 +100,7 @@ export class InPostgres implements RowDatabase {
         // The server may have closed an idle connection, as in a restart.
         const isStale = isFirst && !session.commits && !/^(?!57P|08)\d\w{4}$/.test(code ?? "");
         if (code === HELD_TOO_LONG) this.#holdMs = Math.min(2 * this.#holdMs, MOST_HOLD_MS);
-        else if ((code === NO_TABLE || code === NO_ROUTINE) && !creates) creates = true;
+        else if (code === NO_TABLE && !creates) creates = true;
         else if (code === NO_RIGHT) throw this.#lacksRight(error);
         else if (!isStale) throw error;
       }
@@ -99,7 +120,7 @@ export class InPostgres implements RowDatabase {
     return session;
   }
 
-  /** Only after a part was missed: CREATE INDEX waits for all writers, even if the index exists. */
+  /** Only after the table was missed: CREATE INDEX waits for all writers, even if the index exists. */
   async #create(session: PostgresSession): Promise<void> {
     // IF NOT EXISTS fails if two nodes run it at once.
     const lock = `SELECT pg_advisory_xact_lock(hashtext('tidegate ${this.#table}'))`;
@@ -110,26 +131,41 @@ export class InPostgres implements RowDatabase {
 
   /** Locks and reads the rows. */
   async #read(session: PostgresSession, { names, locked }: RowTransaction): Promise<RowsRead> {
-    const table = this.#table;
-    if (locked.length === 0) return session.read(readRows(table, names));
-    const lock = (upserted: readonly string[]) =>
-      lockRows(table, names, { upserted, expires: this.#expires, holdMs: this.#holdMs });
+    const table = quoted(this.#table);
+    const from = `FROM ${table} WHERE ${isOneOf(names)}`;
+    if (locked.length === 0) return session.read(`SELECT ${ALL_LINES} ${from}`);
+    let begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
+    const locksAll = names.length === locked.length;
+    const isShort = locksAll && names.length <= FEW_ROWS;
     const hasAll = ({ texts }: RowsRead) => locked.every((name) => texts.has(name));
-    // Without the upsert, a batch takes a fifth less of the server's time.
-    const expectsAll = names.length === locked.length && this.#sinceMissing >= EXPECTS_AFTER;
-    if (expectsAll) {
-      const read = await session.read(lock([]));
+    if (locksAll && this.#sinceMissing >= EXPECTS_AFTER) {
+      // It takes a fifth less of the server's time, and adds no version of a row. The outer query reads the clock after
+      // the wait for the locks. The order must be that of the upsert, even if a migration has dropped the collation.
+      const rows = `(SELECT name, state ${from} ORDER BY name COLLATE "C" FOR UPDATE) AS t`;
+      const read = await session.read(
+        `${begin}; SELECT ${isShort ? ONE_LINE : ALL_LINES} FROM ${rows}`,
+      );
       if (hasAll(read)) return read;
+      // All nodes take their locks in the order of the names. That prevents deadlocks.
+      begin = `ROLLBACK; ${begin}`;
     }
-    // The first locks must go, because the missing rows may come before them in the order.
-    const read = await session.read((expectsAll ? "ROLLBACK; " : "") + lock(locked));
+    // A missing row is locked by inserting an empty one, which is never committed.
+    const empty = locked.toSorted().map((name) => ({ name, text: "", expires: this.#expires }));
+    const lock = `${begin}; ${upsert(table, empty)} SET state = t.state`;
+    // RETURNING spares a statement, but writes each row once more.
+    const read = await session.read(
+      isShort
+        ? `${lock} RETURNING ${ONE_LINE}`
+        : `${lock} WHERE false; SELECT ${ALL_LINES} ${from}`,
+    );
     this.#sinceMissing = hasAll(read) ? this.#sinceMissing + 1 : 0;
     return read;
   }
 
   async #run(session: PostgresSession, transaction: RowTransaction): Promise<void> {
     const { locked, work } = transaction;
-    const table = this.#table;
+    const table = quoted(this.#table);
     const { texts, now } = await this.#read(session, transaction);
     const { changes, sweep } = work(texts, now);
     for (const { name, text } of changes) texts.set(name, text);
@@ -139,10 +175,9 @@ export class InPostgres implements RowDatabase {
     }
     this.#expires = changes[0]!.expires;
     const empty = locked.filter((name) => !texts.get(name));
-    const written = changes.filter(({ text }) => text !== "");
     const statements = [
-      writeRows(table, written),
-      empty.length > 0 && deleteRows(table, empty),
+      `${upsert(table, changes)} SET state = excluded.state, expires = excluded.expires`,
+      empty.length > 0 && `DELETE FROM ${table} WHERE ${isOneOf(empty)}`,
       sweep > 0 && sweepRows(table, sweep, now),
       "COMMIT",
     ];
@@ -151,15 +186,13 @@ export class InPostgres implements RowDatabase {
   }
 
   #lacksRight(cause: unknown): Error {
-    const rights = "EXECUTE on its two routines, and USAGE on its schema";
-    const remedy = `GRANT SELECT, INSERT, UPDATE, DELETE ON ${this.#table} to the role, ${rights}`;
+    const remedy = `GRANT SELECT, INSERT, UPDATE, DELETE ON ${this.#table} to the role, and USAGE on its schema`;
     return new Error(`${messageOf(cause)}; ${remedy}`, { cause });
   }
 
   #lacksTable(cause: unknown): Error {
-    const missing = `the table ${this.#table} is missing, or one of its routines, and the role cannot create it`;
-    const remedy = "run the SQL of postgresSchema() as another role";
-    return new Error(`${missing} (${messageOf(cause)}); ${remedy}`, { cause });
+    const missing = `the table ${this.#table} is missing, and the role cannot create it (${messageOf(cause)})`;
+    return new Error(`${missing}; run the SQL of postgresSchema() as another role`, { cause });
   }
 }
 
@@ -184,17 +217,15 @@ class PostgresSession {
     return this.#failure ? Promise.reject(this.#failure) : this.#client.query(text);
   }
 
-  /** Runs statements. The last one must be of readRows() or lockRows(). */
+  /** Runs statements. The last one must select ONE_LINE or ALL_LINES. */
   async read(text: string): Promise<RowsRead> {
     const { rows } = [await this.query(text)].flat().at(-1) as PostgresResult;
     const texts = new Map<string, string>();
-    const lines = rows[0].lines.split("\n");
-    const now = Number(lines.pop());
-    for (const line of lines) {
+    for (const line of rows.flatMap(({ lines }) => lines?.split("\n") ?? [])) {
       const tab = line.indexOf("\t");
       if (tab < line.length - 1) texts.set(line.slice(0, tab), line.slice(tab + 1));
     }
-    return { texts, now };
+    return { texts, now: Number(rows.at(-1)?.time) };
   }
 
   end(closes: boolean): void {
@@ -203,4 +234,36 @@ class PostgresSession {
     this.#client.release(closes);
     if (!closes) this.#client.removeListener("error", this.#listener);
   }
+}
+
+/** Returns the statement up to its SET. It finds rows by the index, whatever the statistics of the table are. */
+function upsert(table: string, rows: readonly RowChange[]): string {
+  const values =
+    rows.length <= FEW_ROWS
+      ? `VALUES ${rows.map(({ name, text, expires }) => `(${literal(name)}, ${literal(text)}, ${expires})`)}`
+      : `SELECT * FROM unnest(${arrayOf(rows.map(({ name }) => name))}, ${arrayOf(rows.map(({ text }) => text))},
+          '{${rows.map(({ expires }) => expires)}}'::bigint[])`;
+  return `INSERT INTO ${table} AS t ${values} ON CONFLICT (name) DO UPDATE`;
+}
+
+function sweepRows(table: string, most: number, now: number): string {
+  return `DELETE FROM ${table} WHERE name = ANY(ARRAY(SELECT name FROM ${table}
+    WHERE expires < ${Math.floor(now / 1_000_000)} ORDER BY expires LIMIT ${most} FOR UPDATE SKIP LOCKED))`;
+}
+
+/** For ASCII. With the E, it means the same under any `standard_conforming_strings`. */
+function literal(text: string): string {
+  return `E'${text.replace(/['\\]/g, "$&$&")}'`;
+}
+
+function arrayOf(texts: readonly string[]): string {
+  return `string_to_array(${literal(texts.join("\n"))}, E'\\n')`;
+}
+
+function isOneOf(names: readonly string[]): string {
+  return names.length === 1 ? `name = ${literal(names[0]!)}` : `name = ANY(${arrayOf(names)})`;
+}
+
+function quoted(table: string): string {
+  return `"${table.replace(".", '"."')}"`;
 }

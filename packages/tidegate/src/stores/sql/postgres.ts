@@ -3,8 +3,7 @@
 import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import type { Store } from "../../ports/store.ts";
-import { InPostgres, type PostgresClient, type PostgresPool } from "./in-postgres.ts";
-import { schemaOf } from "./postgres-sql.ts";
+import { InPostgres, type PostgresClient, type PostgresPool, schemaOf } from "./in-postgres.ts";
 import { sqlStore } from "./sql-store.ts";
 
 export type { PostgresClient, PostgresPool };
@@ -26,7 +25,7 @@ export interface PostgresStoreOptions {
 const DEFAULT_TABLE = "tidegate_counts";
 
 /**
- * Creates a store in PostgreSQL 12 or later. Limiters with the same table and policies share counts. The default
+ * Creates a store in PostgreSQL. Limiters with the same database, table and policies share counts. The default
  * `deadline` of its policies is 250 ms.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
@@ -42,8 +41,8 @@ export function postgresStore(options: PostgresStoreOptions): Store {
 }
 
 /**
- * Returns the SQL that creates the table, its index and two routines, for a migration. The role then needs SELECT,
- * INSERT, UPDATE and DELETE on the table, and EXECUTE on the routines, which all roles have by default.
+ * Returns the SQL that creates the table and its index, for a migration. The store's role then needs only SELECT,
+ * INSERT, UPDATE and DELETE on the table.
  * @throws TidegateError INVALID_OPTION if the name is malformed.
  */
 export function postgresSchema(table: string = DEFAULT_TABLE): string {
