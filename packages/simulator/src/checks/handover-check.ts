@@ -1,4 +1,4 @@
-// The "handover" check: the times of the row "denied too early" in docs/measurements/bounds.md.
+// The "handover" check: the times of "denied too early" and "units for another node" in docs/measurements/bounds.md.
 
 import type { Part } from "tidegate";
 import { nameOfPart } from "tidegate/internal";
