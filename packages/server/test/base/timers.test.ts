@@ -41,7 +41,10 @@ test("many calculations do not lengthen each other's slices", async () => {
 test("a scrape under overload does not take a turn for each metric", async () => {
   const timers = timersWithTurnsOf(200);
   const metrics = new MetricRegistry();
-  metrics.add(() => work(timers, 100).map((_, at) => ({ name: `m${at}`, help: "", samples: 1 })));
+  metrics.add(function* () {
+    let count = 0;
+    for (const _ of work(timers, 100)) yield { name: `m${count++}`, help: "", samples: 1 };
+  });
   assert.match(await metrics.write(timers), /^m99 1$/m);
   assert.equal(timers.turns, 3);
 });

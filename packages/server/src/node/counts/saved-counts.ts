@@ -164,9 +164,8 @@ export class SavedCounts {
       if (this.#watcher) await this.save().then(this.save).then(this.save);
       await this.#replacing;
       await this.#file?.sync();
-      await this.#file?.close();
       this.#stopTimer?.();
-      await this.#hold();
+      await this.#hold().finally(() => this.#file?.close());
       // Only a failed start ends without a drain.
       const hasServed = this.#watcher?.isStopping() ?? false;
       await this.#folder.release({
