@@ -4,7 +4,8 @@
 import { spawnSync } from "node:child_process";
 import { root } from "./setup/packages.mjs";
 
-const BEFORE_RELEASES = "8e4936ce";
+/** The first commit with version 3 of the messages of gossip. Earlier nodes reject them. */
+const BEFORE_RELEASES = "6f4b1d77";
 
 const git = (...args) => spawnSync("git", args, { cwd: root, encoding: "utf8" }).stdout?.trim();
 const [given, ...rest] = process.argv.slice(2);
