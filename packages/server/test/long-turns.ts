@@ -1,6 +1,6 @@
 import { systemTimers, type Timers } from "../src/base/timers.ts";
 
-/** Timers whose time passes only in a turn of the event loop that is waited for, and by `nowMs`. */
+/** Returns timers on virtual time. A turn adds `turnMs` if `afterTurn` waits for it. Tests may add to `nowMs`. */
 export function timersWithTurnsOf(turnMs: number) {
   const waiting: (() => void)[] = [];
   const timers = {

@@ -55,6 +55,7 @@ export type TurnTimers = Pick<Timers, "now" | "afterTurn">;
 const SLICE_MS = 2;
 /** The time of all calculations together, as a part of the turn before. */
 const SHARE = 1 / 4;
+/** The number of calculations in a pause. They divide the share. */
 let pausing = 0;
 
 /**

@@ -39,7 +39,7 @@ async function open(turnMs: number) {
   return { counts, timers, take, files, assertSaves };
 }
 
-/** Saves many changed keys, of which each page takes a millisecond. Returns the pages of each write. */
+/** Saves many changed keys. A page takes a millisecond. Returns the number of pages in each write. */
 async function pagesOfWrites(t: TestContext, { turnMs = 0, diskMs = 0 }): Promise<number[]> {
   const { counts, timers, take } = await open(turnMs);
   t.after(() => counts.close());
