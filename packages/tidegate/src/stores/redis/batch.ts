@@ -31,6 +31,7 @@ import type { Shards } from "./shards.ts";
 
 /** A key of the call. */
 interface KeyCommands {
+  readonly key: string;
   /** Redis key of the policy key. */
   readonly name: string;
   /** Its plain checks, or one short lease request. Empty if it is listed. */
@@ -43,14 +44,19 @@ interface KeyCommands {
   isListed: boolean;
 }
 
-/** Shared by keys without commands. Do not write to it. */
-const NONE: Pending[] = [];
+/** Shared by keys without commands, and by answered groups. Do not write to it. */
+const NONE: never[] = [];
 
-/** The keys with the same limits. V8 has cached the hash of the caller's string; a Redis name is a new string. */
+/** The keys with the same limits. */
 interface PolicyGroup {
   readonly policy: Policy;
-  readonly keys: Map<string, KeyCommands>;
+  keys: KeyCommands[];
+  /** All but the first, by the caller's key. V8 has cached the hash of that string; a Redis name is a new one. */
+  others: Map<string, KeyCommands> | undefined;
 }
+
+/** Arguments of a call before its keys. */
+const HEAD = 3;
 
 const texts = new WeakMap<Policy, PolicyText>();
 
@@ -63,9 +69,9 @@ export class ScriptBatch {
   /** A policy has several if overrides give its keys different limits. */
   readonly #groups: PolicyGroup[] = [];
   /** All commands, in the order in which they were made. */
-  readonly #all: Pending[] = [];
+  #all: Pending[] = [];
   /** The commands that need the general form. */
-  readonly #listed: ListedCommand[] = [];
+  #listed: ListedCommand[] = [];
   /** The function by which its keys were chosen to be on one server, if any. */
   readonly groupOf: Shards["groupOf"];
 
@@ -131,35 +137,40 @@ export class ScriptBatch {
       if (group.policy.name !== policy.name) continue;
       isFirst = false;
       if (group.policy === policy || group.policy.identity === policy.identity) own = group;
-      else if (group.keys.has(key)) return undefined;
+      else if (findIn(group, key)) return undefined;
     }
-    let commands = own?.keys.get(key);
-    if (commands === undefined) {
-      const name = this.#nameOf(policy.name, key);
-      commands = { name, own: NONE, text: "", position: 0, isListed: false };
-      if (own === undefined) {
-        own = { policy, keys: new Map() };
-        // The common bucket comes first, because a proxy chooses the server by the first key.
-        if (policy.fairShare && isFirst)
-          own.keys.set("", { ...commands, name: this.#nameOf(policy.name, ""), isListed: true });
-        this.#groups.push(own);
-        this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
-      }
-      own.keys.set(key, commands);
+    const known = own && findIn(own, key);
+    if (known !== undefined) return known;
+    const name = this.#nameOf(policy.name, key);
+    const commands = { key, name, own: NONE, text: "", position: 0, isListed: false };
+    if (own === undefined) {
+      // The common bucket comes first, because a proxy chooses the server by the first key.
+      const first =
+        policy.fairShare && isFirst
+          ? { ...commands, key: "", name: this.#nameOf(policy.name, ""), isListed: true }
+          : commands;
+      own = { policy, keys: [first], others: undefined };
+      this.#groups.push(own);
+      this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
+      if (first === commands) return commands;
     }
+    own.others ??= new Map();
+    own.others.set(key, commands);
+    own.keys.push(commands);
     return commands;
   }
 
   /**
    * Returns the call, as the arguments of a Redis command.
    * @param nowUs estimate of Redis' time, for calendar windows.
+   * @param mayPack whether the client can read a reply that is not text.
    */
-  write(sha: string, nowUs: number): string[] {
-    const keys: string[] = [];
+  write(sha: string, nowUs: number, mayPack = false): string[] {
+    const args = ["EVALSHA", sha, ""];
     for (const group of this.#groups) {
-      for (const commands of group.keys.values()) commands.position = keys.push(commands.name);
+      for (const commands of group.keys) commands.position = args.push(commands.name) - HEAD;
     }
-    const list = this.#listed.length === 0 ? undefined : this.#writeList(keys);
+    const list = this.#listed.length === 0 ? undefined : this.#writeList(args);
     const hour = Math.floor(nowUs / HOUR_US);
     let policies = "";
     let first = 0;
@@ -173,34 +184,34 @@ export class ScriptBatch {
       if (text.hasCalendar) endHour = hour + 2;
       policies += first === 0 ? text.json : `,"",${text.size},${text.json}`;
       first ||= text.size;
-      for (const commands of own.values()) {
+      for (const commands of own) {
         const count = commands.own.length;
         const one = commands.text === "1" ? ",true" : `,${commands.text}`;
         policies += count === 0 ? ",false" : count === 1 ? one : `,[${commands.text}]`;
         if (commands.isListed)
-          for (const suffix of text.suffixes) keys.push(commands.name + suffix);
+          for (const suffix of text.suffixes) args.push(commands.name + suffix);
       }
     }
-    const args = ["EVALSHA", sha, String(keys.length), ...keys];
-    args.push(`[${first + 100 * endHour},${policies}]`);
+    args[HEAD - 1] = String(args.length - HEAD);
+    args.push(`${mayPack ? "[-" : "["}${first + 100 * endHour},${policies}]`);
     if (list !== undefined) args.push(list);
     return args;
   }
 
-  /** Returns the list of commands as JSON, and appends the Redis keys of their records to `keys`. */
-  #writeList(keys: string[]): string {
+  /** Returns the list of commands as JSON, and appends the Redis keys of their records to `args`. */
+  #writeList(args: string[]): string {
     const records = new Map<string, number>();
     const recordOf = (part: Part, id?: string) => {
       const name =
         id === undefined
           ? `${this.#nameOf(part.policy.name, part.key)}:waiter`
           : recordKey(this.#ownerOf(part), id);
-      if (!records.has(name)) records.set(name, keys.push(name));
+      if (!records.has(name)) records.set(name, args.push(name) - HEAD);
       return records.get(name)!;
     };
     const list: unknown[] = [0];
     for (const command of this.#listed) writeCommand(list, command, recordOf);
-    list[0] = keys.length;
+    list[0] = args.length - HEAD;
     return JSON.stringify(list);
   }
 
@@ -220,7 +231,7 @@ export class ScriptBatch {
   resolve(numbers: readonly number[]): void {
     const reply = { numbers, position: 1 };
     for (const { policy, keys } of this.#groups) {
-      for (const [key, { own }] of keys) {
+      for (const { key, own } of keys) {
         for (const pending of own) {
           pending.answer =
             pending.command === undefined
@@ -240,9 +251,13 @@ export class ScriptBatch {
     }
     // After a burst, V8 may allocate batches and commands in its old generation. Dead objects there keep young ones
     // alive, which doubled the time of garbage collection. So drop their references.
-    for (const { keys } of this.#groups) keys.clear();
-    this.#listed.length = 0;
-    for (const pending of this.#all.splice(0)) {
+    for (const group of this.#groups) {
+      group.keys = NONE;
+      group.others = undefined;
+    }
+    const all = this.#all;
+    this.#all = this.#listed = NONE;
+    for (const pending of all) {
       const { command, answer, resolve, reject } = pending;
       pending.answer = pending.resolve = pending.reject = undefined;
       if (answer === undefined) reject?.(reusedId(idOf(command)));
@@ -260,7 +275,7 @@ export class ScriptBatch {
       }
     };
     for (const { policy, keys } of this.#groups) {
-      for (const [key, { own }] of keys) for (const one of own) addOrReject(policy, key, one);
+      for (const { key, own } of keys) for (const one of own) addOrReject(policy, key, one);
     }
     for (const { pending, parts } of this.#listed) {
       if (parts.length > 1) pending.reject?.(SPLIT_AGAIN);
@@ -272,6 +287,10 @@ export class ScriptBatch {
   reject(error: unknown): void {
     for (const pending of this.#all) pending.reject?.(error);
   }
+}
+
+function findIn({ keys, others }: PolicyGroup, key: string): KeyCommands | undefined {
+  return keys[0]!.key === key ? keys[0] : others?.get(key);
 }
 
 function partsFor(policy: Policy, key: string, pending: Pending): readonly Part[] {

@@ -14,9 +14,14 @@ interface ConnectionState {
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
 export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
+  callBuffer?(command: string, ...args: string[]): Promise<unknown>;
+  sendCommand?(command: never): unknown;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
-  readonly options?: { readonly keyPrefix?: string | undefined };
+  readonly options?: {
+    readonly keyPrefix?: string | undefined;
+    readonly enableAutoPipelining?: boolean | undefined;
+  };
   /** Cluster only: the addresses of each slot's nodes, the master first. */
   readonly slots?: readonly (readonly string[] | undefined)[];
 }
@@ -68,6 +73,8 @@ export interface RedisCommands {
    *   own settings instead.
    */
   send(key: string, args: string[], waitMs: number): Promise<unknown>;
+  /** Like `send`, but the strings of the reply are Buffers. Left out if the client has only text. */
+  sendForBytes?: RedisCommands["send"] | undefined;
   /** Holds back commands until the returned function is called. Each connection then writes its own at once. */
   holdWrites?(): () => void;
   /** Closes the connection. Left out if the application owns the client. */
@@ -152,15 +159,14 @@ function adapt(client: RedisClient): RedisCommands {
   const seen = client as Partial<IoredisLike & NodeRedisClusterLike & NodeRedisSentinelLike>;
   if (typeof seen?.evalsha === "function" && typeof seen.call === "function") {
     const ioredis = client as IoredisLike;
-    // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
-    // only to the keys of commands in lower case, so with a prefix all names must be written alike.
-    const hasPrefix = Boolean(ioredis.options?.keyPrefix);
-    const send: RedisCommands["send"] = (_key, args) =>
-      ioredis.call(!hasPrefix && args[0] === "EVALSHA" ? "evalsha" : args[0]!, ...args.slice(1));
-    const holdWrites = () => corkAll(ioredis);
-    if (ioredis.isCluster !== true) return { cluster: false, ordered: true, send, holdWrites };
+    const both = {
+      send: sendThrough(ioredis, "call"),
+      sendForBytes: ioredis.callBuffer && sendThrough(ioredis, "callBuffer"),
+      holdWrites: () => corkAll(ioredis),
+    };
+    if (ioredis.isCluster !== true) return { ...both, cluster: false, ordered: true };
     const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
-    return { cluster: true, ordered: false, send, holdWrites, nodeOf };
+    return { ...both, cluster: true, ordered: false, nodeOf };
   }
   if (typeof seen?.evalSha === "function" && typeof seen.sendCommand === "function") {
     if (typeof seen.getMasterNode === "function") {
@@ -185,6 +191,24 @@ function adapt(client: RedisClient): RedisCommands {
   const expected = "a client of the package ioredis, redis or @upstash/redis";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
+}
+
+/** Returns a function that sends commands through the method `call` or `callBuffer` of a client. */
+function sendThrough(ioredis: IoredisLike, method: "call" | "callBuffer"): RedisCommands["send"] {
+  const { options } = ioredis;
+  // Automatic pipelines fail with callBuffer(), and with the scripts of a Cluster in ioredis 5.4. The store has batches
+  // of its own, so it uses a view of the client without that option.
+  const direct: IoredisLike = options?.enableAutoPipelining
+    ? Object.create(ioredis, {
+        options: { value: { ...options, enableAutoPipelining: false } },
+        sendCommand: { value: (command: never) => ioredis.sendCommand!(command) },
+      })
+    : ioredis;
+  // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
+  // only to the keys of commands in lower case, so with a prefix all names must be written alike.
+  const evalsha = options?.keyPrefix ? "EVALSHA" : "evalsha";
+  return (_key, args) =>
+    direct[method]!(args[0] === "EVALSHA" ? evalsha : args[0]!, ...args.slice(1));
 }
 
 /** What ioredis shows of its connections. */

@@ -45,6 +45,9 @@ const ANY_GROUP = -1;
  */
 const MIN_SPLIT = 20;
 
+/** Attempts for a call whose calendar windows do not contain Redis' time. */
+const CALENDAR_TRIES = 3;
+
 /** Maximum of commands in flight. One process makes fewer in a second, and they take tens of megabytes. */
 const MAX_WAITING_COMMANDS = 100_000;
 /** Maximum of calls in flight, about a kilobyte each. In a Cluster each command may need its own call. */
@@ -227,12 +230,19 @@ export class InRedis implements Store {
       const connecting = nowUs === undefined ? this.connecting() : undefined;
       if (connecting !== undefined) await connecting;
       const askedAt = nowUs ?? this.#options.clock.now();
-      const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt, turn };
+      const forBytes = this.#commands.sendForBytes !== undefined;
+      const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt, turn, forBytes };
       if (!this.#shards.isKnown)
         await this.#shards.find().then(() => this.#calls.requireTime(call));
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
       else {
-        const reply = await this.#calls.sendBatch(call, batch);
+        let reply: readonly number[] = [];
+        // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
+        for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
+          if (tries > 0) this.#calls.requireTime(call);
+          const args = batch.write(this.#script.sha, askedAt + this.#calls.aheadUs, forBytes);
+          reply = this.#calls.read(call, await this.#calls.send(call, args));
+        }
         if (Math.abs(askedAt - this.#shards.testedAt) >= REPEAT_US) this.#shards.refresh(askedAt);
         batch.resolve(reply);
       }
@@ -243,7 +253,7 @@ export class InRedis implements Store {
     }
     this.#waitingCommands -= batch.size;
     this.#waitingCalls -= 1;
-    if (this.#waitingCalls === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
+    while (this.#waitingCalls === 0 && this.#whenIdle.length > 0) this.#whenIdle.pop()!();
   }
 
   /** Sends the commands of a batch anew, which were collected before the shards were found. */

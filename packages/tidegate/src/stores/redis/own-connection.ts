@@ -104,12 +104,21 @@ export class OwnConnection implements RedisCommands {
     return (this.#client as Cluster).slots?.[slot]?.[0] ?? "";
   }
 
-  async send(key: string, args: string[], waitMs: number): Promise<unknown> {
+  sendForBytes(key: string, args: string[], waitMs: number): Promise<unknown> {
+    return this.send(key, args, waitMs, null);
+  }
+
+  async send(
+    key: string,
+    args: string[],
+    waitMs: number,
+    replyEncoding: "utf8" | null = "utf8",
+  ): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
     const sentAt = this.#clock.steady();
     // ioredis is faster with a name in lower case.
     const name = args[0] === "EVALSHA" ? "evalsha" : args[0]!;
-    const call = new this.#Call(name, args.slice(1), { replyEncoding: "utf8" });
+    const call = new this.#Call(name, args.slice(1), { replyEncoding });
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
     if (this.#isOpen) this.#client.sendCommand(call);
@@ -134,7 +143,7 @@ export class OwnConnection implements RedisCommands {
       // Redis has done nothing, so the call is repeated if there is time for that.
       const tookMs = (this.#clock.steady() - sentAt) / 1_000;
       if (isSlotMoving(messageOf(error)) && 2 * tookMs + SPARE_MS < waitMs)
-        return this.send(key, args, Math.floor(waitMs - tookMs));
+        return this.send(key, args, Math.floor(waitMs - tookMs), replyEncoding);
       throw withoutConnection(error) ? connectionError(this.#lastError ?? error) : error;
     } finally {
       cancel();

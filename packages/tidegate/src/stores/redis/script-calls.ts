@@ -2,7 +2,6 @@ import { messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import type { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { DataWatch } from "./data-watch.ts";
 import { storeUnavailable } from "./faults.ts";
@@ -10,8 +9,6 @@ import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import type { Script } from "./script.ts";
 
-/** Attempts for a call whose calendar windows do not contain Redis' time. */
-const CALENDAR_TRIES = 3;
 /** Maximum of servers whose last load of the script is remembered. */
 const MAX_SERVERS = 1_000;
 
@@ -30,6 +27,8 @@ interface ScriptCall {
   readonly deadlineMs: number;
   /** If the call left before the end of its turn, its time begins with that end, like the deadline of its callers. */
   readonly turn?: { readonly endedAt: number };
+  /** Whether it goes through `sendForBytes`, so that its reply may be packed. */
+  readonly forBytes?: boolean;
 }
 
 export interface ScriptCallsOptions {
@@ -46,6 +45,8 @@ export interface ScriptCallsOptions {
 export class ScriptCalls {
   /** Whether the last call has failed. */
   isFailing = false;
+  /** Redis' clock minus this node's clock, as of the last reply. */
+  aheadUs = 0;
   readonly #commands: RedisCommands;
   readonly #script: Script;
   readonly #clock: Clock;
@@ -55,8 +56,6 @@ export class ScriptCalls {
   /** Number of calls that have carried the script's text, and by server the number of the last one. */
   #loads = 0;
   readonly #lastLoads = new Map<string, number>();
-  /** Redis' clock minus this node's clock, as of the last reply. */
-  #aheadUs = 0;
   #afterFirst: ScriptCallsOptions["afterFirst"] | undefined;
   #hasSkipped = false;
 
@@ -70,28 +69,25 @@ export class ScriptCalls {
     this.#afterFirst = afterFirst;
   }
 
-  /** Calls the script for a batch, and returns its reply: numbers, which begin with the time. */
-  async sendBatch(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
-    let reply: readonly number[] = [];
-    // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
-    for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
-      if (tries > 0) this.requireTime(call);
-      const args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs);
-      const got = await this.#call(call, args);
-      if (!Array.isArray(got)) throw new Error(`the script returned ${typeof got}, not a list`);
-      // Some clients are configured to return numbers as strings.
-      reply = typeof got[0] === "number" ? got : got.map((one) => (one[0] === "!" ? one : +one));
-      if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
-      this.#aheadUs = reply[0]! - call.askedAt;
+  /** Returns the numbers in the reply to a batch, which begin with the time. */
+  read({ askedAt }: ScriptCall, got: unknown): readonly number[] {
+    const reply = Array.isArray(got) ? got : unpack(got);
+    // Texts may be Buffers, and some clients are configured to return numbers as strings.
+    for (let at = 0; at < reply.length; at += 1) {
+      if (typeof reply[at] === "number") continue;
+      const text = String(reply[at]);
+      reply[at] = text[0] === "!" ? text : Number(text);
     }
-    if ((reply[reply.length - 1] as unknown) !== "!?") return reply;
+    if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
+    this.aheadUs = reply[0]! - askedAt;
+    if (reply[reply.length - 1] !== "!?") return reply;
     if (!this.#hasSkipped) this.#warn(SKIPPED);
     this.#hasSkipped = true;
     return reply.slice(0, -1);
   }
 
   /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
-  async #call(call: ScriptCall, args: string[]): Promise<unknown> {
+  async send(call: ScriptCall, args: string[]): Promise<unknown> {
     const { operation, deadlineMs, askedAt } = call;
     const data = this.#data;
     // Before the call, so that its answer is the last one: the process may be frozen right after it.
@@ -99,7 +95,9 @@ export class ScriptCalls {
       void data.inspect(askedAt);
     const loads = this.#loads;
     try {
-      const reply = await this.#commands.send(args[3]!, args, deadlineMs);
+      const reply = await (call.forBytes
+        ? this.#commands.sendForBytes!(args[3]!, args, deadlineMs)
+        : this.#commands.send(args[3]!, args, deadlineMs));
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
       this.#afterFirst?.(args[3]!);
       this.#afterFirst = undefined;
@@ -124,12 +122,12 @@ export class ScriptCalls {
     // A late ping does no harm, and the process may have been frozen while it connected.
     if (call.operation !== "ping") this.requireTime(call);
     const server = this.serverOf(args[3]!);
-    if ((this.#lastLoads.get(server) ?? 0) > loads) return this.#call(call, args);
+    if ((this.#lastLoads.get(server) ?? 0) > loads) return this.send(call, args);
     if (this.#lastLoads.size >= MAX_SERVERS) this.#lastLoads.clear();
     this.#loads += 1;
     this.#lastLoads.set(server, this.#loads);
     const operation = call.operation === "evalsha" ? "eval" : call.operation;
-    return this.#call({ ...call, operation }, args.toSpliced(0, 2, "EVAL", this.#script.text));
+    return this.send({ ...call, operation }, args.toSpliced(0, 2, "EVAL", this.#script.text));
   }
 
   /** Returns the name of the server that has a Redis key; "" without a Cluster. */
@@ -148,12 +146,23 @@ export class ScriptCalls {
   async sendAlone(operation: string, args: string[]): Promise<unknown> {
     const askedAt = this.#clock.now();
     try {
-      const reply = await this.#call({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
+      const reply = await this.send({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
       // The ping that opens a connection brings the time, so that the first checks need not be repeated.
-      if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;
+      if (Array.isArray(reply)) this.aheadUs = Number(reply[0]) - askedAt || 0;
       return reply;
     } catch (error) {
       throw storeUnavailable(error, this.#commands.cluster);
     }
   }
+}
+
+/** Returns the numbers of a packed reply. */
+function unpack(reply: unknown): number[] {
+  if (!(reply instanceof Uint8Array) || reply.length % 8 !== 0)
+    throw new Error(`the script returned ${typeof reply}, not a list`);
+  const numbers = new Array<number>(reply.length / 8);
+  // Redis cuts off the fractions in a list too. Only a damaged value has any.
+  for (let at = 0; at < numbers.length; at += 1)
+    numbers[at] = Math.trunc((reply as Buffer).readDoubleLE(8 * at));
+  return numbers;
 }

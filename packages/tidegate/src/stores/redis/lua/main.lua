@@ -18,6 +18,7 @@
 --           false        its commands are in the list.
 --         Calendar windows cover three hours. If the call has any, 100 times the end of these, in hours since 1970, is
 --         added to the first number of the array. An argument of its own would cost Redis 2,000 instructions.
+--         That number is negative if the client can read a packed reply.
 --       2. Optionally the list, in JSON: the number of policy keys and records, then the commands.
 --       A command is its letter, the number of its parts and of its arguments, three values for each part, and the
 --       arguments. A part has the position of its key in KEYS, and its cost. Its third value is true in shadow mode;
@@ -58,12 +59,16 @@
 --         part before the command, and the same after it. See policy/crossings.ts.
 --       "!?" ends the reply if a key had a count that this version cannot read.
 --       If now is outside of the three hours of calendar windows, the script returns only now and changes nothing.
+--       A packed reply is one string with the same numbers, as little-endian doubles. Only the first stage packs.
+--       Redis sends it in one piece, and ioredis decodes one value: that gives 5 to 8 % more lone checks a second.
 --
 -- Redis runs a script from its first line in each call, and defining a function takes as long as running it several
 -- times. So the script has two stages. Most calls end with the first, whose functions are all pasted in. The second has
 -- the other files, and defines each function on first use. `npm run lua` links them, as scripts/lua.mjs describes.
 
-local now, reply, list, given = link('prelude')
+local now, reply, list, given, pack, filled = link('prelude')
+local mayPack = given[1] < 0
+if mayPack then given[1] = -given[1] end
 if given[1] > 100 then
   local size = given[1] % 100
   local leftUs = (given[1] - size) / 100 * 3600e6 - now
@@ -77,5 +82,8 @@ local nextKey, nextCommand = link('plain-checks')
 if nextKey or list and list[nextCommand] then
   local runCommands = linkOthers()
   runCommands()
+elseif mayPack and filled < 7000 then
+  -- Lua can unpack about 8,000 values at once.
+  return pack(string.rep('<d', filled), unpack(reply, 1, filled))
 end
 return reply

@@ -1,0 +1,9 @@
+// The options of the installed ioredis. test/outside/stores has older versions.
+
+import { describe } from "node:test";
+import { withoutRedis } from "../../support/redis-server.ts";
+import { ioredisOptions } from "./ioredis-options.ts";
+
+describe("options of ioredis", { skip: withoutRedis }, () => {
+  ioredisOptions(() => import("ioredis"));
+});

@@ -1,0 +1,21 @@
+// The options of ioredis, in an older and a newer version than the installed one.
+
+import { execFile } from "node:child_process";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { describe } from "node:test";
+import { promisify } from "node:util";
+import { ioredisOptions } from "../../behaviour/integration/ioredis-options.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+for (const version of ["5.0.6", "6.2.0"]) {
+  describe(`options of ioredis ${version}`, () => {
+    const folder = temporaryFolder("ioredis");
+    ioredisOptions(async () => {
+      const args = ["install", "--prefix", folder, "--no-audit", `ioredis@${version}`];
+      await promisify(execFile)("npm", args);
+      const ioredis = createRequire(join(folder, "package.json"))("ioredis");
+      return { Redis: ioredis.default, Cluster: ioredis.Cluster };
+    });
+  });
+}
