@@ -64,7 +64,7 @@ export const STEPS = 5;
 interface TurnCalls {
   readonly startedAt: number;
   readonly generation: number;
-  calls: { giveUp(error: Error): void }[];
+  readonly calls: { giveUp(error: Error): void }[];
   /** Number of calls without an answer. */
   pending: number;
   cancelTimer: (() => void) | undefined;
@@ -114,11 +114,12 @@ export class Deadline {
     // The first connection may fail before this turn has ended.
     const first = this.#isFirst ? this.#connecting() : undefined;
     // The store receives the calls at the end of the turn, so their time begins then, however long the turn was.
-    scheduler.afterTurn(() => {
+    scheduler.afterTurn(async () => {
       this.#turn = undefined;
       const connecting = first ?? this.#connecting();
-      if (connecting === undefined) this.#startTimer(turn);
-      else void connecting.then(() => this.#startTimer(turn));
+      if (connecting !== undefined) await connecting;
+      this.#isFirst = false;
+      if (turn.pending > 0) this.#startTimer(turn);
     });
     return turn;
   }
@@ -129,8 +130,6 @@ export class Deadline {
   }
 
   #startTimer(turn: TurnCalls, passed = 1): void {
-    this.#isFirst = false;
-    if (turn.pending === 0) return;
     const { timer, scheduler } = this.#timing;
     // No timer is shorter than a millisecond.
     const steps = Math.min(STEPS, Math.ceil(this.#ms));
@@ -264,7 +263,7 @@ export class PendingCall<Request, Answer> {
     turn.pending -= 1;
     if (turn.pending === 0) {
       turn.cancelTimer?.();
-      turn.calls = [];
+      turn.calls.length = 0;
     }
     if (this.#weight > 0) this.#load!.ended(this.#weight, isAnswered);
     if (!isAnswered || turn.isCounted) return;
