@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, statSync } from "node:fs";
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
@@ -55,6 +55,30 @@ async function startWriter(context: TestContext, file: string) {
 test("a wrong file is refused at once", () => {
   for (const file of ["", ":memory:", join(tmpdir(), "no", "such", "folder.db"), undefined])
     assert.throws(() => sqliteStore({ file: file! }), { code: "INVALID_OPTION", field: "file" });
+});
+
+test("a file that is no database, or is read-only, is refused at once", async (context) => {
+  const text = createFile();
+  writeFileSync(text, "These are no counts, and they must stay as they are.");
+  assert.throws(() => sqliteStore({ file: text }), { field: "file", message: /not a database/ });
+  assert.match(readFileSync(text, "utf8"), /^These are no counts/);
+
+  const file = createFile();
+  const limiter = open(context, sqliteStore({ file }));
+  await limiter.check(request);
+  await limiter.close();
+  // Root may write to any file. But SQLite only reads one whose header names a later version for writers.
+  writeFileSync(file, readFileSync(file).fill(3, 18, 19));
+  assert.throws(() => sqliteStore({ file }), { field: "file", message: /readonly/ });
+});
+
+test("a store can be created while another process writes", async (context) => {
+  const file = createFile();
+  await open(context, sqliteStore({ file })).check(request);
+  const writer = await startWriter(context, file);
+  const limiter = open(context, sqliteStore({ file }));
+  writer.kill("SIGKILL");
+  assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 98 });
 });
 
 test("the file closes with its last limiter, and a later limiter finds the counts", async (context) => {

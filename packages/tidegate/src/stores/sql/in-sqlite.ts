@@ -28,6 +28,8 @@ const SET_UP = `
   ${SQLITE_TABLE}`;
 
 const SQLITE_BUSY = 5;
+/** SQLITE_READONLY, SQLITE_CANTOPEN and SQLITE_NOTADB. Unlike a busy file or a full disk, they do not pass. */
+const WRONG_FILE = [8, 14, 26];
 
 export class InSqlite implements RowDatabase {
   readonly name = "SQLite";
@@ -38,10 +40,18 @@ export class InSqlite implements RowDatabase {
   #statements: ReturnType<typeof prepare> | undefined;
   #writes = 0;
 
+  /** @throws if the file is no database, or this process cannot write to it. */
   constructor(file: string, clock: Clock) {
     this.#file = file;
     this.#clock = clock;
-    this.#database = new DatabaseSync(file);
+    const database = new DatabaseSync(file);
+    try {
+      database.exec(`${SET_UP}; DELETE FROM tidegate_counts WHERE false`);
+    } catch (error) {
+      if (WRONG_FILE.includes(codeOf(error))) throw error;
+    } finally {
+      database.close();
+    }
   }
 
   /** Returns a promise only if the file is busy. */
@@ -51,7 +61,7 @@ export class InSqlite implements RowDatabase {
       return undefined;
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-      if (((error as { errcode: number }).errcode & 255) !== SQLITE_BUSY) throw error;
+      if (codeOf(error) !== SQLITE_BUSY) throw error;
       const pause = new Promise<void>((resolve) => systemTimer.after(1, resolve));
       return pause.then(() => this.transact(transaction));
     }
@@ -96,6 +106,11 @@ function restartLog(database: DatabaseSync): void {
   } catch {
     // The transaction is committed, so it must not fail. If the disk is full, a later one does.
   }
+}
+
+/** Returns SQLite's primary result code. */
+function codeOf(error: unknown): number {
+  return (error as { errcode: number }).errcode & 255;
 }
 
 function prepare(database: DatabaseSync) {

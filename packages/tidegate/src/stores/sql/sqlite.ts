@@ -20,7 +20,7 @@ export interface SqliteStoreOptions {
 /**
  * Creates a store in a file of SQLite. Limiters with the same file and policies share counts, also across processes
  * and restarts. The default `deadline` of its policies is 250 ms. The file closes with the last limiter.
- * @throws TidegateError INVALID_OPTION if the file cannot be opened.
+ * @throws TidegateError INVALID_OPTION if the file is no database, or cannot be opened for writing.
  */
 export function sqliteStore(options: SqliteStoreOptions): Store {
   validateOptions("sqliteStore", options, ["file"]);
@@ -30,7 +30,8 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   try {
     return sqlStore(new InSqlite(resolve(file), createWallClock()));
   } catch (error) {
-    const expected = "a file in a folder that exists, and to which this process can write";
+    const expected =
+      "a new file or a database of SQLite, in a folder that exists; this process must be able to write to both";
     throw optionError("file", expected, file, messageOf(error));
   }
 }
