@@ -204,7 +204,8 @@ function validateLimiter(options: LimiterOptions): void {
   const { policies, store, telemetry, random, expectedNodes, region, gossip } = options;
   const isShared = store?.open !== undefined;
   if (store !== undefined && typeof (store as Partial<Store>)?.attach !== "function") {
-    throw optionError("store", "a store made by memoryStore() or redisStore()", store);
+    const expected = "a store made by a function such as redisStore() or postgresStore()";
+    throw optionError("store", expected, store);
   }
   if (telemetry !== undefined && typeof telemetry !== "object") {
     throw optionError("telemetry", "an object with decided()", telemetry);

@@ -43,7 +43,7 @@ export function ioredisOptions(
     t: TestContext,
     client: Ioredis.Redis | Ioredis.Cluster,
     api: PolicyOptions,
-    maxBatch?: number,
+    maxBatch = 128,
   ) {
     const limiter = createLimiter({
       store: redisStore({ client, maxBatch }),
@@ -65,7 +65,10 @@ export function ioredisOptions(
         const client =
           kind === "a server"
             ? new Redis({ ...addresses[0]!, ...options })
-            : new Cluster(addresses, { ...options, redisOptions: options });
+            : new Cluster(addresses, {
+                ...options,
+                redisOptions: { ...options, enableAutoPipelining: false },
+              });
         const limiter = open(t, client, { limits: [bucket] });
         const requests = requestsOf(t, 30);
         const checkEach = async (remaining: number) => {

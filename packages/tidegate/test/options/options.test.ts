@@ -278,7 +278,7 @@ const table: Rejected[] = [
   [
     "store not made",
     () => createLimiter({ policies: { api }, store: untyped("redis://localhost") }),
-    'store must be a store made by memoryStore() or redisStore(), got "redis://localhost"',
+    'store must be a store made by a function such as redisStore() or postgresStore(), got "redis://localhost"',
   ],
   [
     "random beside a store",

@@ -64,7 +64,7 @@ export const STEPS = 5;
 interface TurnCalls {
   readonly startedAt: number;
   readonly generation: number;
-  readonly calls: { giveUp(error: Error): void }[];
+  calls: { giveUp(error: Error): void }[];
   /** Number of calls without an answer. */
   pending: number;
   cancelTimer: (() => void) | undefined;
@@ -263,7 +263,7 @@ export class PendingCall<Request, Answer> {
     turn.pending -= 1;
     if (turn.pending === 0) {
       turn.cancelTimer?.();
-      turn.calls.length = 0;
+      turn.calls = [];
     }
     if (this.#weight > 0) this.#load!.ended(this.#weight, isAnswered);
     if (!isAnswered || turn.isCounted) return;

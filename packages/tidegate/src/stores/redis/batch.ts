@@ -51,7 +51,10 @@ const NONE: never[] = [];
 interface PolicyGroup {
   readonly policy: Policy;
   keys: KeyCommands[];
-  /** All but the first, by the caller's key. V8 has cached the hash of that string; a Redis name is a new one. */
+  /**
+   * The keys after the first, so that a lone check creates no map. V8 has cached the hash of the caller's string; a
+   * Redis name is a new string.
+   */
   others: Map<string, KeyCommands> | undefined;
 }
 
@@ -256,7 +259,8 @@ export class ScriptBatch {
       group.others = undefined;
     }
     const all = this.#all;
-    this.#all = this.#listed = NONE;
+    this.#all = [];
+    this.#listed = [];
     for (const pending of all) {
       const { command, answer, resolve, reject } = pending;
       pending.answer = pending.resolve = pending.reject = undefined;

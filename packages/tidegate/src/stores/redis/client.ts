@@ -73,7 +73,7 @@ export interface RedisCommands {
    *   own settings instead.
    */
   send(key: string, args: string[], waitMs: number): Promise<unknown>;
-  /** Like `send`, but the strings of the reply are Buffers. Left out if the client has only text. */
+  /** Like `send`, but the strings of the reply are Buffers. Without it, the script does not pack its reply. */
   sendForBytes?: RedisCommands["send"] | undefined;
   /** Holds back commands until the returned function is called. Each connection then writes its own at once. */
   holdWrites?(): () => void;

@@ -237,7 +237,8 @@ export class InRedis implements Store {
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
       else {
         let reply: readonly number[] = [];
-        // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
+        // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing. An async
+        // method for this loop would cost each call another promise.
         for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
           if (tries > 0) this.#calls.requireTime(call);
           const args = batch.write(this.#script.sha, askedAt + this.#calls.aheadUs, forBytes);

@@ -158,8 +158,10 @@ export class ScriptCalls {
 
 /** Returns the numbers of a packed reply. */
 function unpack(reply: unknown): number[] {
-  if (!(reply instanceof Uint8Array) || reply.length % 8 !== 0)
+  if (!(reply instanceof Uint8Array))
     throw new Error(`the script returned ${typeof reply}, not a list`);
+  if (reply.length % 8 !== 0)
+    throw new Error(`the script returned ${reply.length} bytes, not numbers`);
   const numbers = new Array<number>(reply.length / 8);
   // Redis cuts off the fractions in a list too. Only a damaged value has any.
   for (let at = 0; at < numbers.length; at += 1)
