@@ -233,7 +233,10 @@ export class SavedCounts {
   readonly #openNext = withoutOverlap(async () => {
     await this.#replacing;
     await this.#hold();
-    const file = new CountsFile((await listFiles(this.#folder.path)).next);
+    const { paths, next } = await listFiles(this.#folder.path);
+    const file = new CountsFile(next);
+    // A service that began without files has no earlier counts, so a crash during its first snapshot damages nothing.
+    if (paths.length === 0 && this.#file === undefined) file.add(SNAPSHOT_END);
     // Created while the folder is still this service's own. If that fails, the first save tries again.
     await file.write().catch(() => undefined);
     this.#next?.close().catch(() => undefined);

@@ -152,6 +152,25 @@ test("a snapshot that was not finished is reported, unless the file before it is
   for (const node of nodes) await node.close();
 });
 
+test("a crash after any write of the very first save is no damage", async (t) => {
+  const directory = temporaryFolder("admin");
+  const crashes: string[] = [];
+  const { write } = CountsFile.prototype;
+  const copying = t.mock.method(CountsFile.prototype, "write", async function (this: CountsFile) {
+    await write.call(this);
+    crashes.push(temporaryFolder("admin"));
+    cpSync(this.path, join(crashes.at(-1)!, "counts", "1.rows"));
+  });
+  await (await open(directory)).close();
+  copying.mock.restore();
+  assert.ok(crashes.length > 1);
+  for (const crashed of crashes) {
+    const node = await open(crashed);
+    assert.deepEqual(node.problems, []);
+    await node.close();
+  }
+});
+
 test("a crash between a write and the note of its size is no damage", async () => {
   const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
   await file.write();
