@@ -2,7 +2,7 @@
 // the earlier ones, as a later line does. The first line has the file's size at the last save, so a loss of whole lines
 // shows too.
 
-import { type FileHandle, open } from "node:fs/promises";
+import { type FileHandle, open, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/validation";
@@ -22,6 +22,13 @@ export async function listFiles(folder: string): Promise<{ paths: string[]; next
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
     .map((name) => join(folder, name));
   return { paths, next: join(folder, `${Math.max(0, ...numbers) + 1}.rows`) };
+}
+
+/** Removes a file that a crash has left before its first write. It is the very first, or the one before it exists. */
+export async function removeUnwritten(folder: string): Promise<void> {
+  const { paths } = await listFiles(folder);
+  const last = paths.length > 1 ? paths.at(-1)! : join(folder, "1.rows");
+  if ((await stat(last)).size === 0) await rm(last);
 }
 
 /** Passes on each page that is intact. Returns the first fault of the file, if it has one. */

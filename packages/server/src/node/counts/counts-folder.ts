@@ -40,6 +40,10 @@ export class CountsFolder {
     this.#own = { name, id: drawBytes(8).toString("hex"), host: hostname(), pid: process.pid };
   }
 
+  get isAfterCrash(): boolean {
+    return this.#former?.id !== undefined;
+  }
+
   /**
    * Chooses a free folder: that of the same name, or else the one used last, or else a new one. Writes nothing.
    * @returns whether it is a new one although there are others.

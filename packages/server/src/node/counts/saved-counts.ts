@@ -8,7 +8,7 @@ import { messageOf } from "tidegate/validation";
 import { createPause, nextTurn, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
-import { CountsFile, listFiles, readFile, SNAPSHOT_END } from "./counts-file.ts";
+import { CountsFile, listFiles, readFile, removeUnwritten, SNAPSHOT_END } from "./counts-file.ts";
 import { CountsFolder } from "./counts-folder.ts";
 
 export interface CountsOptions {
@@ -98,6 +98,7 @@ export class SavedCounts {
     await hold();
     this.#stopTimer = timers.every(SAVE_EVERY_MS, () => (this.#watcher ? this.save() : hold()));
     const folder = this.#folder.path;
+    if (this.#folder.isAfterCrash) await removeUnwritten(folder).catch(() => undefined);
     const reader = this.store.reader();
     const listed = await listFiles(folder).catch((error) => {
       this.#faults.set(folder, messageOf(error));

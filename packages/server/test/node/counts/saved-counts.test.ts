@@ -171,6 +171,26 @@ test("a crash after any write of the very first save is no damage", async (t) =>
   }
 });
 
+test("a crash between the creation of a file and its first write is no damage", async () => {
+  /** Returns a copy of the directory as a crash would leave it, with an empty file. */
+  async function crash(directory: string, empty: string) {
+    const node = await open(directory);
+    const crashed = temporaryFolder("admin");
+    cpSync(directory, crashed, { recursive: true });
+    await node.close();
+    writeFileSync(join(crashed, "counts", empty), "");
+    return crashed;
+  }
+  const { directory } = await withThreeKeys();
+  const first = await open(await crash(temporaryFolder("admin"), "1.rows"));
+  const later = await open(await crash(directory, "2.rows"));
+  assert.deepEqual([first.problems, later.problems, later.used("c")], [[], [], 5]);
+  // This file has replaced another, so it was written once.
+  const emptied = await open(await crash(directory, "2.rows"));
+  assert.match(emptied.problems.join(), /2\.rows is damaged/);
+  for (const node of [first, later, emptied]) await node.close();
+});
+
 test("a crash between a write and the note of its size is no damage", async () => {
   const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
   await file.write();
