@@ -141,6 +141,22 @@ test("the default deadline is 250 ms, and local policies get none", async (conte
   });
 });
 
+test("the warning about an outage names the file, and no password", async (context) => {
+  const file = createFile();
+  const warned = context.mock.method(process, "emitWarning", () => {});
+  const limiter = createLimiter({ store: sqliteStore({ file }), policies: { api: { limits } } });
+  context.after(() => limiter.close());
+  await limiter.check(request);
+  query(file, "DROP TABLE tidegate_counts");
+  const message = await eventually(async () => {
+    await limiter.check(request);
+    const messages = warned.mock.calls.map((call) => `${call.arguments[0]}`);
+    return messages.find((text) => text.includes("is unavailable")) ?? assert.fail("no warning");
+  });
+  assert.ok(message.includes(`${file} is unavailable (no such table`), message);
+  assert.doesNotMatch(message, /password/);
+});
+
 test("a full disk fails calls with its reason, and counts only those that were answered", async (context) => {
   const file = createFile();
   // No file of the process can grow beyond the limit, as on a full disk.

@@ -32,9 +32,13 @@ export function shareStore<T extends Store>(
 }
 
 /** An application that only sends mails must not lose the warnings about outages. */
-function telemetryOf(given: Telemetry | undefined, clock: SteadyClock): Telemetry {
+export function telemetryOf(
+  given: Telemetry | undefined,
+  clock: SteadyClock,
+  texts?: Parameters<typeof createWarningTelemetry>[2],
+): Telemetry {
   if (given && Object.keys(given).join() !== "crossed") return given;
-  return { ...createWarningTelemetry(clock), ...given };
+  return { ...createWarningTelemetry(clock, undefined, texts), ...given };
 }
 
 function createMemory({ clock, random, maxBytes }: StoreContext): Store {

@@ -5,6 +5,7 @@ import { messageOf } from "../../errors.ts";
 import { optionError, validateOptions } from "../../options/options.ts";
 import type { Store } from "../../ports/store.ts";
 import { createWallClock } from "../../runtime/system-clock.ts";
+import { telemetryOf } from "../share-store.ts";
 import { InSqlite } from "./in-sqlite.ts";
 import { sqlStore } from "./sql-store.ts";
 
@@ -27,8 +28,17 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   const { file } = options;
   if (typeof file !== "string" || file === "" || file === ":memory:")
     throw optionError("file", 'the path of a file, such as "limits.db"', file);
+  const path = resolve(file);
+  const texts = {
+    back: `${path} is available again: limits are enforced.`,
+    unavailable: (_node: string, reason: string | undefined) =>
+      `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, onStoreFailure of each ` +
+      "policy decides; the default admits all requests. Check that its disk has room, and that no process locks it.",
+  };
   try {
-    return sqlStore(new InSqlite(resolve(file), createWallClock()));
+    const store = sqlStore(new InSqlite(path, createWallClock()));
+    store.telemetryOf = (given, clock) => telemetryOf(given, clock, texts);
+    return store;
   } catch (error) {
     const expected =
       "a new file or a database of SQLite, in a folder that exists; this process must be able to write to both";
