@@ -138,7 +138,8 @@ function parseNode(text: string, kind: RedisAddress["kind"], url: string) {
 
 function urlError(expected: string, url: unknown): TidegateError {
   const got = typeof url === "string" ? `"${redactRedisUrl(url).slice(0, 200)}"` : String(url);
-  return invalid({ path: ["url"], expected, got });
+  const remedy = /^"postgres/i.test(got) ? 'for PostgreSQL, use "tidegate/postgres"' : undefined;
+  return invalid({ path: ["url"], expected, got, remedy });
 }
 
 /** The prefix of Redis keys, if none is set. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { redisStore } from "tidegate/redis";
 import { parseRedisUrl, redactRedisUrl } from "tidegate/validation";
 
 const plain = {
@@ -126,6 +127,15 @@ test("rejects invalid addresses without showing a password", () => {
         assert.doesNotMatch(error.message, /s3cret/);
         return true;
       },
+    );
+  }
+});
+
+test("an address of PostgreSQL points to its store, without the password", () => {
+  for (const url of ["postgres://ada:s3cret@host/shop", "postgresql://host/shop?password=s3cret"]) {
+    assert.throws(
+      () => redisStore({ url }),
+      ({ message }: Error) => /"tidegate\/postgres"$/.test(message) && !message.includes("s3cret"),
     );
   }
 });
