@@ -5,6 +5,10 @@ import { after, before, type TestContext, test } from "node:test";
 import type * as Ioredis from "ioredis";
 import { createLimiter, type PolicyOptions, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
 import { extendDeadlines, patiently } from "../../support/patient.ts";
 import {
   type RedisCluster,
@@ -65,10 +69,7 @@ export function ioredisOptions(
         const client =
           kind === "a server"
             ? new Redis({ ...addresses[0]!, ...options })
-            : new Cluster(addresses, {
-                ...options,
-                redisOptions: { ...options, enableAutoPipelining: false },
-              });
+            : new Cluster(addresses, { ...options, redisOptions: options });
         const limiter = open(t, client, { limits: [bucket] });
         const requests = requestsOf(t, 30);
         const checkEach = async (remaining: number) => {
@@ -85,6 +86,77 @@ export function ioredisOptions(
         assert.partialDeepStrictEqual(blocked, { source: "store", limitName: "blocked" });
       });
     }
+  }
+
+  /** Returns the slot of a key, its node, and another node. */
+  function placeOf(key: string) {
+    const slot = slotOf(redisKey("tidegate", "api", key));
+    const place = Math.floor((3 * slot) / 16_384);
+    return { slot, owner: cluster.nodes[place]!, other: cluster.nodes[(place + 1) % 3]! };
+  }
+
+  /** Returns a Cluster that reaches one of its nodes through a proxy. */
+  function clusterThrough(node: RedisServer, port: number, options = {}) {
+    const natMap = { [`127.0.0.1:${node.port}`]: { host: "127.0.0.1", port } };
+    return new Cluster([{ host: "127.0.0.1", port }], { ...options, natMap });
+  }
+
+  for (const enableAutoPipelining of [true, false]) {
+    const where = enableAutoPipelining ? "the Cluster and its nodes" : "the nodes";
+    test(`checks follow a moving slot with automatic pipelines on ${where}`, async (t) => {
+      const request = requestsOf(t, 1)[0]!;
+      const { slot, owner, other } = placeOf(request.key);
+      const proxy = await startFaultProxy({ target: other.port });
+      const redisOptions = { enableAutoPipelining: true };
+      const client = clusterThrough(other, proxy.port, { enableAutoPipelining, redisOptions });
+      const limits = [tokenBucket({ capacity: 1_000, refill: "1/d" })];
+      const limiter = open(t, client, { limits }, 1);
+      t.after(() => proxy.stop());
+      await limiter.ping();
+      const setSlot = async (node: RedisServer, state: string, peer: RedisServer) =>
+        node.client.call("CLUSTER", "SETSLOT", slot, state, await peer.client.cluster("MYID"));
+      await setSlot(other, "IMPORTING", owner);
+      await setSlot(owner, "MIGRATING", other);
+      // Each check is a call of its own, and they compete for ASKING.
+      const checks = Array.from({ length: 50 }, () => limiter.check(request));
+      const seen = (await Promise.all(checks)).map((one) => `${one.source} ${one.remaining}`);
+      // ioredis does not catch the errors of its own ASKING, so that must be answered before the client disconnects.
+      await Promise.all(client.nodes().map((node) => node.ping()));
+      for (const node of [owner, other]) await node.client.cluster("SETSLOT", slot, "STABLE");
+      assert.deepEqual(
+        seen.sort(),
+        seen.map((_, index) => `store ${950 + index}`),
+      );
+    });
+  }
+
+  for (const kind of ["a server", "a Cluster"]) {
+    test(`${kind} with default options charges a check once if its reply is lost`, async (t) => {
+      const request = requestsOf(t, 1)[0]!;
+      const server = kind === "a server" ? redis : placeOf(request.key).owner;
+      let cuts = 0;
+      const heard = (piece: Buffer) => {
+        const isCut = piece.includes(request.key) && cuts-- > 0;
+        void proxy.turn({ kind: isCut ? "cut" : "pass" });
+      };
+      const proxy = await startFaultProxy({ target: server.port, heard });
+      const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
+      const limiter = open(t, client, { limits: [bucket] });
+      t.after(() => proxy.stop());
+      assert.equal((await limiter.check(request)).remaining, 2);
+      cuts = 1;
+      const { source } = await limiter.check(request);
+      const { remaining } = await eventually(async () => {
+        const decision = await limiter.peek(request);
+        assert.equal(decision.source, "store");
+        return decision;
+      });
+      assert.deepEqual([source, remaining], ["fail-closed", 1]);
+      // The application's own commands are still sent again.
+      cuts = 1;
+      assert.equal(await client.exists(`{api:${request.key}}`), 0);
+      assert.ok(cuts < 0);
+    });
   }
 
   test("the reply to plain checks is packed", async (t) => {

@@ -61,7 +61,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     skip: onlyLong,
   }, async (context) => {
     const [server, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
-    const ioredis = new Redis(server.port, { autoResendUnfulfilledCommands: false });
+    const ioredis = new Redis(server.port);
     const redis = await createClient({ url: server.url })
       .on("error", () => {})
       .connect();

@@ -3,6 +3,7 @@
 
 import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
+import { sendOnce } from "./send-once.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface ConnectionState {
@@ -15,12 +16,12 @@ interface ConnectionState {
 export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
   callBuffer?(command: string, ...args: string[]): Promise<unknown>;
-  sendCommand?(command: never): unknown;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
   readonly options?: {
     readonly keyPrefix?: string | undefined;
     readonly enableAutoPipelining?: boolean | undefined;
+    readonly autoResendUnfulfilledCommands?: boolean | undefined;
   };
   /** Cluster only: the addresses of each slot's nodes, the master first. */
   readonly slots?: readonly (readonly string[] | undefined)[];
@@ -197,11 +198,13 @@ function adapt(client: RedisClient): RedisCommands {
 function sendThrough(ioredis: IoredisLike, method: "call" | "callBuffer"): RedisCommands["send"] {
   const { options } = ioredis;
   // Automatic pipelines fail with callBuffer(), and with the scripts of a Cluster in ioredis 5.4. The store has batches
-  // of its own, so it uses a view of the client without that option.
-  const direct: IoredisLike = options?.enableAutoPipelining
+  // of its own, so it uses a view of the client without that option. The view also sends no command twice (0.13 µs).
+  const needsView =
+    ioredis.isCluster || options?.enableAutoPipelining || options?.autoResendUnfulfilledCommands;
+  const direct: IoredisLike = needsView
     ? Object.create(ioredis, {
         options: { value: { ...options, enableAutoPipelining: false } },
-        sendCommand: { value: (command: never) => ioredis.sendCommand!(command) },
+        sendCommand: { value: (command: never) => sendOnce(ioredis as never, command) },
       })
     : ioredis;
   // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix

@@ -34,10 +34,7 @@ export interface RedisStoreOptions {
   readonly url?: string;
   /** Certificates for a `rediss://` url: an authority of your own, or a certificate of this client. */
   readonly tls?: RedisTls | undefined;
-  /**
-   * The application's own client, of ioredis, redis or @upstash/redis. The store never closes it. In ioredis, set
-   * `autoResendUnfulfilledCommands` to false, or a reconnect may charge a check twice.
-   */
+  /** The application's own client, of ioredis, redis or @upstash/redis. The store never closes it. */
   readonly client?: RedisClient | UpstashLike;
   /**
    * Sends a command through any other client, such as Bun's: `(command, args) => redis.send(command, args)`. The
