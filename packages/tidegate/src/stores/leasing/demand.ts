@@ -8,12 +8,17 @@ export class Demand {
   requested = 0;
   #perSecond = 0;
   #readAt: number;
-  /** End of the last measurement that had requests. */
-  #requestedAt: number;
+  /** Instant of the last request. */
+  requestedAt: number;
 
   constructor(now: number) {
     this.#readAt = now;
-    this.#requestedAt = now;
+    this.requestedAt = now;
+  }
+
+  add(units: number, now: number): void {
+    this.requested += units;
+    this.requestedAt = now;
   }
 
   /** Returns the average demand in units per second, and begins a new measurement. */
@@ -23,14 +28,7 @@ export class Demand {
     const weight = seconds > 0 ? (1 - kept) / seconds : 1 / MEMORY_S;
     this.#perSecond = this.#perSecond * kept + this.requested * weight;
     this.#readAt = now;
-    if (this.requested > 0) this.#requestedAt = now;
     this.requested = 0;
     return this.#perSecond;
-  }
-
-  /** Returns a lower bound of the microseconds since the last request. */
-  idleUs(now: number): number {
-    if (this.requested > 0) this.rateAt(now);
-    return now - this.#requestedAt;
   }
 }

@@ -36,9 +36,10 @@ export class HeldUnits {
     return units;
   }
 
-  /** Whether there are no units, not even expired ones. */
-  get isEmpty(): boolean {
-    return this.#grants.length + this.#aside.length === 0;
+  /** When the older grant expires; Infinity without one. */
+  get expiresAt(): number {
+    const first = this.#grants[0];
+    return first === undefined ? Number.POSITIVE_INFINITY : first.from + first.lastsUs;
   }
 
   /** Whether to renew: few units or little time left, and no second grant. */

@@ -122,8 +122,8 @@ export class LeaseLists {
     const list = this.#withLeases(parts);
     const lacking = this.#decide(list, true);
     if (!Array.isArray(lacking)) return lacking;
-    for (const [index, lease] of list.leases.entries())
-      lease.demand.requested += parts[index]!.cost;
+    const now = this.#options.clock.now();
+    for (const [index, lease] of list.leases.entries()) lease.demand.add(parts[index]!.cost, now);
     const first = lacking.find(({ policy, key }) => !store.isAway(policy, key));
     if (first === undefined) return this.#decideAlone(list);
     const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));

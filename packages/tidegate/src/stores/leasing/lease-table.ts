@@ -1,11 +1,11 @@
-// The leases of one node by key, and the queue of their next inspections. Each lease is in it, so none is kept for
+// The leases of one node by key, and the list of their next inspections. Each lease is in it, so none is kept for
 // ever.
 
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Lease } from "./lease.ts";
 
-/** Microseconds between two inspections of a lease. */
+/** Most microseconds between two inspections of a lease. */
 const WATCH_US = 1_000_000;
 
 export class LeaseTable {
@@ -13,10 +13,9 @@ export class LeaseTable {
   /** The policy of the last look-up, and its leases. With them, a check takes 6 % fewer instructions. */
   #lastName: string | undefined;
   #last = new Map<string, Lease>();
-  /** When to inspect each lease, in microseconds of this node's clock. The next one comes first. */
-  readonly #watched = new Map<Lease, number>();
-  /** Leases with units. Each sweep inspects them, so that the units go back in time. */
-  #holding: Lease[] = [];
+  #watched: Lease[] = [];
+  /** When to inspect each of them, in microseconds. So a sweep reads no lease that is not due: few are in a cache. */
+  #dueAts: number[] = [];
 
   /** Returns the lease of a key, if there is one. */
   find(policyName: string, key: string): Lease | undefined {
@@ -30,7 +29,7 @@ export class LeaseTable {
   create(policy: Policy, key: string, now: number, before?: Lease): Lease {
     const lease = new Lease(policy, ownCopy(key), now, before);
     this.#keysOf(policy.name).set(lease.key, lease);
-    this.watch(lease, now);
+    this.watch(lease, lease.dueAt(now), now);
     return lease;
   }
 
@@ -41,32 +40,27 @@ export class LeaseTable {
     if (keys.get(lease.key) === lease) keys.delete(lease.key);
   }
 
-  /** Schedules an inspection in one second, or at the next sweep. A lease must not be scheduled twice. */
-  watch(lease: Lease, now: number): void {
-    if (lease.held.unitsAt(now) > 0) this.#holding.push(lease);
-    else this.#watched.set(lease, now + WATCH_US);
-  }
-
-  /** Call it after a grant: a lease with units is inspected at the next sweep, even if they expired on the way. */
-  hurry(lease: Lease): void {
-    if (!lease.held.isEmpty && this.#watched.delete(lease)) this.#holding.push(lease);
+  /** Schedules an inspection at `dueAt`, or in one second if that is earlier. A lease must not be scheduled twice. */
+  watch(lease: Lease, dueAt: number, now: number): void {
+    this.#watched.push(lease);
+    this.#dueAts.push(Math.min(dueAt, now + WATCH_US));
   }
 
   /** Number of scheduled inspections. */
   get size(): number {
-    return this.#watched.size + this.#holding.length;
+    return this.#watched.length;
   }
 
   /** Removes and returns the leases that are due for inspection. If the clock was stepped back, all are due. */
   takeDue(now: number): Lease[] {
-    const leases = this.#holding;
-    this.#holding = [];
-    for (const [lease, at] of this.#watched) {
-      if (at > now && at - now <= WATCH_US) break;
-      leases.push(lease);
-      this.#watched.delete(lease);
-    }
-    return leases;
+    const [leases, dueAts] = [this.#watched, this.#dueAts];
+    [this.#watched, this.#dueAts] = [[], []];
+    return leases.filter((lease, index) => {
+      const at = dueAts[index]!;
+      const isDue = at <= now || at > now + WATCH_US;
+      if (!isDue) this.watch(lease, at, now);
+      return isDue;
+    });
   }
 
   /** All leases in use. */

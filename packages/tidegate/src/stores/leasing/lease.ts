@@ -25,10 +25,10 @@ const LOW_S = 0.02;
 const RENEW_SHARE = 0.8;
 
 /**
- * Units go back after a lifetime without demand, less this time. It allows for the sweeps and for the back-off of
+ * Units go back after a lifetime without demand, less this time. It allows for a sweep and for the back-off of
  * another node, which so gets them within a lifetime.
  */
-const HAND_OVER_US = 550_000;
+const HAND_OVER_US = 500_000;
 
 /** Units requested since the last measurement that make a key busy. Busy keys renew their lease ahead of need. */
 const BUSY_UNITS = 3;
@@ -123,13 +123,22 @@ export class Lease {
 
   /** Whether there was no demand for the lifetime of a lease. */
   isIdle(now: number): boolean {
-    const age = this.demand.idleUs(now);
+    const age = now - this.demand.requestedAt;
     return age < 0 || age >= leaseUs(this.policy);
   }
 
   /** Whether demand has paused for so long that other nodes should get the units. */
   isQuiet(now: number): boolean {
-    return this.demand.idleUs(now) >= leaseUs(this.policy) - HAND_OVER_US;
+    return now - this.demand.requestedAt >= leaseUs(this.policy) - HAND_OVER_US;
+  }
+
+  /** Returns the earliest instant at which units may have to go back, even after further requests. */
+  dueAt(now: number): number {
+    const isQuiet = this.isQuiet(now);
+    // A late grant goes back with the next sweep.
+    if (isQuiet && this.isRequested) return now;
+    const from = isQuiet ? now : this.demand.requestedAt;
+    return Math.min(from + leaseUs(this.policy) - HAND_OVER_US, this.held.expiresAt);
   }
 
   /** Whether the key's debt is unknown. The store must then be asked, even without demand. */
@@ -163,7 +172,8 @@ export class Lease {
   mustStay(now: number): boolean {
     if (this.isDropped) return false;
     if (this.isBackingOff(now) || this.debtEndsAt > now) return true;
-    return this.#denial(1, now) !== undefined && this.demand.idleUs(now) < 2 * leaseUs(this.policy);
+    const isRecent = now - this.demand.requestedAt < 2 * leaseUs(this.policy);
+    return isRecent && this.#denial(1, now) !== undefined;
   }
 
   /** Whether the lease is in its back-off time, in which the store is not asked. */

@@ -75,7 +75,7 @@ export class LeasingStore implements Store {
   #spend(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     const { held } = lease;
     if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now, demand);
-    lease.demand.requested += demand;
+    lease.demand.add(demand, now);
     // Only new demand renews a lease: a grant that a waiting list uses up may be all that the key needs.
     if (held.isLow(now) && lease.isBusy && demand > 0) this.#keeper.renew(lease, now);
     return lease.admitted(now);
@@ -174,7 +174,7 @@ export class LeasingStore implements Store {
       ? lease.overshoot(cost, now)
       : lease.deny(cost, now);
     if (decision === undefined) return undefined;
-    lease.demand.requested += demand;
+    lease.demand.add(demand, now);
     this.#keeper.renew(lease, now);
     return decision;
   }
@@ -195,7 +195,7 @@ export class LeasingStore implements Store {
     if (!policy.leasable || isNever(policy, cost))
       return this.#store.decide(policy, key, cost, true);
     const lease = this.#keeper.leaseOf(policy, key, now);
-    lease.demand.requested += cost;
+    lease.demand.add(cost, now);
     return this.#waits.wait(lease, cost);
   }
 }

@@ -31,14 +31,3 @@ test("a clock that is stepped back makes no rate negative or infinite", () => {
   demand.requested = 1;
   assert.ok(Number.isFinite(demand.rateAt(1)));
 });
-
-test("a key is idle since the last measurement that had requests", () => {
-  const demand = new Demand(0);
-  demand.requested += 1;
-  assert.equal(demand.idleUs(10), 0);
-  assert.equal(demand.idleUs(25), 15);
-  demand.requested += 1;
-  demand.rateAt(30);
-  demand.rateAt(40);
-  assert.equal(demand.idleUs(50), 20);
-});
