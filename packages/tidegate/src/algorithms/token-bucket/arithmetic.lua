@@ -45,8 +45,8 @@ local function tokenBucket()
     arity = 3,
     isPlain = true,
     create = function(capacity, period, units)
-      local part = period % units
-      local whole = (period - part) / units
+      local part, whole = 0, period
+      if units then part, whole = period % units, (period - period % units) / units else units = 1 end
       return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
     end,
     advance = function(limit, s, at)

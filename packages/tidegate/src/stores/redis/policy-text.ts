@@ -54,7 +54,8 @@ function valuesOf(limit: CompiledLimit, nowUs: number): unknown[] {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return [kind, limit.limit, limit.periodUs, limit.units];
+      // Redis reads `false` faster than a number.
+      return [kind, limit.limit, limit.periodUs, limit.units !== 1 && limit.units];
     case "fixed-window":
       return [kind, limit.limit, limit.windowUs, limit.gridUs === 1 && 1];
     case "calendar-window": {

@@ -1,11 +1,8 @@
 -- Functions that many files of the second stage call.
 
-local unpackNumbers, LARGEST = ...
+local unpackNumbers, LARGEST, MAX_NUMBERS = ...
 
 local ceil, floor, max, min, match, sub = math.ceil, math.floor, math.max, math.min, string.match, string.sub
-
--- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
-local MAX_NUMBERS = 7000
 
 -- Reads the numbers of a state; nil if one of them is out of range.
 local function readNumbers(width, value, position, format)

@@ -6,10 +6,10 @@
 --         the number of its values, from this one up to those of its keys, which is below 100;
 --         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
 --         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
---           tb, lb  period in us, units           fw  window in us; 1 if a key's first request starts it, else false
---           sw      window in us                  cw, cp  start and end in us; the next window's end, or false
---           sl, cc  window or ttl in us, suffix   fs  units and period in us, weight, units and period of the guarantee
---           The suffix turns a policy key into the key of its log or permits.
+--           tb, lb  period in us; units, or false  fw  window in us; 1 if a key's first request starts it, or false
+--           sw      window in us                   cw, cp  start and end in us; the next window's end, or false
+--           sl, cc  window or ttl in us, suffix    fs  units and period in us, weight, the same two of the guarantee
+--           A bucket's false is one unit. The suffix turns a policy key into the key of its log or permits.
 --         "block" and its `blockFor` in us, if it has one; "watch" if it has thresholds;
 --         for each key:
 --           5, [1,5,-1]  checks of plain limits by their costs; -1 only peeks;
@@ -66,15 +66,12 @@
 -- times. So the script has two stages. Most calls end with the first, whose functions are all pasted in. The second has
 -- the other files, and defines each function on first use. `npm run lua` links them, as scripts/lua.mjs describes.
 
-local now, reply, list, given, pack, filled = link('prelude')
-local mayPack = given[1] < 0
-if mayPack then given[1] = -given[1] end
-if given[1] > 100 then
-  local size = given[1] % 100
-  local leftUs = (given[1] - size) / 100 * 3600e6 - now
-  if leftUs <= 0 or leftUs > 3 * 3600e6 then return { now } end
-  given[1] = size
-end
+local now, reply, list, given, pack, filled, MAX_NUMBERS = link('prelude')
+local mayPack, lead = given[1] < 0, given[1]
+if mayPack then lead = -lead end
+given[1] = lead % 100
+local leftUs = lead > 100 and (lead - given[1]) * (3600e6 / 100) - now
+if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then return { now } end
 link('leases')
 link('claims')
 link('records')
@@ -82,8 +79,11 @@ local nextKey, nextCommand = link('plain-checks')
 if nextKey or list and list[nextCommand] then
   local runCommands = linkOthers()
   runCommands()
-elseif mayPack and filled < 7000 then
-  -- Lua can unpack about 8,000 values at once.
+elseif mayPack and filled > 1 and filled <= 5 then
+  -- Most lone checks. Without rep() and unpack(), they take 1,200 instructions less.
+  local format = filled == 2 and '<dd' or filled == 3 and '<ddd' or filled == 4 and '<dddd' or '<ddddd'
+  return pack(format, now, reply[2], reply[3], reply[4], reply[5])
+elseif mayPack and filled < MAX_NUMBERS then
   return pack(string.rep('<d', filled), unpack(reply, 1, filled))
 end
 return reply

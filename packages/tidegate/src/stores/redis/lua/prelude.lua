@@ -10,12 +10,14 @@ local EXPIRY_SLACK_MS = 1000
 local LARGEST = 2 ^ 53
 -- Infinity: the wait for a cost above the capacity.
 local NEVER = 2 ^ 1024
+-- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
+local MAX_NUMBERS = 7000
 
 local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
 
 local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
-local values = call('MGET', unpack(KEYS, 1, list and list[1]))
+local values = KEYS[2] and call('MGET', unpack(KEYS, 1, list and list[1])) or call('MGET', KEYS[1])
 
 -- The numbers that the script returns. Here and elsewhere, `nil` makes room: a table that grows is copied.
 local reply, filled = { now, nil, nil, nil, nil }, 1
@@ -42,5 +44,5 @@ local function write(key, written, unused, before, stored)
   call('PEXPIREAT', key, lastExpiryText)
 end
 
-return now, reply, list, given, pack, unpackNumbers, find, call, EXPIRY_SLACK_MS, LARGEST, NEVER, values, filled,
-  write
+return now, reply, list, given, pack, filled, MAX_NUMBERS, unpackNumbers, find, call, EXPIRY_SLACK_MS, LARGEST, NEVER,
+  values, write
