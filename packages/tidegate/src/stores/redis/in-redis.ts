@@ -36,9 +36,6 @@ import type { Script } from "./script.ts";
 import { ScriptCalls } from "./script-calls.ts";
 import { REPEAT_US, type ShardOptions, Shards, spreadTags } from "./shards.ts";
 
-/** Group of all batches if Redis has no shards. */
-const ANY_GROUP = -1;
-
 /**
  * Commands in a turn from which the next turn sends its first half early. Redis then works while this process does,
  * instead of after it. With fewer, a second call would cost Redis more than a tenth of its time.
@@ -84,8 +81,10 @@ export class InRedis implements Store {
   readonly #script: Script;
   readonly #options: InRedisOptions;
   readonly #listeners = new Listeners();
-  /** Unsent batches by group of keys. Each flush starts a new map. */
-  #batches = new Map<string | number, ScriptBatch>();
+  /** The unsent batch of each group of keys. Without shards, all keys are in the first. */
+  #batches: (ScriptBatch | undefined)[] = [];
+  /** By group: the index of its batch. Only with shards, since a map would cost a lone check 1 %. */
+  #indexes = new Map<string | number, number>();
   /** Calls in flight. A set of them would keep answered ones alive, like the old tables in #flush(). */
   #waitingCalls = 0;
   /** Callbacks for the end of all calls in flight. */
@@ -183,23 +182,28 @@ export class InRedis implements Store {
     if (isFull && !IS_WORKER) throw OVERLOADED;
     const { nameOf, maxBatch, scheduler } = this.#options;
     const { groupOf } = this.#shards;
-    const group = groupOf === undefined ? ANY_GROUP : groupOf(nameOf(policy.name, key));
-    const last = this.#batches.get(group);
+    const index = groupOf === undefined ? 0 : this.#indexOf(groupOf(nameOf(policy.name, key)));
+    const last = this.#batches[index];
     const before = last?.size ?? 0;
     let batch = last;
     if (batch === undefined || !batch.add(policy, key, pending)) {
       batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
-      if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
-      this.#batches.set(group, batch);
+      if (this.#batches.length === 0) scheduler.afterTurn(this.#flush);
+      this.#batches[index] = batch;
     }
     this.#waitingCommands += batch === last ? batch.size - before : batch.size;
     if (this.#waitingCalls === 0 && this.#waitingCommands >= this.#half) this.#flush(true);
     else if (batch.size >= maxBatch) {
-      this.#batches.delete(group);
+      this.#batches[index] = undefined;
       this.#send(batch);
     }
+  }
+
+  #indexOf(group: string | number): number {
+    if (!this.#indexes.has(group)) this.#indexes.set(group, this.#indexes.size + 1);
+    return this.#indexes.get(group)!;
   }
 
   /** Sends all batches, at the end of their turn or earlier. */
@@ -212,14 +216,15 @@ export class InRedis implements Store {
       turn.endedAt = nowUs;
       this.#turn = { endedAt: 0 };
     }
-    if (this.#batches.size === 0) return;
     const batches = this.#batches;
+    if (batches.length === 0) return;
+    this.#batches = [];
+    const release = this.#indexes.size > 1 ? this.#commands.holdWrites?.() : undefined;
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
-    this.#batches = new Map();
-    const release = batches.size > 1 ? this.#commands.holdWrites?.() : undefined;
+    if (this.#indexes.size > 0) this.#indexes = new Map();
     const connectedUs = this.connecting() === undefined ? nowUs : undefined;
-    for (const batch of batches.values()) this.#send(batch, connectedUs, turn);
+    for (const batch of batches) if (batch !== undefined) this.#send(batch, connectedUs, turn);
     release?.();
   };
 
@@ -230,19 +235,32 @@ export class InRedis implements Store {
       const connecting = nowUs === undefined ? this.connecting() : undefined;
       if (connecting !== undefined) await connecting;
       const askedAt = nowUs ?? this.#options.clock.now();
-      const forBytes = this.#commands.sendForBytes !== undefined;
-      const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt, turn, forBytes };
-      if (!this.#shards.isKnown)
-        await this.#shards.find().then(() => this.#calls.requireTime(call));
+      const calls = this.#calls;
+      const { deadlineMs } = batch;
+      const call = {
+        operation: "evalsha",
+        askedAt,
+        deadlineMs,
+        turn,
+        args: [] as string[],
+        loads: 0,
+      };
+      if (!this.#shards.isKnown) await this.#shards.find().then(() => calls.requireTime(call));
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
       else {
         let reply: readonly number[] = [];
         // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing. An async
-        // method for this loop would cost each call another promise.
+        // method for this loop, or a promise around the client's, would cost a lone check 1 %.
         for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
-          if (tries > 0) this.#calls.requireTime(call);
-          const args = batch.write(this.#script.sha, askedAt + this.#calls.aheadUs, forBytes);
-          reply = this.#calls.read(call, await this.#calls.send(call, args));
+          if (tries > 0) calls.requireTime(call);
+          call.args = calls.write(batch, askedAt);
+          let got: unknown;
+          try {
+            got = await calls.send(call);
+          } catch (error) {
+            got = await calls.recover(call, error);
+          }
+          reply = calls.read(call, got);
         }
         if (Math.abs(askedAt - this.#shards.testedAt) >= REPEAT_US) this.#shards.refresh(askedAt);
         batch.resolve(reply);

@@ -2,6 +2,7 @@ import { messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
+import type { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { DataWatch } from "./data-watch.ts";
 import { storeUnavailable } from "./faults.ts";
@@ -20,15 +21,17 @@ const SKIPPED: Warning = {
 };
 
 interface ScriptCall {
-  /** Its name in the telemetry. */
+  /** Its name in the telemetry; "evalsha" for a batch. */
   readonly operation: string;
   /** In microseconds. The call is not sent later than `deadlineMs` after it. */
   readonly askedAt: number;
   readonly deadlineMs: number;
   /** If the call left before the end of its turn, its time begins with that end, like the deadline of its callers. */
   readonly turn?: { readonly endedAt: number };
-  /** Whether it goes through `sendForBytes`, so that its reply may be packed. */
-  readonly forBytes?: boolean;
+  /** An EVAL or EVALSHA, whose first key is its fourth argument. */
+  args: string[];
+  /** The number of loads of the script when the call was sent. */
+  loads: number;
 }
 
 export interface ScriptCallsOptions {
@@ -46,7 +49,7 @@ export class ScriptCalls {
   /** Whether the last call has failed. */
   isFailing = false;
   /** Redis' clock minus this node's clock, as of the last reply. */
-  aheadUs = 0;
+  #aheadUs = 0;
   readonly #commands: RedisCommands;
   readonly #script: Script;
   readonly #clock: Clock;
@@ -69,8 +72,15 @@ export class ScriptCalls {
     this.#afterFirst = afterFirst;
   }
 
+  /** Returns the arguments for a batch, with the calendar windows around Redis' time. */
+  write(batch: ScriptBatch, askedAt: number): string[] {
+    const mayPack = this.#commands.sendForBytes !== undefined;
+    return batch.write(this.#script.sha, askedAt + this.#aheadUs, mayPack);
+  }
+
   /** Returns the numbers in the reply to a batch, which begin with the time. */
-  read({ askedAt }: ScriptCall, got: unknown): readonly number[] {
+  read(call: ScriptCall, got: unknown): readonly number[] {
+    this.#report(call, "ok");
     const reply = Array.isArray(got) ? got : unpack(got);
     // Texts may be Buffers, and some clients are configured to return numbers as strings.
     for (let at = 0; at < reply.length; at += 1) {
@@ -79,55 +89,63 @@ export class ScriptCalls {
       reply[at] = text[0] === "!" ? text : Number(text);
     }
     if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
-    this.aheadUs = reply[0]! - askedAt;
+    this.#aheadUs = reply[0]! - call.askedAt;
     if (reply[reply.length - 1] !== "!?") return reply;
     if (!this.#hasSkipped) this.#warn(SKIPPED);
     this.#hasSkipped = true;
     return reply.slice(0, -1);
   }
 
-  /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
-  async send(call: ScriptCall, args: string[]): Promise<unknown> {
-    const { operation, deadlineMs, askedAt } = call;
+  /** Sends a call. Returns the client's own promise: pass its error to recover(). */
+  send(call: ScriptCall): Promise<unknown> {
+    const { operation, args, deadlineMs, askedAt } = call;
     const data = this.#data;
     // Before the call, so that its answer is the last one: the process may be frozen right after it.
     if (data && !this.isFailing && Math.abs(askedAt - data.at) >= data.waitUs)
       void data.inspect(askedAt);
-    const loads = this.#loads;
-    try {
-      const reply = await (call.forBytes
-        ? this.#commands.sendForBytes!(args[3]!, args, deadlineMs)
-        : this.#commands.send(args[3]!, args, deadlineMs));
-      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
-      this.#afterFirst?.(args[3]!);
-      this.#afterFirst = undefined;
-      this.isFailing = false;
-      return reply;
-    } catch (error) {
-      this.isFailing = true;
-      data?.failed();
-      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
-      if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
-      return this.#loadScript(call, args, loads);
-    }
+    call.loads = this.#loads;
+    return operation === "evalsha" && this.#commands.sendForBytes !== undefined
+      ? this.#commands.sendForBytes(args[3]!, args, deadlineMs)
+      : this.#commands.send(args[3]!, args, deadlineMs);
   }
 
   /**
    * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. If another call has sent
    * the long text since this one was sent, it tries the hash again. So each server gets the text once, also behind a
    * proxy: there all servers have the name "", and each round trip loads one more.
-   * @param loads the number of loads when the call was sent.
+   * @throws any other error of the call.
    */
-  #loadScript(call: ScriptCall, args: string[], loads: number): Promise<unknown> {
+  async recover(call: ScriptCall, error: unknown): Promise<unknown> {
+    this.#report(call, "error");
+    this.#data?.failed();
+    if (call.args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
     // A late ping does no harm, and the process may have been frozen while it connected.
     if (call.operation !== "ping") this.requireTime(call);
-    const server = this.serverOf(args[3]!);
-    if ((this.#lastLoads.get(server) ?? 0) > loads) return this.send(call, args);
-    if (this.#lastLoads.size >= MAX_SERVERS) this.#lastLoads.clear();
-    this.#loads += 1;
-    this.#lastLoads.set(server, this.#loads);
-    const operation = call.operation === "evalsha" ? "eval" : call.operation;
-    return this.send({ ...call, operation }, args.toSpliced(0, 2, "EVAL", this.#script.text));
+    const server = this.serverOf(call.args[3]!);
+    if ((this.#lastLoads.get(server) ?? 0) <= call.loads) {
+      if (this.#lastLoads.size >= MAX_SERVERS) this.#lastLoads.clear();
+      this.#loads += 1;
+      this.#lastLoads.set(server, this.#loads);
+      call.args = call.args.toSpliced(0, 2, "EVAL", this.#script.text);
+    }
+    return this.#sendOrRecover(call);
+  }
+
+  async #sendOrRecover(call: ScriptCall): Promise<unknown> {
+    try {
+      return await this.send(call);
+    } catch (error) {
+      return this.recover(call, error);
+    }
+  }
+
+  #report({ operation, args }: ScriptCall, result: "ok" | "error"): void {
+    const name = operation === "evalsha" && args[0] === "EVAL" ? "eval" : operation;
+    for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(name, result);
+    this.isFailing = result === "error";
+    if (this.isFailing) return;
+    this.#afterFirst?.(args[3]!);
+    this.#afterFirst = undefined;
   }
 
   /** Returns the name of the server that has a Redis key; "" without a Cluster. */
@@ -145,10 +163,12 @@ export class ScriptCalls {
   /** Sends a call that belongs to no batch. */
   async sendAlone(operation: string, args: string[]): Promise<unknown> {
     const askedAt = this.#clock.now();
+    const call = { operation, askedAt, deadlineMs: CALL_TIMEOUT_MS, args, loads: 0 };
     try {
-      const reply = await this.send({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
+      const reply = await this.#sendOrRecover(call);
+      this.#report(call, "ok");
       // The ping that opens a connection brings the time, so that the first checks need not be repeated.
-      if (Array.isArray(reply)) this.aheadUs = Number(reply[0]) - askedAt || 0;
+      if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;
       return reply;
     } catch (error) {
       throw storeUnavailable(error, this.#commands.cluster);
