@@ -1,7 +1,7 @@
 -- Permits in Redis: a sorted set of "units:id", with the end of the permit as score; a permit of several units has a
 -- second member "0:id". Twin of arithmetic.ts.
 
-local max, min, call, now, NEVER, CHUNK = ...
+local min, call, now, NEVER, CHUNK = ...
 
 -- The last score as text. The permits of a call end at the same instant.
 local scored, scoreText
@@ -15,38 +15,39 @@ local function unitsOf(member) return tonumber(string.match(member, '^(%d+):')) 
 
 -- Reads again when the first and the last permit end.
 local function settleEnds(limit, s, at)
-  if s[at] == 0 then
-    s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0
+  local key, skip = limit.entries, limit.skip or 0
+  local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
+  if not first then
+    s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
     return
   end
-  local key = limit.entries
-  local first = call('ZRANGE', key, limit.skip or 0, limit.skip or 0, 'WITHSCORES')
-  local last = first[2] and call('ZREVRANGE', key, 0, 0, 'WITHSCORES') or first
+  local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
   -- A look does not shorten the permits in Redis.
   local latest = limit.skip and now + s[at + 3] or NEVER
-  s[at + 1], s[at + 2] = min(tonumber(first[2] or 0), latest), min(tonumber(last[2] or 0), latest)
-  if not first[2] then s[at] = 0 end
-  if s[at] == 0 then s[at + 3] = 0 end
+  s[at + 1], s[at + 2] = min(tonumber(first), latest), min(tonumber(last), latest)
 end
 
--- Finds the member of a permit. Most permits have one unit. For a larger one, the second member "0:id" shows that it is
--- held, so the set is searched only if there is something to find.
-local function memberOf(limit, s, at, id)
-  local key, single = limit.entries, '1:' .. id
+-- Most permits have one unit. For a larger one, the second member "0:id" shows that it is held, so the set is searched
+-- only if there is something to find.
+local function findPermit(limit, s, at, id)
   if s[at] == 0 then return nil end
-  if call('ZSCORE', key, single) then return single end
-  if not call('ZSCORE', key, '0:' .. id) then return nil end
-  local members = call('ZRANGE', key, 0, -1)
-  for i = 1, #members do
-    local units, own = string.match(members[i], '^(%d+):(.*)$')
-    if own == id and units ~= '0' then return members[i] end
+  local single = call('ZSCORE', limit.entries, '1:' .. id)
+  local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+  if ends <= now then return nil end
+  if single then return 1, ends end
+  for _, member in ipairs(call('ZRANGE', limit.entries, 0, -1)) do
+    local units, own = string.match(member, '^(%d+):(.*)$')
+    if own == id and units ~= '0' then return tonumber(units), ends end
   end
-  return nil
 end
 
-local function addMember(key, ends, member, id)
-  call('ZADD', key, score(ends), member)
-  if string.sub(member, 1, 2) ~= '1:' then call('ZADD', key, score(ends), '0:' .. id) end
+-- Adds a permit, or restarts its ttl. Returns its end.
+local function putPermit(limit, s, at, units, id)
+  local ends = now + limit.window
+  if units == 1 then call('ZADD', limit.entries, score(ends), '1:' .. id)
+  else call('ZADD', limit.entries, score(ends), string.format('%d:', units) .. id, score(ends), '0:' .. id) end
+  if limit.window > s[at + 3] then s[at + 3] = limit.window end
+  return ends
 end
 
 local function concurrency()
@@ -89,44 +90,31 @@ local function concurrency()
     end,
     take = function(limit, s, at, units, permit)
       if not permit then return end
-      local ends = now + limit.window
-      if units == 1 then call('ZADD', limit.entries, score(ends), '1:' .. permit)
-      else addMember(limit.entries, ends, string.format('%d:', units) .. permit, permit) end
+      local ends = putPermit(limit, s, at, units, permit)
       limit.renewed = true
       if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
       if ends > s[at + 2] then s[at + 2] = ends end
-      if limit.window > s[at + 3] then s[at + 3] = limit.window end
       s[at] = s[at] + units
     end,
     charge = function() end,
     give = function() end,
     consumed = function(_, s, at) return s[at] end,
     unusedFrom = function(_, s, at) return s[at] > 0 and s[at + 2] or 0 end,
-    find = function(limit, s, at, id)
-      local member = memberOf(limit, s, at, id)
-      if not member then return nil end
-      return unitsOf(member), tonumber(call('ZSCORE', limit.entries, member))
-    end,
+    find = findPermit,
     release = function(limit, s, at, id)
-      if s[at] == 0 then return false end
-      local units = call('ZREM', limit.entries, '1:' .. id)
-      local member = units == 0 and memberOf(limit, s, at, id)
-      if member then
-        call('ZREM', limit.entries, member, '0:' .. id)
-        units = unitsOf(member)
-      end
-      if units == 0 then return false end
+      local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or findPermit(limit, s, at, id)
+      if not units then return nil end
+      if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
       s[at] = s[at] - units
       settleEnds(limit, s, at)
-      return true
+      return units, now
     end,
     extend = function(limit, s, at, id)
-      local member = memberOf(limit, s, at, id)
-      if not member then return false end
-      addMember(limit.entries, now + limit.window, member, id)
-      s[at + 3] = max(s[at + 3], limit.window)
+      local units = findPermit(limit, s, at, id)
+      if not units then return nil end
+      local ends = putPermit(limit, s, at, units, id)
       settleEnds(limit, s, at)
-      return true
+      return units, ends
     end,
   }
 end

@@ -12,6 +12,7 @@
 --   give(limit, s, at, units, mark)       gives back units; a bucket returns by how many us later units return earlier
 --   consumed(limit, s, at)                units in use
 --   unusedFrom(limit, s, at)              the instant from which the state is as if never used, or any past one
+--   find, release, extend(limit, s, at, id)   only of permits: return the units and the end of one; nil if not held
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 --   period                                1 if the first number of the state is the start of a period
 --   isPlain                               whether plain-checks.lua decides it

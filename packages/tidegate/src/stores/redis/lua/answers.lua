@@ -1,6 +1,6 @@
 -- The answers of commands that take nothing: the state of keys, a recorded answer, a permit that is held already.
 
-local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HOLDS, peek, findPermit, append,
+local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HOLDS, peek, onPermit, append,
   readRecord, readPart, repeatNumbers = ...
 
 -- A part takes three places in the list: for the part at index i, list[i] is the position of its key in KEYS, and
@@ -43,7 +43,7 @@ local function repeatAnswer(number, first, last, permit, asked, hash)
     local after, _, _, _, flags = readPart(number, position)
     position = after
     if permit ~= '' and flags % (2 * HOLDS) >= HOLDS and policyOf[list[i]].hasPermits then
-      local own, its = findPermit(stateOf(list[i]), permit)
+      local own, its = onPermit(stateOf(list[i]), 'find', permit)
       if not own then isOver = true elseif its < ends then units, ends = own, its end
     end
   end
@@ -67,7 +67,7 @@ local function answerHeld(first, last, permit)
   local units, ends = nil, NEVER
   for i = first, last, 3 do
     local own, its = nil, nil
-    if policyOf[list[i]].hasPermits then own, its = findPermit(stateOf(list[i]), permit) end
+    if policyOf[list[i]].hasPermits then own, its = onPermit(stateOf(list[i]), 'find', permit) end
     if own and its < ends then units, ends = own, its end
   end
   if not units then return false end

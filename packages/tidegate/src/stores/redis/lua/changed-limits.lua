@@ -168,19 +168,4 @@ local function carryReceipt(layout, policy, cost, marks, lacking)
   return newMarks, newLacking
 end
 
--- Releases a permit from the absent limits of a key. Returns whether any of them held it.
-local function releaseAbsent(state, permit)
-  local found = false
-  for _, count in ipairs(state.extras.absentUntil > 0 and absentOf(state) or {}) do
-    -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
-    local _, isReleased = pcall(function()
-      if count.limit.kind ~= 'cc' then return false end
-      kindOf('cc').advance(count.limit, count.s, 1)
-      return kindOf('cc').release(count.limit, count.s, 1, permit)
-    end)
-    found = found or isReleased == true
-  end
-  return found
-end
-
-return carryOver, layoutOf, carryReceipt, releaseAbsent
+return carryOver, layoutOf, carryReceipt

@@ -90,30 +90,18 @@ local function keepRefunds(state, us)
   return history.refunds
 end
 
--- Finds a held permit. Returns its units and its earliest end over all limits, or nil if no limit holds it.
-local function findPermit(state, permit)
-  local units, ends, kinds, ats = nil, NEVER, state.policy.kinds, state.policy.ats
-  for i, limit in ipairs(state.limits) do
-    kinds[i].advance(limit, state.s, ats[i])
-    if kinds[i].find then
-      local own, its = kinds[i].find(limit, state.s, ats[i], permit)
-      if own and its > now and its < ends then units, ends = own, its end
+-- Advances a key, and calls `find`, `release` or `extend` on its limits with permits. Returns the units of the permit
+-- and its earliest end, or nil if no limit holds it.
+local function onPermit(state, action, permit)
+  local units, ends, limits, kinds, ats = nil, NEVER, state.limits, state.policy.kinds, state.policy.ats
+  for i = 1, #limits do
+    kinds[i].advance(limits[i], state.s, ats[i])
+    if kinds[i][action] then
+      local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
+      if own and its < ends then units, ends = own, its end
     end
   end
   return units, ends
-end
-
--- Calls `release` or `extend` on all limits with permits. Returns whether any of them held the permit.
-local function changePermit(state, name, permit)
-  local found, limits, s, policy = false, state.limits, state.s, state.policy
-  for i = 1, #limits do
-    local limit, kind, at = limits[i], policy.kinds[i], policy.ats[i]
-    if kind[name] then
-      kind.advance(limit, s, at)
-      if kind[name](limit, s, at, permit) then found = true end
-    end
-  end
-  return found
 end
 
 local function waitNumber(wait) return wait == NEVER and -1 or wait end
@@ -142,4 +130,4 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   return held > 0
 end
 
-return TAKEN, DETAILS, HOLDS, CLAIMED, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append
+return TAKEN, DETAILS, HOLDS, CLAIMED, peek, takeFrom, charge, giveBack, keepRefunds, onPermit, append

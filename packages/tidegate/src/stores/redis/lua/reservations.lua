@@ -1,8 +1,8 @@
 -- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
 
-local now, list, kindOf, absentOf, releaseAbsent, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN,
-  HOLDS, charge, giveBack, keepRefunds, findPermit, changePermit, readRecord, changeRecord, readPart, receiptOf,
-  answerStanding, CLAIMED, changeClaim, unpackNumbers, values = ...
+local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN, HOLDS, charge,
+  giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, CLAIMED, changeClaim,
+  unpackNumbers, values = ...
 
 -- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
 -- for the parts that an open record took. Their claims end, or with `isExtended` move to the new end of the record.
@@ -49,18 +49,20 @@ local function settlePart(i, number, at, _, rules, cost, flags, from)
   giveBack(state, cost - actual, at, marks, lacking)
 end
 
--- Whether a key holds a permit, if only under limits that are not in force. Changes nothing.
-local function holds(state, permit)
-  if state.policy.hasPermits and findPermit(state, permit) then return true end
-  if state.extras.absentUntil <= now then return false end
-  for _, count in ipairs((absentOf(state))) do
-    if count.limit.kind == 'cc' then
-      -- Kvrocks may refuse this Redis key, see releaseAbsent().
-      local isRead, units, ends = pcall(kindOf('cc').find, count.limit, count.s, 1, permit)
-      if isRead and units and ends > now then return true end
-    end
+-- Like onPermit(), but also for the limits that are not in force. Returns whether any limit held the permit.
+local function onAnyPermit(state, action, permit)
+  local isHeld = state.policy.hasPermits and onPermit(state, action, permit) ~= nil
+  for _, count in ipairs(state.extras.absentUntil > now and absentOf(state) or {}) do
+    -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
+    local isDone, units = pcall(function()
+      if count.limit.kind ~= 'cc' then return nil end
+      -- Advancing may write, and a search must change nothing.
+      if action ~= 'find' then kindOf('cc').advance(count.limit, count.s, 1) end
+      return kindOf('cc')[action](count.limit, count.s, 1, permit)
+    end)
+    if isDone and units then isHeld = true end
   end
-  return false
+  return isHeld
 end
 
 -- Whether a stored key is under the rules of its policy, and none of its limits would write by advancing.
@@ -80,16 +82,14 @@ local function release(position, permit)
   if not state.policy.hasPermits and state.extras.isShared then return false end
   if state.policy.hasPermits and isCurrent(state) then
     -- Without the search before it, a permit and its release take a fifth less time.
-    if not changePermit(state, 'release', permit) then return false end
+    if not onPermit(state, 'release', permit) then return false end
     for i = 1, #state.limits do
       if state.limits[i].entries then state.limits[i].skip = false end
     end
     states[position] = state
     return true
   end
-  if not holds(state, permit) then return false end
-  local isReleased = changePermit(stateOf(position), 'release', permit)
-  return releaseAbsent(stateOf(position), permit) or isReleased
+  return onAnyPermit(state, 'find', permit) and onAnyPermit(stateOf(position), 'release', permit)
 end
 
 local function settle(first, last, permit)
@@ -109,8 +109,8 @@ end
 local function extend(first, last, permit, hasOnlyPermits)
   local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
   for i = first, last, 3 do
-    if holds(lookAt(list[i]), permit) and changePermit(stateOf(list[i]), 'extend', permit) then held[i] = true
-    elseif list[i + 1] > 0 then isWhole = false end
+    held[i] = onAnyPermit(lookAt(list[i]), 'find', permit) and onPermit(stateOf(list[i]), 'extend', permit) or nil
+    if not held[i] and list[i + 1] > 0 then isWhole = false end
   end
   local function extendPart(i, _, _, ttlUs, _, _, flags)
     if policyOf[list[i]].hasBucket then keepRefunds(stateOf(list[i]), ttlUs) end
