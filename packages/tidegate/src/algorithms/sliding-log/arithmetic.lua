@@ -21,21 +21,16 @@ local function eachOldest(limit, work)
   end
 end
 
-local function clearLog(limit, s, at, instant, units)
-  s[at], s[at + 1], s[at + 2] = units, instant, instant
-  if limit.skip then
-    limit.skip = SKIP_ALL
-    return
-  end
-  drop(limit.entries)
-  if units == 0 then return end
-  call('RPUSH', limit.entries, pack(ENTRY, instant, units))
-  limit.renewed = true
+local function clearLog(limit, s, at)
+  s[at], s[at + 1], s[at + 2] = 0, 0, 0
+  if limit.skip then limit.skip = SKIP_ALL else drop(limit.entries) end
 end
 
-local function pushEntry(limit, s, at, units, from)
+-- Adds units at the instant `from`, or at that of the newest entry if it is later. With `isJoined`, the newest entry
+-- moves to them, so the list does not grow.
+local function pushEntry(limit, s, at, units, from, isJoined)
   local instant, key = max(from, s[at + 1]), limit.entries
-  local newest = s[at] > 0 and s[at + 1] == instant and call('LINDEX', key, -1)
+  local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
   if s[at] == 0 then s[at + 2] = instant end
   s[at], s[at + 1] = s[at] + units, instant
   if limit.skip then return end
@@ -58,14 +53,14 @@ local function slidingLog()
     mark = 1,
     advance = function(limit, s, at)
       if s[at] == 0 then return end
-      local key, window = limit.entries, limit.window
-      if s[at + 1] - now > window then clearLog(limit, s, at, now, s[at]) end
-      if now - s[at + 2] < window then return end
-      if now - s[at + 1] >= window then
-        clearLog(limit, s, at, 0, 0)
-        return
+      local used, window = s[at], limit.window
+      if s[at + 1] - now > window then
+        clearLog(limit, s, at)
+        return pushEntry(limit, s, at, used, now)
       end
-      local dropped, used, oldest = 0, s[at], 0
+      if now - s[at + 2] < window then return end
+      if now - s[at + 1] >= window then return clearLog(limit, s, at) end
+      local dropped, oldest = 0, 0
       eachOldest(limit, function(instant, units)
         if now - instant < window then
           oldest = instant
@@ -73,12 +68,9 @@ local function slidingLog()
         end
         dropped, used = dropped + 1, used - units
       end)
-      if oldest == 0 then
-        -- The list is gone: Redis may have evicted it.
-        clearLog(limit, s, at, 0, 0)
-        return
-      end
-      if limit.skip then limit.skip = limit.skip + dropped else call('LTRIM', key, dropped, -1) end
+      -- The list is gone: Redis may have evicted it.
+      if oldest == 0 then return clearLog(limit, s, at) end
+      if limit.skip then limit.skip = limit.skip + dropped else call('LTRIM', limit.entries, dropped, -1) end
       s[at], s[at + 2] = used, oldest
     end,
     wait = function(limit, s, at, cost)
@@ -100,16 +92,9 @@ local function slidingLog()
     charge = function(limit, s, at, units)
       local charged = min(units, MAX_COUNT - s[at])
       if charged <= 0 then return end
-      local key = limit.entries
-      local isFull = s[at] > limit.capacity and call('LLEN', key) > limit.capacity
-      if isFull and not limit.soft then
-        local instant, there = unpackNumbers(ENTRY, call('LINDEX', key, -1))
-        local later = max(now, instant)
-        call('LSET', key, -1, pack(ENTRY, later, there))
-        s[at + 1] = later
-      end
+      local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
       local step = isFull and limit.soft and limit.window / SOFT_STEPS or 1
-      pushEntry(limit, s, at, charged, ceil(now / step) * step)
+      pushEntry(limit, s, at, charged, ceil(now / step) * step, isFull and not limit.soft)
     end,
     give = function(limit, s, at, units, takenAt)
       local key, left, index = limit.entries, units, -1
