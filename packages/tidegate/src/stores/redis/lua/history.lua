@@ -5,7 +5,7 @@
 -- latest last: its instant, the units wanted, the units held, its end, and the node's id of eight characters. Then, if
 -- there are refunds, the id of the rules that they belong to and the refunds of all limits.
 
-local unpackNumbers, sub, LARGEST, now, createRefunds, readRefunds, withClaim = ...
+local unpackNumbers, sub, LARGEST, now, readRefunds, withClaim = ...
 
 -- The format of one claim, its bytes, and the maximum number of claims.
 local CLAIM = '<ddddc8'
@@ -32,28 +32,14 @@ local function loadHistory(state, position)
   return ends
 end
 
--- Returns the history of a key, to change it. If there is none, creates one, or returns nil if `isOptional`.
-local function historyOf(state, isOptional)
-  local history = state.history
-  if history then
-    if history.refunds and type(history.refunds) == 'string' then
-      history.refunds = readRefunds(state, history.refunds)
-    end
-  elseif not isOptional then
-    history = { ends = 0, resetAt = 0, claims = '', refunds = false }
-    state.history = history
+-- Returns the history of a key, to change it. If there is none, creates one.
+local function historyOf(state)
+  local history = state.history or { ends = 0, resetAt = 0, claims = '', refunds = false }
+  if history.refunds and type(history.refunds) == 'string' then
+    history.refunds = readRefunds(state, history.refunds)
   end
+  state.history = history
   return history
-end
-
--- Returns the refunds of a key by limit, to change them.
-local function refundsOf(state)
-  local history = historyOf(state)
-  if not history.refunds then
-    history.refunds = {}
-    for i = 1, #state.limits do history.refunds[i] = createRefunds() end
-  end
-  return history.refunds
 end
 
 -- Like withClaim(), for the state of a key.
@@ -64,4 +50,4 @@ local function changeClaim(state, since, ends, ttlUs, units)
   if isAdded and ends > history.ends then history.ends = ends end
 end
 
-return CLAIM, CLAIM_SIZE, MAX_CLAIMS, loadHistory, historyOf, refundsOf, changeClaim
+return CLAIM, CLAIM_SIZE, MAX_CLAIMS, loadHistory, historyOf, changeClaim

@@ -1,7 +1,7 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
 local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, historyOf,
-  refundsOf, heldOf, publish = ...
+  readRefunds, heldOf, publish = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HOLDS, CLAIMED = 1, 2, 4, 8
@@ -60,7 +60,7 @@ end
 -- A receipt has, by limit, the marks and optionally the units that it gave less than the cost. Returns false if the key
 -- was reset after the units were taken.
 local function giveBack(state, units, takenAt, marks, lacking)
-  local history = historyOf(state, true)
+  local history = state.history and historyOf(state)
   if history and takenAt <= history.resetAt then return false end
   local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
   for i = 1, #limits do
@@ -72,8 +72,11 @@ local function giveBack(state, units, takenAt, marks, lacking)
       local last = refunds and placeOf(refunds, full) or full
       local size = kind.give(limit, s, at, own, mark and (refunds and instantOf(refunds, mark) or mark) or takenAt)
       -- See isLast in key-state.ts.
-      local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.places[1])
-      if size > 0 and not isLast then addRefund(refundsOf(state)[i], mark or last - size, size) end
+      local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+      if size > 0 and not isLast then
+        history.refunds = history.refunds or readRefunds(state, '')
+        addRefund(history.refunds[i], mark or last - size, size)
+      end
     elseif own > 0 then
       kind.give(limit, s, at, own, mark or takenAt)
     end

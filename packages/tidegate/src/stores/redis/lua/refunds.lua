@@ -1,58 +1,55 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
+--
+-- The refunds of a limit are `passed`, the sum of old ones, and `list`: the place and size of each other one, by place.
 
 local max, pack, sub, now, readNumbers = ...
 
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
 
-local function createRefunds() return { passed = 0, places = {}, sizes = {} } end
-
-local function totalOf(refunds)
+local function placeOf(refunds, instant)
   local total = refunds.passed
-  for i = 1, #refunds.sizes do total = total + refunds.sizes[i] end
-  return total
+  for i = 2, #refunds.list, 2 do total = total + refunds.list[i] end
+  return instant + total
 end
 
--- Keeps only the sum.
-local function mergeAll(refunds) refunds.passed, refunds.places, refunds.sizes = totalOf(refunds), {}, {} end
-
-local function placeOf(refunds, instant) return instant + totalOf(refunds) end
-
 local function placeTaken(refunds, instant)
-  local place, last = placeOf(refunds, instant), refunds.places[#refunds.places]
-  if last and last > place then mergeAll(refunds) end
+  local place, last = placeOf(refunds, instant), refunds.list[#refunds.list - 1]
+  -- Keeps only the sum.
+  if last and last > place then refunds.passed, refunds.list = placeOf(refunds, 0), {} end
   return place
 end
 
 local function instantOf(refunds, place)
-  local instant = place - refunds.passed
-  for i = 1, #refunds.places do
-    if refunds.places[i] > place then break end
-    instant = instant - refunds.sizes[i]
+  local instant, list = place - refunds.passed, refunds.list
+  for i = 1, #list, 2 do
+    if list[i] > place then break end
+    instant = instant - list[i + 1]
   end
   return instant
 end
 
+-- Removes the refund at an index of the list, and returns its size.
+local function removeRefund(list, index)
+  table.remove(list, index)
+  return table.remove(list, index)
+end
+
 local function addRefund(refunds, place, size)
-  if size <= 0 then return end
-  local places, sizes, index = refunds.places, refunds.sizes, 1
-  while places[index] and places[index] <= place do index = index + 1 end
-  table.insert(places, index, place)
-  table.insert(sizes, index, size)
-  while places[1] and places[1] - refunds.passed - sizes[1] <= now do
-    refunds.passed = refunds.passed + sizes[1]
-    table.remove(places, 1)
-    table.remove(sizes, 1)
+  local list, index = refunds.list, 1
+  while list[index] and list[index] <= place do index = index + 2 end
+  table.insert(list, index, place)
+  table.insert(list, index + 1, size)
+  while list[1] and list[1] - refunds.passed - list[2] <= now do
+    refunds.passed = refunds.passed + removeRefund(list, 1)
   end
-  if #places <= MAX_REFUNDS then return end
-  local nearest = 2
-  for i = 3, #places do
-    if places[i] - places[i - 1] < places[nearest] - places[nearest - 1] then nearest = i end
+  if #list <= 2 * MAX_REFUNDS then return end
+  local nearest = 3
+  for i = 5, #list, 2 do
+    if list[i] - list[i - 2] < list[nearest] - list[nearest - 2] then nearest = i end
   end
-  sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-  table.remove(places, nearest)
-  table.remove(sizes, nearest)
+  list[nearest - 1] = list[nearest - 1] + removeRefund(list, nearest)
 end
 
 -- Returns an id of eight characters for the rules of a policy.
@@ -66,33 +63,27 @@ end
 -- rules each limit gets the largest sum; carry() in memory/key-histories.ts says why.
 local function readRefunds(state, value)
   local width = (#value - 8) / 8
-  local numbers, list, n, most = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0
-  while numbers[n + 1] and n + 1 + 2 * numbers[n + 1] <= width do
-    local refunds, count = createRefunds(), numbers[n + 1]
-    refunds.passed = numbers[n]
-    for k = 1, count do refunds.places[k], refunds.sizes[k] = numbers[n + 2 * k], numbers[n + 2 * k + 1] end
-    list[#list + 1], n, most = refunds, n + 2 + 2 * count, max(most, totalOf(refunds))
+  local numbers, all, n, most = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0
+  while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
+    local last = n + 1 + 2 * numbers[n + 1]
+    local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
+    all[#all + 1], n, most = refunds, last + 1, max(most, placeOf(refunds, 0))
   end
-  if sub(value, 1, 8) == idOf(state.policy) and #list == #state.limits then return list end
-  list = {}
-  for i = 1, #state.limits do list[i] = { passed = most, places = {}, sizes = {} } end
-  return list
+  if #all == #state.limits and sub(value, 1, 8) == idOf(state.policy) then return all end
+  all = {}
+  for i = 1, #state.limits do all[i] = { passed = most, list = {} } end
+  return all
 end
 
--- Returns the stored form of refunds; empty if there are none.
-local function refundsText(list, policy)
-  local numbers, isAny = {}, false
-  for i = 1, #list do
-    local refunds = list[i]
-    isAny = isAny or refunds.passed > 0 or #refunds.places > 0
-    numbers[#numbers + 1] = refunds.passed
-    numbers[#numbers + 1] = #refunds.places
-    for n = 1, #refunds.places do
-      numbers[#numbers + 1] = refunds.places[n]
-      numbers[#numbers + 1] = refunds.sizes[n]
-    end
+-- Returns the stored form of the refunds of all limits; empty if there are none.
+local function refundsText(all, policy)
+  local text, isAny = '', false
+  for i = 1, #all do
+    local passed, list = all[i].passed, all[i].list
+    isAny = isAny or passed > 0 or #list > 0
+    text = text .. pack('<dd' .. string.rep('d', #list), passed, #list / 2, unpack(list))
   end
-  return isAny and pack('<c8' .. string.rep('d', #numbers), idOf(policy), unpack(numbers)) or ''
+  return isAny and idOf(policy) .. text or ''
 end
 
-return createRefunds, placeOf, placeTaken, instantOf, addRefund, readRefunds, refundsText
+return placeOf, placeTaken, instantOf, addRefund, readRefunds, refundsText
