@@ -1,7 +1,7 @@
 -- The answers of commands that take nothing: the state of keys, a recorded answer, a permit that is held already.
 
 local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HOLDS, peek, onPermit, append,
-  readRecord, readPart, repeatNumbers = ...
+  readRecord, readPart, unpackNumbers, values = ...
 
 -- A part takes three places in the list: for the part at index i, list[i] is the position of its key in KEYS, and
 -- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
@@ -56,7 +56,7 @@ local function repeatAnswer(number, first, last, permit, asked, hash)
   pushLongStatus(isAdmitted and 7 or 6, at, units, ends)
   while from < to do
     local after, _, _, _, _, numbers = readPart(number, from)
-    repeatNumbers(number, numbers, after)
+    for offset = numbers, after - 8, 8 do push((unpackNumbers('<d', values[number], offset))) end
     from = after
   end
   return true

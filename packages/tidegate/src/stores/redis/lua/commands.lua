@@ -2,10 +2,10 @@
 -- so change both sides.
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherClaims,
-  grantOf, claimOf, changeClaim, heldOf, reply, NEVER, drop, NO_EXTRAS, blockedFor, block, placeTaken, historyOf,
-  states, stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
-  partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
-  settle, extend, addLevels, pushLevels = ...
+  grantOf, claimOf, changeClaim, heldOf, reply, NEVER, blockedFor, block, placeTaken, historyOf, states, stateOf,
+  writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord, partText,
+  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge, settle, extend,
+  addLevels, pushLevels, values = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -81,16 +81,13 @@ end
 
 -- Clears a key. Its history stays, so that units taken before cannot be given back.
 local function reset(i)
-  local state = stateOf(list[i])
-  for _, limit in ipairs(state.limits) do
-    if limit.entries then drop(limit.entries) end
-  end
-  for n = 1, state.policy.width do state.s[n] = 0 end
-  -- Also if the key is missing: a full Redis accepts the write that follows.
-  call('DEL', state.key)
-  state.value, state.before, state.extras = false, 0, NO_EXTRAS
-  local history = historyOf(state)
+  local history = historyOf(stateOf(list[i]))
   history.resetAt, history.claims, history.ends = now, '', max(history.ends, now + RECORD_US)
+  -- Reading the key as missing also deletes its logs and permits.
+  values[list[i]], states[list[i]] = false, nil
+  stateOf(list[i]).history = history
+  -- Also if the key is missing: a full Redis accepts the write that follows.
+  call('DEL', KEYS[list[i]])
   answerStanding(1, i, i)
 end
 

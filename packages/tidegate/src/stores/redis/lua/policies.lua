@@ -2,9 +2,6 @@
 
 local find, sub, given, kindOf, NO_EXTRAS = ...
 
--- The format of the widest state: eight limits of four numbers.
-local DOUBLES = '<dddddddddddddddddddddddddddddddd'
-
 -- By position in KEYS: the policy of each key.
 local policyOf = { nil }
 
@@ -40,7 +37,7 @@ local function readPolicy(from)
       if limit.suffix then policy.hasEntries, limit.__index = true, limit end
     end
   end
-  policy.width, policy.length, policy.format = width, #header + 8 * width, sub(DOUBLES, 1, width + 1)
+  policy.width, policy.length, policy.format = width, #header + 8 * width, '<' .. string.rep('d', width)
   if policy.hasPermits and choice == '' then
     -- The value of a key after its last permit. A missing key is the same, and takes less time.
     policy.vacant = header .. string.rep('\0', 8 * width)

@@ -7,14 +7,12 @@
 local now, reply, filled, pack, unpackNumbers, sub, call, LARGEST, EXPIRY_SLACK_MS, values, DETAILS = ...
 
 local HEAD, PART, FLAGGED_PART = '<c1ddddss', '<Hc0sdH', '<Hc0sdHd'
--- Bytes of a head without its texts.
-local HEAD_SIZE = 35
 
 -- Reads a record by its number, which is its position in KEYS. Returns its letter, its end, its ttl, its instant, the
 -- positions of its parts and after them, its request and its hash; nil if it has expired or is malformed.
 local function readRecord(number)
   local value = values[number]
-  if not value or #value < HEAD_SIZE then return nil end
+  if not value then return nil end
   local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, HEAD, value)
   if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
   if not (ends > now and ends < LARGEST and ttlUs > 0 and at >= 0 and at < LARGEST) then return nil end
@@ -53,14 +51,6 @@ local function readPart(number, position)
   return after + 8 * count - 8, key, rules, cost, flags, after - 8
 end
 
--- Appends the numbers of a record between two positions to the reply.
-local function repeatNumbers(number, from, to)
-  for position = from, to - 8, 8 do
-    filled = filled + 1
-    reply[filled] = unpackNumbers('<d', values[number], position)
-  end
-end
-
 -- Returns the receipt in the answer for a part of the same rules, as giveBack() takes it.
 local function receiptOf(policy, cost, number, flags, from)
   local value, marks, lacking = values[number], { 0 }, flags % (2 * DETAILS) >= DETAILS and {}
@@ -75,4 +65,4 @@ local function receiptOf(policy, cost, number, flags, from)
   return marks, lacking
 end
 
-return readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf
+return readRecord, partText, writeRecord, changeRecord, readPart, receiptOf

@@ -74,10 +74,9 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
   if permit and not isFresh and answerHeld(first, last, permit) then return end
   local longest, delays = peekAll(first, last, waiter)
   if waiter then noteWaiter(waiter, longest == 0) end
-  local count, texts, denialUs, parts = 0, number and first < last and {}, DENIAL_US, nil
+  local parts, denialUs = number and { nil }, DENIAL_US
   push(longest == 0 and 1 or 0)
   for i = first, last, 3 do
-    count = count + 1
     local state, cost, from = states[list[i]], list[i + 1], filled + 1
     local delay = delays and delays[i]
     local wait, waits = delay and delay.wait or 0, delay and delay.waits
@@ -95,12 +94,11 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     elseif append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then
       denialUs = HELD_RETRY_US
     end
-    if number then parts = partText(state.key, state.policy.rules, cost, from) end
-    if texts then texts[count] = parts end
+    if number then parts[#parts + 1] = partText(state.key, state.policy.rules, cost, from) end
   end
   if not number then return longest, delays end
   if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), denialUs) end
-  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, texts and table.concat(texts) or parts)
+  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(parts))
 end
 
 -- Like take() for one part, and a fifth faster for a check of a fair share: all keys of a share burden one server.
