@@ -13,8 +13,8 @@ import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
 import { LIMIT, SUBJECTS, type Subject } from "./subjects.ts";
 
 const KEYS = Array.from({ length: 64 }, (_, index) => `user:${index}`);
-/** Calls for each key in one measurement. */
-const PASSES = 5;
+/** Calls for each key in one measurement. With 5, a result varied by 3 % between runs. */
+const PASSES = 20;
 const ALONE = "alone";
 const AT_ONCE = "16 at once";
 const GROUPS = [
