@@ -130,10 +130,44 @@ export function ioredisOptions(
     });
   }
 
-  for (const kind of ["a server", "a Cluster"]) {
+  /** Returns a client as modules export it that connect on first use. */
+  const wrapped = (client: Ioredis.Redis) =>
+    new Proxy({} as Ioredis.Redis, {
+      get: (_, name: "get") => client[name]?.bind?.(client) ?? client[name],
+    });
+
+  test("a Cluster whose methods use private fields answers", async (t) => {
+    class Counted extends Cluster {
+      #calls = 0;
+      override call(...args: unknown[]) {
+        this.#calls += 1;
+        return super.call(...(args as [string]));
+      }
+    }
+    const client = new Counted([{ host: "127.0.0.1", port: cluster.nodes[0]!.port }]);
+    const { source } = await open(t, client, { limits: [bucket] }).check(requestsOf(t, 1)[0]!);
+    assert.equal(source, "store");
+  });
+
+  test("`reconnectOnError` may repeat a check that Redis has refused", async (t) => {
+    const reconnectOnError = ({ message }: Error) => {
+      if (!message.includes("READONLY")) return false;
+      void redis.client.replicaof("NO", "ONE");
+      return 2 as const;
+    };
+    const client = new Redis({ port: redis.port, reconnectOnError });
+    const limiter = open(t, client, { limits: [bucket] });
+    const request = requestsOf(t, 1)[0]!;
+    await limiter.check(request);
+    await redis.client.replicaof("127.0.0.1", 1);
+    const { source, remaining } = await limiter.check(request);
+    assert.deepEqual([source, remaining], ["store", 1]);
+  });
+
+  for (const kind of ["a server", "a wrapped client", "a Cluster"]) {
     test(`${kind} with default options charges a check once if its reply is lost`, async (t) => {
       const request = requestsOf(t, 1)[0]!;
-      const server = kind === "a server" ? redis : placeOf(request.key).owner;
+      const server = kind === "a Cluster" ? placeOf(request.key).owner : redis;
       let cuts = 0;
       const heard = (piece: Buffer) => {
         const isCut = piece.includes(request.key) && cuts-- > 0;
@@ -141,7 +175,8 @@ export function ioredisOptions(
       };
       const proxy = await startFaultProxy({ target: server.port, heard });
       const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
-      const limiter = open(t, client, { limits: [bucket] });
+      const given = kind === "a wrapped client" ? wrapped(client as Ioredis.Redis) : client;
+      const limiter = open(t, given, { limits: [bucket] });
       t.after(() => proxy.stop());
       assert.equal((await limiter.check(request)).remaining, 2);
       cuts = 1;

@@ -230,6 +230,7 @@ export class LeaseKeeper {
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();
     else this.#trackDebt(lease);
+    this.#leases.hurry(lease, now);
     if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#queue(lease);
   }
 
@@ -267,9 +268,8 @@ export class LeaseKeeper {
   #inspect(lease: Lease, now: number): void {
     lease.held.expire(now);
     const isIdle = lease.isIdle(now) || lease.isDropped;
-    if (isIdle || lease.isQuiet(now)) lease.held.setAside();
+    if (isIdle || now >= lease.quietAt) lease.held.setAside();
     const needsStore = lease.hasReport(now) || lease.isDebtUnknown;
-    const dueAt = lease.dueAt(now);
     this.#reportLost(lease, now);
     if (needsStore && !this.#isAway(lease)) {
       // Only a check renews a lease. The demand of an idle key fades slowly, and would keep its units from others.
@@ -277,7 +277,7 @@ export class LeaseKeeper {
       this.#queue(lease);
     }
     const isNeeded = !isIdle || needsStore || lease.isRequested || lease.mustStay(now);
-    if (isNeeded) this.#leases.watch(lease, dueAt, now);
+    if (isNeeded) this.#leases.watch(lease, lease.dueAt, now);
     else this.#drop(lease);
   }
 

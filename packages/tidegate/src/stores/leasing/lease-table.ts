@@ -13,9 +13,9 @@ export class LeaseTable {
   /** The policy of the last look-up, and its leases. With them, a check takes 6 % fewer instructions. */
   #lastName: string | undefined;
   #last = new Map<string, Lease>();
-  #watched: Lease[] = [];
+  readonly #watched: Lease[] = [];
   /** When to inspect each of them, in microseconds. So a sweep reads no lease that is not due: few are in a cache. */
-  #dueAts: number[] = [];
+  readonly #dueAts: number[] = [];
 
   /** Returns the lease of a key, if there is one. */
   find(policyName: string, key: string): Lease | undefined {
@@ -29,7 +29,7 @@ export class LeaseTable {
   create(policy: Policy, key: string, now: number, before?: Lease): Lease {
     const lease = new Lease(policy, ownCopy(key), now, before);
     this.#keysOf(policy.name).set(lease.key, lease);
-    this.watch(lease, lease.dueAt(now), now);
+    this.watch(lease, lease.dueAt, now);
     return lease;
   }
 
@@ -40,27 +40,40 @@ export class LeaseTable {
     if (keys.get(lease.key) === lease) keys.delete(lease.key);
   }
 
-  /** Schedules an inspection at `dueAt`, or in one second if that is earlier. A lease must not be scheduled twice. */
+  /** Schedules an inspection at `dueAt`, or in one second if that is earlier. It replaces any other one. */
   watch(lease: Lease, dueAt: number, now: number): void {
+    lease.inspectAt = Math.min(dueAt, now + WATCH_US);
     this.#watched.push(lease);
-    this.#dueAts.push(Math.min(dueAt, now + WATCH_US));
+    this.#dueAts.push(lease.inspectAt);
   }
 
-  /** Number of scheduled inspections. */
+  /** Call it after a grant: its units may be due before the next inspection, or have expired on the way. */
+  hurry(lease: Lease, now: number): void {
+    const dueAt = lease.held.hasReturns(now) ? now : lease.dueAt;
+    if (dueAt < lease.inspectAt) this.watch(lease, dueAt, now);
+  }
+
+  /** Number of scheduled inspections, including replaced ones. */
   get size(): number {
     return this.#watched.length;
   }
 
   /** Removes and returns the leases that are due for inspection. If the clock was stepped back, all are due. */
   takeDue(now: number): Lease[] {
-    const [leases, dueAts] = [this.#watched, this.#dueAts];
-    [this.#watched, this.#dueAts] = [[], []];
-    return leases.filter((lease, index) => {
-      const at = dueAts[index]!;
-      const isDue = at <= now || at > now + WATCH_US;
-      if (!isDue) this.watch(lease, at, now);
-      return isDue;
-    });
+    const due: Lease[] = [];
+    let kept = 0;
+    for (const [index, at] of this.#dueAts.entries()) {
+      const lease = this.#watched[index]!;
+      if (at > now && at <= now + WATCH_US) {
+        this.#watched[kept] = lease;
+        this.#dueAts[kept++] = at;
+      } else if (at === lease.inspectAt) {
+        lease.inspectAt = Number.NEGATIVE_INFINITY;
+        due.push(lease);
+      }
+    }
+    this.#watched.length = this.#dueAts.length = kept;
+    return due;
   }
 
   /** All leases in use. */

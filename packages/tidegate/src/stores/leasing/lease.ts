@@ -95,6 +95,8 @@ export class Lease {
   #isBusy = false;
   /** When the request for the store's last answer was sent, on this node's clock. */
   requestedAt = Number.NEGATIVE_INFINITY;
+  /** When the next inspection is due. Only for LeaseTable. */
+  inspectAt = Number.NEGATIVE_INFINITY;
   readonly debt: Debt;
   /** Whether a newer lease of this key reports the debt. */
   #isReplaced = false;
@@ -127,18 +129,15 @@ export class Lease {
     return age < 0 || age >= leaseUs(this.policy);
   }
 
-  /** Whether demand has paused for so long that other nodes should get the units. */
-  isQuiet(now: number): boolean {
-    return now - this.demand.requestedAt >= leaseUs(this.policy) - HAND_OVER_US;
+  /** When demand will have paused for so long that other nodes should get the units. */
+  get quietAt(): number {
+    return this.demand.requestedAt + leaseUs(this.policy) - HAND_OVER_US;
   }
 
-  /** Returns the earliest instant at which units may have to go back, even after further requests. */
-  dueAt(now: number): number {
-    const isQuiet = this.isQuiet(now);
-    // A late grant goes back with the next sweep.
-    if (isQuiet && this.isRequested) return now;
-    const from = isQuiet ? now : this.demand.requestedAt;
-    return Math.min(from + leaseUs(this.policy) - HAND_OVER_US, this.held.expiresAt);
+  /** When its units must go back, unless there are further requests; Infinity without units. */
+  get dueAt(): number {
+    const { expiresAt } = this.held;
+    return Number.isFinite(expiresAt) ? Math.min(this.quietAt, expiresAt) : expiresAt;
   }
 
   /** Whether the key's debt is unknown. The store must then be asked, even without demand. */

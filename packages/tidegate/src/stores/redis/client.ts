@@ -3,25 +3,25 @@
 
 import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import { sendOnce } from "./send-once.ts";
+import { rejectUnanswered, sendOnce } from "./send-once.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface ConnectionState {
   readonly status?: string;
   readonly isReady?: boolean;
-  on?(event: "ready" | "reconnecting", listener: () => void): unknown;
+  on?(event: "ready" | "reconnecting" | "close", listener: () => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
 export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
   callBuffer?(command: string, ...args: string[]): Promise<unknown>;
+  sendCommand?(command: never): unknown;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
   readonly options?: {
     readonly keyPrefix?: string | undefined;
     readonly enableAutoPipelining?: boolean | undefined;
-    readonly autoResendUnfulfilledCommands?: boolean | undefined;
   };
   /** Cluster only: the addresses of each slot's nodes, the master first. */
   readonly slots?: readonly (readonly string[] | undefined)[];
@@ -165,7 +165,10 @@ function adapt(client: RedisClient): RedisCommands {
       sendForBytes: ioredis.callBuffer && sendThrough(ioredis, "callBuffer"),
       holdWrites: () => corkAll(ioredis),
     };
-    if (ioredis.isCluster !== true) return { ...both, cluster: false, ordered: true };
+    if (ioredis.isCluster !== true) {
+      ioredis.on?.("close", () => rejectUnanswered(ioredis as never));
+      return { ...both, cluster: false, ordered: true };
+    }
     const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
     return { ...both, cluster: true, ordered: false, nodeOf };
   }
@@ -198,13 +201,16 @@ function adapt(client: RedisClient): RedisCommands {
 function sendThrough(ioredis: IoredisLike, method: "call" | "callBuffer"): RedisCommands["send"] {
   const { options } = ioredis;
   // Automatic pipelines fail with callBuffer(), and with the scripts of a Cluster in ioredis 5.4. The store has batches
-  // of its own, so it uses a view of the client without that option. The view also sends no command twice (0.13 µs).
-  const needsView =
-    ioredis.isCluster || options?.enableAutoPipelining || options?.autoResendUnfulfilledCommands;
+  // of its own, so it uses a view of the client without that option. In a Cluster, the view also sends no command twice.
+  // But a method that the application has overridden may not work on a view. `send_command` is the original `call`.
+  const isOriginal = ioredis.call === (ioredis as { send_command?: unknown }).send_command;
+  const needsView = options?.enableAutoPipelining || (ioredis.isCluster && isOriginal);
+  const sendCommand = (command: never) =>
+    ioredis.isCluster ? sendOnce(ioredis as never, command) : ioredis.sendCommand!(command);
   const direct: IoredisLike = needsView
     ? Object.create(ioredis, {
         options: { value: { ...options, enableAutoPipelining: false } },
-        sendCommand: { value: (command: never) => sendOnce(ioredis as never, command) },
+        sendCommand: { value: sendCommand },
       })
     : ioredis;
   // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix

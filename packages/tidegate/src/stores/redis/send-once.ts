@@ -1,27 +1,39 @@
-// Sends a command through an application's ioredis client, which by default repeats a command whose reply was lost.
+// Keeps an application's ioredis client from repeating a call whose reply was lost, as it does by default.
 
 import type { Cluster, Command, Redis } from "ioredis";
+import { SCRIPT } from "./script.ts";
 
 /** Sent in place of a rejected command, because ioredis expects one reply for each. */
 export const NOTHING = "*1\r\n$4\r\nPING\r\n";
 
+const LOST = "the connection was closed during the call";
+
+/** Rejects the unanswered calls of a single connection that has closed, and removes them from its queue. */
+export function rejectUnanswered({ commandQueue }: Partial<Redis>): void {
+  for (let left = commandQueue?.length ?? 0; left > 0; left -= 1) {
+    const item = commandQueue!.shift()!;
+    const [script] = item.command.args;
+    if (script === SCRIPT.sha || script === SCRIPT.text) item.command.reject(new Error(LOST));
+    else commandQueue!.push(item);
+  }
+}
+
 /** Like `client.sendCommand`, but rejects the command if Redis may have executed it and ioredis writes it again. */
-export function sendOnce(client: Redis | Cluster, command: Command): unknown {
+export function sendOnce(client: Cluster, command: Command): unknown {
   const { reject, toWritable } = command;
   let mayHaveRun = false;
   command.toWritable = (stream) => {
-    if (mayHaveRun) reject(new Error("the connection was closed during the call"));
+    if (mayHaveRun) reject(new Error(LOST));
     const bytes = mayHaveRun ? NOTHING : toWritable.call(command, stream);
     mayHaveRun = true;
     return bytes;
   };
   const reply = client.sendCommand(command);
-  if (!client.isCluster) return reply;
   // A Cluster has replaced `reject`, to follow redirections. Redis has not executed a command that it redirects.
   const redirect = command.reject;
   command.reject = (error) => {
     if (error.name === "ReplyError") mayHaveRun = false;
-    if (error.message.startsWith("ASK ")) sendAsking(client as Cluster, command, error);
+    if (error.message.startsWith("ASK ")) sendAsking(client, command, error);
     redirect.call(command, error);
   };
   return reply;

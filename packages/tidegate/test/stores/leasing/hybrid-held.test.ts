@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { calendarWindow } from "tidegate";
+import { calendarWindow, slidingWindow } from "tidegate";
 import { createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
 
 const open = (limit: number) =>
@@ -58,6 +58,17 @@ test("a node that stops asking at any time in its lease returns it within the st
     assert.ok(ms <= 1_000, `${ms} ms after a last request at ${lastMs} ms`);
     await nodes.close();
   }
+});
+
+test("a lease that ends with its window is back in the store 0.25 s later", async () => {
+  const limits = [slidingWindow({ limit: 100, window: "1m" })];
+  const nodes = createHybridNodes(limits, { syncInterval: "5s" }, { count: 2 });
+  await nodes.timer.advanceMs(60_000 - ((nodes.clock.now() / 1_000) % 60_000) - 10);
+  await nodes.check("k", 5);
+  assert.ok((await usageOf(nodes))[1]! > 0);
+  await nodes.timer.advanceMs(260);
+  assert.deepEqual(await usageOf(nodes), [5, 0]);
+  await nodes.close();
 });
 
 test("unused units are back in the store 0.75 s after the last request", async () => {

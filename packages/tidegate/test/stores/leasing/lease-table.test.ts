@@ -24,17 +24,17 @@ test("leases are stored by policy and key, and dropped", () => {
   assert.equal(table.find("api", "k"), next, "the next one of the key stays");
 });
 
-test("a lease is visited when it may be quiet, or when it is due, and after a second at the latest", () => {
+test("a lease is visited once: when it is due, and after a second at the latest", () => {
   const table = new LeaseTable();
   const leases = [0, 100, 200].map((ms) => table.create(api, `${ms}`, ms * 1_000));
-  assert.deepEqual(table.takeDue(499_999), []);
-  assert.deepEqual(table.takeDue(600_000), leases.slice(0, 2));
+  assert.deepEqual(table.takeDue(999_999), []);
+  assert.deepEqual(table.takeDue(1_100_000), leases.slice(0, 2));
   assert.equal(table.size, 1);
-  table.watch(leases[0]!, 9_000_000, 600_000);
-  table.watch(leases[1]!, 650_000, 600_000);
-  assert.deepEqual(table.takeDue(650_000), [leases[1]]);
-  assert.deepEqual(table.takeDue(1_599_999), [leases[2]]);
-  assert.deepEqual(table.takeDue(1_600_000), [leases[0]]);
+  table.watch(leases[0]!, 9_000_000, 1_100_000);
+  table.watch(leases[2]!, 1_150_000, 1_100_000);
+  assert.deepEqual(table.takeDue(1_150_000), [leases[2]]);
+  assert.deepEqual(table.takeDue(2_099_999), []);
+  assert.deepEqual(table.takeDue(2_100_000), [leases[0]]);
   assert.equal(table.size, 0);
 });
 
