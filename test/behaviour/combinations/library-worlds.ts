@@ -55,6 +55,8 @@ export function inRedis(server: () => RedisServer) {
       inFlight.add(done);
       return answer;
     };
+    // The ping that opens a connection writes a key of its own, and must not count as the write of a look.
+    await send(() => redis.connecting());
     const store = shareStore<Store>({
       decide: (policy, key, cost, consume) => send(() => redis.decide(policy, key, cost, consume)),
       run: (command) => send(() => redis.run(command)),

@@ -194,6 +194,21 @@ export function ioredisOptions(
     });
   }
 
+  test("a client that is connected already loads the script before the first check", async (t) => {
+    await redis.client.script("FLUSH");
+    const pieces: Buffer[] = [];
+    const heard = (piece: Buffer) => void pieces.push(piece);
+    const proxy = await startFaultProxy({ target: redis.port, heard });
+    const client = new Redis(proxy.port);
+    await client.ping();
+    const limiter = open(t, client, { limits: [bucket] });
+    t.after(() => proxy.stop());
+    const request = requestsOf(t, 1)[0]!;
+    assert.equal((await limiter.check(request)).source, "store");
+    // So the long text does not count against the deadline of the check.
+    assert.equal(Buffer.concat(pieces).toString().split(request.key).length, 2);
+  });
+
   test("the reply to plain checks is packed", async (t) => {
     const client = new Redis(redis.url);
     const limiter = open(t, client, { limits: [bucket] });

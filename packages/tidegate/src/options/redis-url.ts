@@ -138,7 +138,9 @@ function parseNode(text: string, kind: RedisAddress["kind"], url: string) {
 
 function urlError(expected: string, url: unknown): TidegateError {
   const got = typeof url === "string" ? `"${redactRedisUrl(url).slice(0, 200)}"` : String(url);
-  const remedy = /^"postgres/i.test(got) ? 'for PostgreSQL, use "tidegate/postgres"' : undefined;
+  const remedy = /^"postgres/i.test(got)
+    ? 'for PostgreSQL, use postgresStore of "tidegate/postgres"'
+    : undefined;
   return invalid({ path: ["url"], expected, got, remedy });
 }
 

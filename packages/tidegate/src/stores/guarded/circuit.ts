@@ -92,6 +92,8 @@ export class Circuit implements ResultCounter {
   #stopped = false;
   /** Late answers since the last one in time. */
   #late = 0;
+  /** When the first of them arrived. */
+  #lateSince = 0;
   /** When late answers may be reported again. Infinity while the circuit stays open after a report. */
   #warnAt = Number.NEGATIVE_INFINITY;
 
@@ -194,10 +196,13 @@ export class Circuit implements ResultCounter {
     const { clock, telemetry } = this.#options;
     const now = clock.now();
     const tookMs = Math.ceil((now - startedAt) / 1_000);
+    if (this.#late === 0) this.#lateSince = now;
     this.#late += 1;
+    // After an outage, a client sends all calls that it has queued. Only a later call shows that the store is slow.
+    const isStillSlow = this.#late >= CONSECUTIVE && startedAt >= this.#lateSince;
     const isClosed = this.state === "closed";
     // Fewer may only have waited for a new connection. No deadline may be longer than MAX_DEADLINE_MS.
-    const isOften = isClosed ? this.#hasFailed(WARN_SHARE) : this.#late >= CONSECUTIVE;
+    const isOften = isClosed ? this.#hasFailed(WARN_SHARE) : isStillSlow;
     if (!isOften || tookMs > MAX_DEADLINE_MS || now < this.#warnAt) return;
     this.#warnAt = isClosed ? now + WARN_EVERY_US : Number.POSITIVE_INFINITY;
     const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_DEADLINE_MS);

@@ -81,11 +81,10 @@ export interface RedisCommands {
   /** Closes the connection. Left out if the application owns the client. */
   close?(): void;
   /**
-   * Resolves when a client of the application has its first connection; rejects if that fails.
+   * Resolves when a client of the application has a connection, and Redis the script; rejects if that fails.
    * @param ping sends a command. Some clients connect only then, and refuse it until they have connected.
-   * @param isAgain whether to test a connection that seems to be open.
    */
-  whenReady?(ping: () => Promise<void>, isAgain: boolean): Promise<void>;
+  whenReady?(ping: () => Promise<void>): Promise<void>;
   /** Reports events of the connection, until the returned function is called. */
   watch?(events: ConnectionEvents): () => void;
 }
@@ -138,8 +137,7 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
   });
   return {
     ...commands,
-    async whenReady(ping, isAgain) {
-      if (isReady() && !isAgain) return;
+    async whenReady(ping) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
       ping().then(resolve, (error: unknown) => isReady() && reject(error));
       attempt ??= Promise.withResolvers();
@@ -201,7 +199,7 @@ function adapt(client: RedisClient): RedisCommands {
 function sendThrough(ioredis: IoredisLike, method: "call" | "callBuffer"): RedisCommands["send"] {
   const { options } = ioredis;
   // Automatic pipelines fail with callBuffer(), and with the scripts of a Cluster in ioredis 5.4. The store has batches
-  // of its own, so it uses a view of the client without that option. In a Cluster, the view also sends no command twice.
+  // of its own, so it uses a view of the client without that option. In a Cluster, the view also repeats no call.
   // But a method that the application has overridden may not work on a view. `send_command` is the original `call`.
   const isOriginal = ioredis.call === (ioredis as { send_command?: unknown }).send_command;
   const needsView = options?.enableAutoPipelining || (ioredis.isCluster && isOriginal);

@@ -312,7 +312,7 @@ export class InRedis implements Store {
     const ping = () => this.ping();
     // The nodes of a Cluster get their pings below.
     if (!isAgain || this.nodeOf === undefined || this.#samples.size === 0)
-      await (this.#commands.whenReady?.(ping, isAgain) ?? ping());
+      await (this.#commands.whenReady?.(ping) ?? ping());
     await this.#shards.find();
     works();
     const hasShards = !isAgain && this.#shards.groupOf !== undefined;

@@ -191,7 +191,7 @@ export class InRows implements Store {
 }
 
 const TOO_LATE = /* @__PURE__ */ new Error(
-  `a transaction took more than ${TRANSACTION_MS} ms; it had no connection, or waited for a lock or an answer`,
+  `a transaction took more than ${TRANSACTION_MS} ms; it waited for a lock, a connection or an answer`,
 );
 
 /** Ends a transaction after TRANSACTION_MS. The time passes in steps, so that a pause of this process counts as one. */

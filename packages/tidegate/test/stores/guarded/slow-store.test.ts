@@ -33,6 +33,22 @@ test("a store that is always slower than the deadline causes one warning, with t
   await one.limiter.close();
 });
 
+test("calls that a client has queued during an outage cause no warning", async () => {
+  const { store, timer, limiter, warnings } = createGuardedLimiter(POLICIES);
+  store.set("hung");
+  for (let time = 0; time < 10; time += 1) {
+    const asked = limiter.check(request);
+    await timer.advanceMs(60);
+    await asked;
+  }
+  store.thaw();
+  store.set("up");
+  await timer.advanceMs(1_000);
+  assert.equal((await limiter.check(request)).source, "store");
+  assert.deepEqual(warnings, []);
+  await limiter.close();
+});
+
 test("trap 24: a probe that ends after its deadline names the reason", async () => {
   const { store, timer, changes, goAway, limiter } = createGuardedLimiter(POLICIES);
   const lastReason = () => changes.findLast(({ state }) => state === "open")!.reason;
