@@ -3,13 +3,13 @@
 
 import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import { rejectUnanswered, sendOnce } from "./send-once.ts";
+import { rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface ConnectionState {
   readonly status?: string;
   readonly isReady?: boolean;
-  on?(event: "ready" | "reconnecting" | "close", listener: () => void): unknown;
+  on?(event: "ready" | "reconnecting", listener: () => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
@@ -22,6 +22,7 @@ export interface IoredisLike extends ConnectionState {
   readonly options?: {
     readonly keyPrefix?: string | undefined;
     readonly enableAutoPipelining?: boolean | undefined;
+    readonly redisOptions?: { readonly enableAutoPipelining?: boolean | undefined } | undefined;
   };
   /** Cluster only: the addresses of each slot's nodes, the master first. */
   readonly slots?: readonly (readonly string[] | undefined)[];
@@ -163,10 +164,8 @@ function adapt(client: RedisClient): RedisCommands {
       sendForBytes: ioredis.callBuffer && sendThrough(ioredis, "callBuffer"),
       holdWrites: () => corkAll(ioredis),
     };
-    if (ioredis.isCluster !== true) {
-      ioredis.on?.("close", () => rejectUnanswered(ioredis as never));
-      return { ...both, cluster: false, ordered: true };
-    }
+    rejectLostCalls(ioredis as never);
+    if (ioredis.isCluster !== true) return { ...both, cluster: false, ordered: true };
     const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
     return { ...both, cluster: true, ordered: false, nodeOf };
   }
@@ -199,12 +198,11 @@ function adapt(client: RedisClient): RedisCommands {
 function sendThrough(ioredis: IoredisLike, method: "call" | "callBuffer"): RedisCommands["send"] {
   const { options } = ioredis;
   // Automatic pipelines fail with callBuffer(), and with the scripts of a Cluster in ioredis 5.4. The store has batches
-  // of its own, so it uses a view of the client without that option. In a Cluster, the view also repeats no call.
-  // But a method that the application has overridden may not work on a view. `send_command` is the original `call`.
-  const isOriginal = ioredis.call === (ioredis as { send_command?: unknown }).send_command;
-  const needsView = options?.enableAutoPipelining || (ioredis.isCluster && isOriginal);
+  // of its own, so it uses a view of the client without that option.
+  const hasLateAsking = options?.redisOptions?.enableAutoPipelining;
+  const needsView = options?.enableAutoPipelining || hasLateAsking;
   const sendCommand = (command: never) =>
-    ioredis.isCluster ? sendOnce(ioredis as never, command) : ioredis.sendCommand!(command);
+    hasLateAsking ? sendWithAsking(ioredis as never, command) : ioredis.sendCommand!(command);
   const direct: IoredisLike = needsView
     ? Object.create(ioredis, {
         options: { value: { ...options, enableAutoPipelining: false } },

@@ -3,7 +3,6 @@
 
 import type { Command } from "ioredis";
 import { loadIoredis } from "./open-ioredis.ts";
-import { NOTHING } from "./send-once.ts";
 
 /** A command that can be abandoned. */
 export interface OwnCall extends Command {
@@ -15,6 +14,9 @@ export interface OwnCall extends Command {
    */
   abandon(error: Error): void;
 }
+
+/** Sent in place of an abandoned command, because ioredis expects one reply for each. */
+const NOTHING = "*1\r\n$4\r\nPING\r\n";
 
 /** Creates the class of such commands from ioredis' `Command`. */
 export function createOwnCallClass(): new (
