@@ -17,6 +17,7 @@ local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
 
 local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
+-- Without unpack(), a call for one key takes about 200 instructions less.
 local values = KEYS[2] and call('MGET', unpack(KEYS, 1, list and list[1])) or call('MGET', KEYS[1])
 
 -- The numbers that the script returns. Here and elsewhere, `nil` makes room: a table that grows is copied.
