@@ -7,7 +7,7 @@ import { EXPRESS, GRPC_DOOR, type ServerKind } from "../batching/servers.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { type RunResult, runWorkload } from "../hybrid/run-workload.ts";
 import { WORKLOADS } from "../hybrid/workloads.ts";
-import { type Contender, startContender } from "../process/contender.ts";
+import { type Contender, STARTS, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { describeCheckout, entryPointOf, HERE } from "./checkout.ts";
@@ -15,9 +15,6 @@ import { type GrpcSubject, measureGrpc, measureManyKeys, measureStart } from "./
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
 const CONCURRENCY = 1_024;
-
-/** Two processes of the same code differ in heap layout and compilation, so each is started several times. */
-const STARTS = 3;
 
 /** A ratio above this is not slower: runs of the same code differ by as much. */
 const NO_SLOWER = 0.95;
@@ -211,16 +208,16 @@ async function runServiceStart(path: string, names: Names, { rounds }: Effort): 
 }
 
 /**
- * Compares the processor time for leases. The checkouts run one after another, each with a Redis of its own: an idle
- * node still renews its leases.
+ * Compares the processor time for leases. The load is light, so the checkouts run at once, and a slow moment of the
+ * machine affects all of them. One after another, the same code differed from itself by as much as the goal allows.
  */
 async function runHybrid(path: string, names: Names, effort: Effort): Promise<Section> {
   const workload = WORKLOADS.at(-1)!;
   const order = [names.there, names.here, names.again];
   const results = new Map(order.map((contender) => [contender, [] as RunResult[]]));
-  const times = effort.quick ? 1 : STARTS;
+  const times = effort.quick ? 1 : effort.rounds;
   for (let seed = 1; seed <= times; seed += 1) {
-    for (const name of seed % 2 === 1 ? order : order.toReversed()) {
+    const runs = (seed % 2 === 1 ? order : order.toReversed()).map(async (name) => {
       const result = await runWorkload({
         contender: "hybrid",
         workload,
@@ -233,14 +230,15 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
         checkout: name === names.here ? HERE : path,
       });
       results.get(name)!.push(result);
-    }
+    });
+    await Promise.all(runs);
   }
   const noSlower = { contender: names.here, against: names.there, atMost: 1 / NO_SLOWER };
   return {
     title: "Against another checkout: hybrid on Redis",
     how:
-      `${workload.title}, as in the tables of hybrid, but 5,000 requests/s to one node. The checkouts run one after ` +
-      "another, each with a Redis of its own.",
+      `${workload.title}, as in the tables of hybrid, but 5,000 requests/s to one node. The checkouts run at the ` +
+      "same time, each with a Redis of its own.",
     valuesTitle: "Redis CPU per request, median [min – max]",
     measurements: Array.from(results, ([contender, own]): Measurement => {
       const values = own.map(({ redis, requests }) => redis.cpuUs / requests);

@@ -46,7 +46,7 @@ async function measureMemory(): Promise<number> {
 }
 
 async function measureRedis(port: number): Promise<number> {
-  const client = new Redis({ port, autoResendUnfulfilledCommands: false });
+  const client = new Redis({ port });
   const prefix = `bytes-${name!.replaceAll(/\W/g, "-")}-${times}`;
   const hold = createHold({ store: redisStore({ client, prefix }) });
   for (let time = 0; time < times; time += 1) {

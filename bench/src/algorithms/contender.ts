@@ -18,10 +18,7 @@ const [name, keyCountText, portText] = process.argv.slice(2);
 const subject = [...ALGORITHMS, ...CALLS].find((one) => one.name === name)!;
 const keyCount = Number(keyCountText);
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
-const client =
-  portText === undefined
-    ? undefined
-    : new Redis({ port: Number(portText), autoResendUnfulfilledCommands: false });
+const client = portText === undefined ? undefined : new Redis({ port: Number(portText) });
 const limiter = createLimiter({
   policies: patient(subject.policies),
   ...(client === undefined

@@ -2,7 +2,8 @@
 
 import { startRedis, startRedisCluster } from "../../../test/support/redis-server.ts";
 import type { Answer, Benchmark } from "../benchmark.ts";
-import { measureInTurn } from "../process/contender.ts";
+import { measureInTurn, STARTS } from "../process/contender.ts";
+import { PARTS, PARTS_METHOD } from "../process/profile.ts";
 import { barsOf, count, ratioBar, show } from "../report/figures.ts";
 import { figure, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
@@ -39,35 +40,50 @@ const CONTENDERS = [BUCKET, FLEXIBLE, SLIDING, TWO_LIMITS, UNION];
 
 export const centralBenchmark: Benchmark = {
   name: "central",
-  async *run({ rounds, sliceMs }) {
+  async *run({ rounds, sliceMs, quick }) {
     const rates: Section[] = [];
+    const profiles: Section[] = [];
     for (const load of LOADS) {
-      // Many short rounds, so that a slow moment of the machine affects both sides.
       const request = { sliceMs, concurrency: load.inFlight };
-      const results = await measure({ ...load, names: CONTENDERS, rounds: 2 * rounds, request });
-      rates.push(throughputSection(load, results));
+      const options = { ...load, names: CONTENDERS, rounds, request };
+      const starts = load.goals === undefined || quick ? 1 : STARTS;
+      rates.push(throughputSection(load, await measure({ ...options, starts })));
+      if (load.goals === undefined) continue;
+      const results = await measure({ ...options, request: { ...request, isProfile: true } });
+      profiles.push(profileSection(load, results));
     }
     yield ratiosSection(rates);
     yield* rates;
+    yield* profiles;
     const request = { sliceMs: 3 * sliceMs, perSecond: CALM_PER_SECOND };
     yield latencySection(await measure({ names: [BUCKET, FLEXIBLE, PING], rounds, request }));
   },
   answer: (sections) => [answerThroughput(sections[0]!), answerLatency(sections.at(-1)!)],
 };
 
-/** Measures contenders in turn, on a new Redis or Cluster. */
+/** Measures contenders in turn, on a new Redis or Cluster. Each start has new processes, and all rounds. */
 async function measure(options: {
   readonly isCluster?: boolean;
   readonly names: readonly string[];
   readonly rounds: number;
-  readonly request: Record<string, number>;
+  readonly starts?: number;
+  readonly request: Record<string, unknown>;
 }): Promise<Record<string, number>[][]> {
   const redis = await (options.isCluster ? startRedisCluster() : startRedis());
   const ports = ("nodes" in redis ? redis.nodes : [redis]).map(({ port }) => port);
   const args = [KEYS, ...ports].map(String);
   // With few checks in flight, V8 still compiles after two seconds, in each contender.
-  const warmUpRounds = Math.ceil(options.rounds / 2) + 1;
-  return measureInTurn({ ...options, file: FILE, args, warmUpRounds }).finally(redis.stop);
+  const warmUpRounds = options.rounds + 1;
+  const all = options.names.map((): Record<string, number>[] => []);
+  try {
+    for (let start = 0; start < (options.starts ?? 1); start += 1) {
+      const results = await measureInTurn({ ...options, file: FILE, args, warmUpRounds });
+      for (const [index, own] of results.entries()) all[index]!.push(...own);
+    }
+    return all;
+  } finally {
+    await redis.stop();
+  }
 }
 
 function nameOf({ inFlight, isCluster }: Load): string {
@@ -94,6 +110,21 @@ function throughputSection(load: Load, results: Record<string, number>[][]): Sec
   };
 }
 
+function profileSection(load: Load, results: Record<string, number>[][]): Section {
+  return {
+    title: `Profile: ${nameOf(load)}`,
+    how: `The time of a check in the Node process, by V8's profiler, which slows it a little. ${PARTS_METHOD}`,
+    measurements: CONTENDERS.map((contender, index) => ({
+      contender,
+      unit: "µs",
+      values: [],
+      columns: PARTS.map((title) => {
+        return { title, unit: "µs", value: median(results[index]!.map((one) => one[title]!)) };
+      }),
+    })),
+  };
+}
+
 /** Returns one table of all loads. @param rates the table of each load. */
 function ratiosSection(rates: readonly Section[]): Section {
   return {
@@ -101,7 +132,8 @@ function ratiosSection(rates: readonly Section[]): Section {
     how:
       `Tidegate ÷ rate-limiter-flexible. One process sends checks for ${count(KEYS)} keys through one ioredis ` +
       "client, to one Redis or to a Cluster of three. None is denied. Tidegate uses `central`, and the other its " +
-      "fixed window. For two limits it has a union of two limiters, which is not atomic.",
+      "fixed window. For two limits it has a union of two limiters, which is not atomic. For a load with a goal, " +
+      `each contender runs in ${STARTS} processes, one after another.`,
     measurements: PAIRS.map(({ ours, other }) => ({
       contender: ours,
       unit: "ratio",

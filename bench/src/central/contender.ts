@@ -9,15 +9,15 @@ import { patient } from "../../../test/support/patient.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
+import { PARTS, profile } from "../process/profile.ts";
 import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
 
 const [which, keyCountText, ...ports] = process.argv.slice(2);
 const keyCount = Number(keyCountText);
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
 const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
-const redisOptions = { autoResendUnfulfilledCommands: false };
-const servers = addresses.map((address) => new Redis({ ...address, ...redisOptions }));
-const client = servers.length === 1 ? servers[0]! : new Cluster(addresses, { redisOptions });
+const servers = addresses.map((address) => new Redis(address));
+const client = servers.length === 1 ? servers[0]! : new Cluster(addresses);
 /** Large enough that nothing is denied. */
 const LIMIT = 1_000_000;
 const bucket = tokenBucket({ capacity: LIMIT, refill: "10/s" });
@@ -53,14 +53,19 @@ async function cpuUsOfServers(): Promise<number> {
   return (await Promise.all(servers.map(cpuUsOf))).reduce((sum, us) => sum + us);
 }
 
-answerMeasurements(async ({ sliceMs, concurrency, perSecond }) => {
+answerMeasurements(async ({ sliceMs, concurrency, perSecond, isProfile }) => {
   if (typeof perSecond === "number") {
     return { ...(await openLoop(send, perSecond, sliceMs as number)) };
+  }
+  const load = () => closedLoop(send, concurrency as number, sliceMs as number);
+  if (isProfile) {
+    const { result, shares } = await profile(load);
+    return Object.fromEntries(PARTS.map((part) => [part, (1e6 * shares[part]) / result]));
   }
   const cpuBefore = await cpuUsOfServers();
   const ownBefore = process.cpuUsage();
   const started = performance.now();
-  const answered = await closedLoop(send, concurrency as number, sliceMs as number);
+  const answered = await load();
   const elapsed = (performance.now() - started) / 1_000;
   const own = process.cpuUsage(ownBefore);
   const decisions = answered * elapsed;

@@ -3,6 +3,9 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 
+/** Two processes of the same code differ by up to a tenth, in heap layout and compilation. So start each this often. */
+export const STARTS = 3;
+
 /** A process that measures on request. */
 export interface Contender {
   readonly name: string;

@@ -263,9 +263,10 @@ export class ScriptBatch {
     this.#listed = [];
     for (const pending of all) {
       const { command, answer, resolve, reject } = pending;
+      if (resolve === undefined) continue;
       pending.answer = pending.resolve = pending.reject = undefined;
-      if (answer === undefined) reject?.(reusedId(idOf(command)));
-      else resolve?.(answer as Decision & Outcome);
+      if (answer === undefined) reject!(reusedId(idOf(command)));
+      else resolve(answer as Decision & Outcome);
     }
   }
 
@@ -275,22 +276,27 @@ export class ScriptBatch {
       try {
         add(policy, key, pending);
       } catch (error) {
-        pending.reject?.(error);
+        fail(pending, error);
       }
     };
     for (const { policy, keys } of this.#groups) {
       for (const { key, own } of keys) for (const one of own) addOrReject(policy, key, one);
     }
     for (const { pending, parts } of this.#listed) {
-      if (parts.length > 1) pending.reject?.(SPLIT_AGAIN);
+      if (parts.length > 1) fail(pending, SPLIT_AGAIN);
       else addOrReject(parts[0]!.policy, parts[0]!.key, pending);
     }
   }
 
   /** Rejects all commands. */
   reject(error: unknown): void {
-    for (const pending of this.#all) pending.reject?.(error);
+    for (const pending of this.#all) fail(pending, error);
   }
+}
+
+function fail(pending: Pending, error: unknown): void {
+  pending.error = error;
+  pending.reject?.(error);
 }
 
 function findIn({ keys, others }: PolicyGroup, key: string): KeyCommands | undefined {

@@ -13,9 +13,10 @@ import { escapeText } from "./key.ts";
 /** A check or another command that waits for its answer. */
 export type Pending = PendingCheck | PendingCommand;
 
-/** Holds an answer until the whole reply is read. */
+/** Holds a result until the whole reply is read, and a check has its callbacks. */
 interface Answered {
   answer: Decision | Outcome | undefined;
+  error?: unknown;
 }
 
 /** A check in a batch, which its caller awaits. A promise for each would take 10 % more of the node's time. */

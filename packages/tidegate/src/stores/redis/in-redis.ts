@@ -266,8 +266,6 @@ export class InRedis implements Store {
         batch.resolve(reply);
       }
     } catch (error) {
-      // If write() has thrown, the check that filled the batch has not got its callbacks yet.
-      await Promise.resolve();
       batch.reject(storeUnavailable(error, this.#commands.cluster));
     }
     this.#waitingCommands -= batch.size;
@@ -380,11 +378,14 @@ export class InRedis implements Store {
   }
 }
 
+/** A full batch leaves at once, so the result may be there already. */
 function then(
   this: PendingCheck,
-  resolve: PendingCheck["resolve"],
-  reject: PendingCheck["reject"],
+  resolve: (one: Decision) => void,
+  reject: (error: unknown) => void,
 ) {
   this.resolve = resolve;
   this.reject = reject;
+  if ("error" in this) reject(this.error);
+  else if (this.answer !== undefined) resolve(this.answer as Decision);
 }

@@ -10,24 +10,26 @@ import { createKeyNames, type HashTag } from "../../../src/stores/redis/key.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 
+const NO_SCRIPT = { text: "", sha: "" };
+const OPTIONS = {
+  nameOf: createKeyNames("tidegate", undefined),
+  prefix: "tidegate",
+  timer: { after: () => () => {} },
+  clock: createManualClock(),
+};
+
 /** Creates a store whose turns end on command, and whose calls wait until they fail. */
 function createHung({ cluster = false, hashTag = undefined as HashTag | undefined } = {}) {
   const turns: (() => void)[] = [];
   const calls: ((error: Error) => void)[] = [];
   const send = () => new Promise<never>((_resolve, reject) => calls.push(reject));
-  const store = new InRedis(
-    { cluster, ordered: true, send },
-    { text: "", sha: "" },
-    {
-      nameOf: createKeyNames("tidegate", hashTag),
-      prefix: "tidegate",
-      maxBatch: 128,
-      splitsTurns: true,
-      scheduler: { afterTurn: (work) => void turns.push(work) },
-      timer: { after: () => () => {} },
-      clock: createManualClock(),
-    },
-  );
+  const store = new InRedis({ cluster, ordered: true, send }, NO_SCRIPT, {
+    ...OPTIONS,
+    nameOf: createKeyNames("tidegate", hashTag),
+    maxBatch: 128,
+    splitsTurns: true,
+    scheduler: { afterTurn: (work) => void turns.push(work) },
+  });
   return {
     store,
     calls,
@@ -180,4 +182,14 @@ test("after a busy turn, an idle Redis gets half of the next turn's checks at on
   await answerAll();
   assert.deepEqual([ask(31), ask(1), ask(60)], [0, 1, 0]);
   await answerAll();
+});
+
+test("a check that fills its call gets the answer of a client that answers at once", async () => {
+  const send = async () => [0, 1];
+  const options = { ...OPTIONS, maxBatch: 1, scheduler: { afterTurn() {} } };
+  const store = new InRedis({ cluster: false, ordered: true, send }, NO_SCRIPT, options);
+  await store.connecting();
+  const check = store.decide(bucket, "k", 1, true);
+  await settled();
+  assert.equal((await check).allowed, true);
 });

@@ -25,7 +25,7 @@ test("trap 35: a proxy that gets a second server is noticed after a minute", asy
   let servers = 1;
   let nowUs = 0;
   const send = async (key: string, [name]: string[]) => {
-    if (name === "EVALSHA") return settled().then(() => [nowUs, 1, 1]);
+    if (name === "EVALSHA") return [nowUs, 1, 1];
     return servers > 1 && isEven(key) ? "second" : "first";
   };
   const store = new InRedis({ cluster: false, ordered: true, send }, SCRIPT, {
