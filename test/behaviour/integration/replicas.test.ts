@@ -2,7 +2,7 @@
 // failure policy answers.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClient, createClientPool, createCluster } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -43,6 +43,17 @@ async function startPair(): Promise<{ master: RedisServer; replica: RedisServer 
   return { master, replica };
 }
 
+const idOf = async ({ client }: RedisServer) => String(await client.call("CLUSTER", "MYID"));
+
+/** Gives a master of a Cluster a replica, until the test ends. */
+async function addReplica(master: RedisServer, context: TestContext): Promise<void> {
+  const replica = await startRedis({ args: await clusterArgs() });
+  context.after(() => replica.stop());
+  await meet(replica, master);
+  const id = await idOf(master);
+  await eventually(() => replica.client.call("CLUSTER", "REPLICATE", id));
+}
+
 async function sourceOf(limiter: Limiter, key = "k"): Promise<string> {
   return (await limiter.check({ policy: "api", key })).source;
 }
@@ -81,7 +92,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   const clients = {
     "a url": async ({ url }: RedisServer) => ({ options: { url }, end: () => {} }),
     ioredis: async ({ port }: RedisServer) => {
-      const client = new Redis({ port, autoResendUnfulfilledCommands: false });
+      const client = new Redis({ port }).on("error", () => {});
       return { options: { client }, end: () => client.disconnect() };
     },
     redis: async ({ url }: RedisServer) => {
@@ -110,15 +121,31 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     });
   }
 
+  // A new connection has written nothing, so Redis 8 and Valkey would confirm at once.
+  test("ioredis does not repeat a WAIT on a new connection", async (context) => {
+    const { master, replica } = await startPair();
+    context.after(() => Promise.all([master.stop(), replica.stop()]));
+    const { options, end } = await clients.ioredis(master);
+    const limiter = open(options);
+    context.after(() => limiter.close().then(end));
+    await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+    const sent = context.mock.method(options.client, "sendCommand").mock;
+    const name = redisKey("tidegate", "api", "lost");
+    process.kill(replica.pid, "SIGSTOP");
+    const answer = sourceOf(limiter, "lost");
+    await eventually(async () => assert.equal(await master.client.exists(name), 1));
+    await master.client.call("CLIENT", "KILL", "TYPE", "normal");
+    const source = await answer;
+    process.kill(replica.pid, "SIGCONT");
+    assert.equal(source, "fail-closed");
+    const waits = sent.calls.map((call) => call.arguments[0]).filter((one) => one.name === "WAIT");
+    assert.equal(new Set(waits).size, waits.length);
+  });
+
   test("in a Cluster, each node waits for its own replica", { skip: onlyLong }, async (context) => {
     const cluster = await startRedisCluster(() => AT_ONCE);
     context.after(() => cluster.stop());
-    const [master] = cluster.nodes;
-    const replica = await startRedis({ args: await clusterArgs() });
-    context.after(() => replica.stop());
-    await meet(replica, master!);
-    const id = String(await master!.client.call("CLUSTER", "MYID"));
-    await eventually(() => replica.client.call("CLUSTER", "REPLICATE", id));
+    await addReplica(cluster.nodes[0]!, context);
     const limiter = open({ url: cluster.url });
     context.after(() => limiter.close());
     const keys = Array.from({ length: 12 }, (_, index) => `key-${index}`);
@@ -130,6 +157,39 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
       for (const key of kept) assert.equal(await sourceOf(limiter, key), "store");
     });
     for (const key of alone) assert.equal(await sourceOf(limiter, key), "fail-closed");
+  });
+
+  test("a check that a Cluster redirects waits for the replica of its new node", {
+    skip: onlyLong,
+  }, async (context) => {
+    const cluster = await startRedisCluster(() => AT_ONCE);
+    context.after(() => cluster.stop());
+    const [first, kept, alone] = cluster.nodes as [RedisServer, RedisServer, RedisServer];
+    for (const master of [first, kept]) await addReplica(master, context);
+    const limiter = open({ url: cluster.url });
+    context.after(() => limiter.close());
+    const slotOfKey = (key: string) => slotOf(redisKey("tidegate", "api", key));
+    const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`);
+    const ofFirst = keys.filter((key) => slotOfKey(key) < 5_461);
+    const probes = [ofFirst.pop()!, keys.find((key) => Math.floor(slotOfKey(key) / 5_462) === 1)!];
+    for (const [target, expected] of [
+      [kept, "store"],
+      [alone, "fail-closed"],
+    ] as const) {
+      for (const redirection of ["ASK", "MOVED"]) {
+        await eventually(async () => {
+          for (const key of probes) assert.equal(await sourceOf(limiter, key), "store");
+        });
+        const key = ofFirst.pop()!;
+        const setSlot = async (server: RedisServer, state: string, other: RedisServer) =>
+          server.client.call("CLUSTER", "SETSLOT", slotOfKey(key), state, await idOf(other));
+        await setSlot(target, "IMPORTING", first);
+        await setSlot(first, "MIGRATING", target);
+        if (redirection === "MOVED")
+          for (const server of [target, first]) await setSlot(server, "NODE", target);
+        assert.equal(await sourceOf(limiter, key), expected, redirection);
+      }
+    }
   });
 
   test("refuses clients that may send a WAIT on another connection", () => {

@@ -5,7 +5,8 @@ import { SCRIPT } from "./script.ts";
 
 /**
  * Rejects the script calls that have no answer when a connection closes. Redis may have executed them, and ioredis
- * would repeat them. A guard on each command instead cost a Cluster 6 % of its checks.
+ * would repeat them. A guard on each command instead cost a Cluster 6 % of its checks. It also rejects the store's WAIT,
+ * which confirms only the writes of its own connection.
  */
 export function rejectLostCalls(client: Partial<Redis> & Pick<Partial<Cluster>, "nodes">): void {
   if (client.isCluster) {
@@ -22,9 +23,10 @@ export function rejectLostCalls(client: Partial<Redis> & Pick<Partial<Cluster>, 
 function rejectUnanswered({ commandQueue }: Partial<Redis>): void {
   for (let left = commandQueue?.length ?? 0; left > 0; left -= 1) {
     const item = commandQueue!.shift()!;
-    const [script] = item.command.args;
-    if (script !== SCRIPT.sha && script !== SCRIPT.text) commandQueue!.push(item);
-    else item.command.reject(new Error("the connection was closed during the call"));
+    const { name, args } = item.command;
+    if (args[0] === SCRIPT.sha || args[0] === SCRIPT.text || name === "WAIT")
+      item.command.reject(new Error("the connection was closed during the call"));
+    else commandQueue!.push(item);
   }
 }
 

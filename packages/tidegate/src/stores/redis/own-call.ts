@@ -8,6 +8,9 @@ import { loadIoredis } from "./open-ioredis.ts";
 export interface OwnCall extends Command {
   /** Set to false after the command was sent or queued. While it is true, a write happens without delay. */
   atOnce: boolean;
+  /** Number of times that it was written, and the connection of the last time. */
+  writes: number;
+  lastStream: object | undefined;
   /**
    * Rejects the command and prevents it from being sent. If it was written without delay, its connection has been
    * silent for the caller's whole wait, or is that far behind. That connection is destroyed, with all its unsent data.
@@ -24,6 +27,8 @@ export function createOwnCallClass(): new (
 ) => OwnCall {
   return class extends loadIoredis().Command {
     atOnce = true;
+    writes = 0;
+    lastStream: object | undefined;
     #abandoned = false;
     #stream: { destroy?(error: Error): unknown } | undefined;
 
@@ -31,6 +36,8 @@ export function createOwnCallClass(): new (
       if (this.#abandoned) return NOTHING;
       // If a Cluster has moved the slot, the command is written again. The first connection has answered by then.
       this.#stream = this.atOnce ? stream : undefined;
+      this.writes += 1;
+      this.lastStream = stream;
       return super.toWritable(stream);
     }
 

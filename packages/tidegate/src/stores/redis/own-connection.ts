@@ -4,9 +4,10 @@
 import type { Cluster, Redis } from "ioredis";
 import { messageOf } from "../../errors.ts";
 import { parseRedisUrl } from "../../options/redis-url.ts";
+import { waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
+import { type ConnectionEvents, corkAll, type RedisCommands, type RepeatStep } from "./client.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
@@ -36,6 +37,7 @@ export class OwnConnection implements RedisCommands {
   /** Attempts to connect since the last call that was answered. */
   #attempts = 0;
   #events: ConnectionEvents | undefined;
+  #afterRepeat: RepeatStep | undefined;
   readonly #stopSentinels: (() => void) | undefined;
 
   /** @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed. */
@@ -100,6 +102,10 @@ export class OwnConnection implements RedisCommands {
     };
   }
 
+  afterRepeat(step: RepeatStep): void {
+    this.#afterRepeat = step;
+  }
+
   nodeOf(slot: number): string {
     return (this.#client as Cluster).slots?.[slot]?.[0] ?? "";
   }
@@ -113,6 +119,7 @@ export class OwnConnection implements RedisCommands {
     args: string[],
     waitMs: number,
     replyEncoding: "utf8" | null = "utf8",
+    isRepeat = false,
   ): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
     const sentAt = this.#clock.steady();
@@ -138,16 +145,25 @@ export class OwnConnection implements RedisCommands {
     try {
       const reply = await call.promise;
       this.#attempts = 0;
+      if (this.#afterRepeat !== undefined && (isRepeat || call.writes > 1))
+        await this.#afterRepeat((next) => this.#sendAfter(call, next), waitMs);
       return reply;
     } catch (error) {
       // Redis has done nothing, so the call is repeated if there is time for that.
       const tookMs = (this.#clock.steady() - sentAt) / 1_000;
       if (isSlotMoving(messageOf(error)) && 2 * tookMs + SPARE_MS < waitMs)
-        return this.send(key, args, Math.floor(waitMs - tookMs), replyEncoding);
+        return this.send(key, args, Math.floor(waitMs - tookMs), replyEncoding, true);
       throw withoutConnection(error) ? connectionError(this.#lastError ?? error) : error;
     } finally {
       cancel();
     }
+  }
+
+  /** Sends a command on the connection that has answered a call. Resolves with undefined if it takes too long. */
+  async #sendAfter({ lastStream }: OwnCall, [name, ...args]: string[]): Promise<unknown> {
+    const node = (this.#client as Cluster).nodes?.().find(({ stream }) => stream === lastStream);
+    if (node === undefined) throw new Error("the connection was closed during the call");
+    return waitAtMost(CALL_TIMEOUT_MS, systemTimer, node.call(name!, ...args));
   }
 
   holdWrites(): () => void {

@@ -2,13 +2,15 @@
 // forget the last counts.
 
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { RedisCommands } from "./client.ts";
+import type { RedisCommands, SendToNode } from "./client.ts";
 import { slotOf } from "./key.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the deadline. */
 const SHARE = 0.8;
 /** Longest wait in milliseconds. Probes have a second, and would block the connection for the next probe. */
 const WAIT_MS_MAX = 250;
+
+const replicaMs = (waitMs: number) => Math.min(Math.ceil(waitMs * SHARE), WAIT_MS_MAX);
 
 /** A WAIT that is sent at the end of the present turn. */
 interface Wait {
@@ -44,6 +46,7 @@ export class ReplicatedCommands implements RedisCommands {
     if (commands.watch !== undefined) this.watch = commands.watch.bind(commands);
     if (commands.holdWrites !== undefined) this.holdWrites = commands.holdWrites.bind(commands);
     if (commands.close !== undefined) this.close = commands.close.bind(commands);
+    commands.afterRepeat?.((send, waitMs) => this.#confirm(send, replicaMs(waitMs)));
   }
 
   async send(key: string, args: string[], waitMs: number): Promise<unknown> {
@@ -69,7 +72,7 @@ export class ReplicatedCommands implements RedisCommands {
 
   #wait(key: string, waitMs: number): Promise<void> {
     const server = this.cluster ? (this.nodeOf?.(slotOf(key)) ?? "") : "";
-    const ms = Math.min(Math.ceil(waitMs * SHARE), WAIT_MS_MAX);
+    const ms = replicaMs(waitMs);
     const known = this.#waits.get(server);
     if (known !== undefined) {
       known.ms = Math.max(known.ms, ms);
@@ -80,7 +83,7 @@ export class ReplicatedCommands implements RedisCommands {
       // All calls of the turn are sent before the next microtask.
       confirmed: Promise.resolve().then(() => {
         this.#waits.delete(server);
-        return this.#confirm(key, wait.ms, waitMs);
+        return this.#confirm((args) => this.#commands.send(key, args, waitMs), wait.ms);
       }),
     };
     this.#waits.set(server, wait);
@@ -93,9 +96,8 @@ export class ReplicatedCommands implements RedisCommands {
     return wait.confirmed;
   }
 
-  async #confirm(key: string, ms: number, waitMs: number): Promise<void> {
-    const args = ["WAIT", String(this.#replicas), String(ms)];
-    const count = Number(await this.#commands.send(key, args, waitMs));
+  async #confirm(send: SendToNode, ms: number): Promise<void> {
+    const count = Number((await send(["WAIT", String(this.#replicas), String(ms)])) ?? 0);
     if (count >= this.#replicas) return;
     throw new Error(`${count} of ${this.#replicas} replicas confirmed the write within ${ms} ms`);
   }
