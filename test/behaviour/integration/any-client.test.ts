@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
+import { createClient } from "redis";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
@@ -138,6 +139,16 @@ describe("any client", { skip: withoutRedis }, () => {
   test("trap 24: a ping fails if send forgets to return the reply", async (t) => {
     const { limiter } = open(t, { send: async () => {} });
     await assert.rejects(limiter.ping(), /send returned nothing/);
+  });
+
+  test("a client of redis without connect() gets an error with a remedy, and works after it", async (t) => {
+    const client = createClient({ url: redis.url });
+    const { limiter, check } = open(t, { client });
+    assert.equal((await check()).source, "fail-closed");
+    await assert.rejects(limiter.ping(), /call its connect\(\)/);
+    await client.connect();
+    t.after(() => client.destroy());
+    await eventually(async () => assert.equal((await check()).source, "store"));
   });
 
   for (const library of ["struct", "cjson"]) {

@@ -77,15 +77,15 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   test("a busy turn stays one call, because a second would wait behind the WAIT of the first", async (context) => {
     const { master, replica } = await startPair();
     context.after(() => Promise.all([master.stop(), replica.stop()]));
-    const call = context.mock.method(master.client, "call");
+    const sent = context.mock.method(master.client, "sendCommand").mock;
     const limiter = open({ client: master.client });
     context.after(() => limiter.close());
     const requests = Array.from({ length: 40 }, (_, key) => ({ policy: "api", key: `${key}` }));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     await limiter.checkAll(requests);
-    call.mock.resetCalls();
+    sent.resetCalls();
     await limiter.checkAll(requests);
-    const checks = call.mock.calls.filter(({ arguments: args }) => `${args[3]}`.includes("{api:"));
+    const checks = sent.calls.filter((call) => `${call.arguments[0].args[2]}`.includes("{api:"));
     assert.equal(checks.length, 1);
   });
 

@@ -1,4 +1,4 @@
-// The options of ioredis, in an older and a newer version than the installed one.
+// The options of ioredis, in older and newer versions than the installed one.
 
 import { execFile } from "node:child_process";
 import { createRequire } from "node:module";
@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { ioredisOptions } from "../../behaviour/integration/ioredis-options.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-for (const version of ["5.0.6", "6.2.0"]) {
+for (const version of ["5.0.6", "5.4.1", "6.2.0"]) {
   describe(`options of ioredis ${version}`, () => {
     const folder = temporaryFolder("ioredis");
     ioredisOptions(async () => {

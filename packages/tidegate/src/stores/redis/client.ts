@@ -1,27 +1,30 @@
 // The Redis clients that Tidegate supports, described by the few methods it calls. The application passes its own
-// client, so nothing of ioredis or redis is imported here.
+// client, so no code of ioredis or redis is imported here.
 
+import type { Command } from "ioredis";
 import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";
+import { slotOf } from "./key.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface ConnectionState {
   readonly status?: string;
   readonly isReady?: boolean;
+  /** False in redis until its connect() is called. */
+  readonly isOpen?: boolean;
   on?(event: "ready" | "reconnecting", listener: () => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
 export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
-  callBuffer?(command: string, ...args: string[]): Promise<unknown>;
+  createBuiltinCommand?(name: string): { string(): unknown };
   sendCommand?(command: never): unknown;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
   readonly options?: {
     readonly keyPrefix?: string | undefined;
-    readonly enableAutoPipelining?: boolean | undefined;
     readonly redisOptions?: { readonly enableAutoPipelining?: boolean | undefined } | undefined;
   };
   /** Cluster only: the addresses of each slot's nodes, the master first. */
@@ -149,7 +152,7 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
     ...commands,
     async whenReady(ping) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
-      ping().then(resolve, (error: unknown) => isReady() && reject(error));
+      ping().then(resolve, (error) => (isReady() || client.isOpen === false) && reject(error));
       attempt ??= Promise.withResolvers();
       await Promise.race([promise, attempt.promise]);
     },
@@ -168,11 +171,7 @@ function adapt(client: RedisClient): RedisCommands {
   const seen = client as Partial<IoredisLike & NodeRedisClusterLike & NodeRedisSentinelLike>;
   if (typeof seen?.evalsha === "function" && typeof seen.call === "function") {
     const ioredis = client as IoredisLike;
-    const both = {
-      send: sendThrough(ioredis, "call"),
-      sendForBytes: ioredis.callBuffer && sendThrough(ioredis, "callBuffer"),
-      holdWrites: () => corkAll(ioredis),
-    };
+    const both = { ...sendThrough(ioredis), holdWrites: () => corkAll(ioredis) };
     rejectLostCalls(ioredis as never);
     if (ioredis.isCluster !== true) return { ...both, cluster: false, ordered: true };
     const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
@@ -203,26 +202,43 @@ function adapt(client: RedisClient): RedisCommands {
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
 }
 
-/** Returns a function that sends commands through the method `call` or `callBuffer` of a client. */
-function sendThrough(ioredis: IoredisLike, method: "call" | "callBuffer"): RedisCommands["send"] {
-  const { options } = ioredis;
-  // Automatic pipelines fail with callBuffer(), and with the scripts of a Cluster in ioredis 5.4. The store has batches
-  // of its own, so it uses a view of the client without that option.
-  const hasLateAsking = options?.redisOptions?.enableAutoPipelining;
-  const needsView = options?.enableAutoPipelining || hasLateAsking;
-  const sendCommand = (command: never) =>
-    hasLateAsking ? sendWithAsking(ioredis as never, command) : ioredis.sendCommand!(command);
-  const direct: IoredisLike = needsView
-    ? Object.create(ioredis, {
-        options: { value: { ...options, enableAutoPipelining: false } },
-        sendCommand: { value: sendCommand },
-      })
-    : ioredis;
+/**
+ * Returns the functions that send through a client of ioredis. They create its commands themselves, and so skip its
+ * automatic pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
+ */
+function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
+  const { keyPrefix, redisOptions } = ioredis.options ?? {};
   // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
   // only to the keys of commands in lower case, so with a prefix all names must be written alike.
-  const evalsha = options?.keyPrefix ? "EVALSHA" : "evalsha";
-  return (_key, args) =>
-    direct[method]!(args[0] === "EVALSHA" ? evalsha : args[0]!, ...args.slice(1));
+  const evalsha = keyPrefix ? "EVALSHA" : "evalsha";
+  const Class = commandClassOf(ioredis);
+  if (Class === undefined)
+    return {
+      send: (_key, [name, ...args]) => ioredis.call(name === "EVALSHA" ? evalsha : name!, ...args),
+    };
+  const knowsSlots = ioredis.isCluster === true && !keyPrefix;
+  const hasLateAsking = redisOptions?.enableAutoPipelining === true;
+  const sendFor = (replyEncoding: "utf8" | null): RedisCommands["send"] => {
+    const options = { replyEncoding, keyPrefix } as { keyPrefix?: string };
+    return (key, args) => {
+      const name = args[0] === "EVALSHA" ? evalsha : args[0]!;
+      // The constructor adds the prefix. It also flattens its arguments, which costs a lone check 4 %.
+      const command = new Class(name, keyPrefix ? args.slice(1) : undefined, options);
+      if (!keyPrefix) command.args = args.slice(1);
+      // ioredis would search the arguments for the key, which takes 8 % of the time of a check.
+      if (knowsSlots) command.getSlot = () => slotOf(key);
+      if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
+      return ioredis.sendCommand!(command as never) as Promise<unknown>;
+    };
+  };
+  return { send: sendFor("utf8"), sendForBytes: sendFor(null) };
+}
+
+/** Returns the class `Command` of a client's version of ioredis; undefined for a wrapper with fewer methods. */
+function commandClassOf(ioredis: IoredisLike): typeof Command | undefined {
+  if (ioredis.sendCommand === undefined) return undefined;
+  const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };
+  return ioredis.createBuiltinCommand?.("ping").string.call(receiver) as typeof Command | undefined;
 }
 
 /** What ioredis shows of its connections. */

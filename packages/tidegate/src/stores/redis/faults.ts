@@ -28,6 +28,7 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (/\bsentinels\b.*\b(NOAUTH|WRONGPASS)\b/.test(reason)) {
     return "the Sentinels need their own password; add ?sentinelPassword=… to the url, or correct it";
   }
+  if (reason === "The client is closed") return "the client is not connected; call its connect()";
   if (/certificate|\b(SSL|TLS)\b|\baltnames\b/.test(reason)) {
     return "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key";
   }

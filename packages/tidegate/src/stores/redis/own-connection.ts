@@ -123,9 +123,10 @@ export class OwnConnection implements RedisCommands {
   ): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
     const sentAt = this.#clock.steady();
-    // ioredis is faster with a name in lower case.
+    // ioredis is faster with a name in lower case, and if its constructor has no arguments to flatten.
     const name = args[0] === "EVALSHA" ? "evalsha" : args[0]!;
-    const call = new this.#Call(name, args.slice(1), { replyEncoding });
+    const call = new this.#Call(name, undefined, { replyEncoding });
+    call.args = args.slice(1);
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
     if (this.#isOpen) this.#client.sendCommand(call);
