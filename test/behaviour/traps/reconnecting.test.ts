@@ -2,8 +2,9 @@
 // the process. Also a Cluster slot that stays in migration.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { after, describe, type TestContext, test } from "node:test";
-import { Redis } from "ioredis";
+import { Cluster, Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
@@ -29,6 +30,8 @@ after(extendDeadlines());
 
 const request = { policy: "api", key: "a" };
 
+const POLICIES = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
+
 function open(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
   const limiter = createLimiter({
@@ -38,7 +41,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
       warned: (warning) => void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
     },
     policies: {
-      ...patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } }),
+      ...POLICIES,
       log: { limits: [slidingLog({ limit: 9, window: "1h" })] },
     },
   });
@@ -114,6 +117,35 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
       assert.equal(await check(), `store ${remaining}`);
       await closeOthers(server);
     }
+  });
+
+  test("checks do not wait for a client that reconnects late", async (context) => {
+    const server = await startRedis();
+    const client = new Redis({ port: server.port, retryStrategy: () => 60_000 });
+    const store = redisStore({ client });
+    const limiter = createLimiter({ store, policies: POLICIES, telemetry: {} });
+    context.after(() => limiter.close().then(() => client.disconnect()));
+    context.after(() => server.stop());
+    assert.equal((await limiter.check(request)).source, "store");
+    await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
+    assert.equal(store.connecting!(), undefined);
+  });
+
+  test("checks wait for one attempt of an application's Cluster", async (context) => {
+    const cluster = await startRedisCluster();
+    let attempts = 0;
+    const clusterRetryStrategy = () => ++attempts && 200;
+    const client = new Cluster([cluster.nodes[0]!.port], { clusterRetryStrategy });
+    client.on("error", () => {});
+    const store = redisStore({ client });
+    const limiter = createLimiter({ store, policies: POLICIES, telemetry: {} });
+    context.after(() => limiter.close().then(() => client.disconnect()));
+    assert.equal((await limiter.check(request)).source, "store");
+    const lost = new Promise((resolve) => client.once("reconnecting", resolve));
+    const waited = lost.then(() => store.connecting!()).then(() => attempts);
+    await cluster.stop();
+    // On a busy machine, a pause of this process may add an attempt.
+    assert.ok([2, 3].includes(await waited));
   });
 });
 

@@ -13,7 +13,7 @@ interface ConnectionState {
   readonly isReady?: boolean;
   /** False in redis until its connect() is called. */
   readonly isOpen?: boolean;
-  on?(event: "ready" | "reconnecting", listener: () => void): unknown;
+  on?(event: "ready" | "reconnecting", listener: (delayMs?: unknown) => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
@@ -111,6 +111,9 @@ export interface ConnectionEvents {
 /** Stores share the listeners of a client. Node would warn of more than ten. */
 const adapted = new WeakMap<RedisClient, RedisCommands>();
 
+/** Calls do not wait for a client that reconnects later than this. By default, ioredis begins after 50 to 250 ms. */
+const MAX_RECONNECT_DELAY_MS = 250;
+
 const MISSES_FAILOVERS = {
   code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
   message:
@@ -139,13 +142,13 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
     attempt?.resolve();
     attempt = undefined;
   });
-  client.on?.("reconnecting", () => {
+  client.on?.("reconnecting", (delayMs) => {
     const message = "the application's client has no connection; its error event has the reason";
-    if (wasReady) for (const { lost } of watchers) lost();
-    else {
+    const isSoon = typeof delayMs !== "number" || delayMs <= MAX_RECONNECT_DELAY_MS;
+    if (!wasReady) {
       attempt?.reject(new Error(message));
       attempt = undefined;
-    }
+    } else if (isSoon) for (const { lost } of watchers) lost();
     wasReady = false;
   });
   return {

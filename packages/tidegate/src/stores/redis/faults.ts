@@ -29,6 +29,9 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
     return "the Sentinels need their own password; add ?sentinelPassword=… to the url, or correct it";
   }
   if (reason === "The client is closed") return "the client is not connected; call its connect()";
+  if (/ replicas confirmed the write /.test(reason)) {
+    return "a replica is down or slow; see `redis-cli INFO replication`";
+  }
   if (/certificate|\b(SSL|TLS)\b|\baltnames\b/.test(reason)) {
     return "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key";
   }

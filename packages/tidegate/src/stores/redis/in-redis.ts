@@ -314,7 +314,11 @@ export class InRedis implements Store {
     await this.#shards.find();
     works();
     const hasShards = !isAgain && this.#shards.groupOf !== undefined;
-    if (this.nodeOf !== undefined || hasShards) await this.#connectToNodes();
+    if (this.nodeOf === undefined && !hasShards) return;
+    const connected = this.#connectToNodes();
+    // A Cluster of the application keeps the pings in its queue, even if its attempt to reconnect fails.
+    if (isAgain) await this.#commands.whenReady?.(() => connected);
+    await connected;
   }
 
   /** Pings all shards before a deadline runs: each needs the script, and ioredis connects with the first call. */

@@ -5,8 +5,8 @@ import { SCRIPT } from "./script.ts";
 
 /**
  * Rejects the script calls that have no answer when a connection closes. Redis may have executed them, and ioredis
- * would repeat them. A guard on each command instead cost a Cluster 6 % of its checks. It also rejects the store's WAIT,
- * which confirms only the writes of its own connection.
+ * would repeat them. A guard on each command instead cost a Cluster 6 % of its checks.
+ * The store's WAIT is rejected too: it confirms only the writes of its own connection.
  */
 export function rejectLostCalls(client: Partial<Redis> & Pick<Partial<Cluster>, "nodes">): void {
   if (client.isCluster) {

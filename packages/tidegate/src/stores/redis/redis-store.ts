@@ -163,7 +163,7 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
   throw invalid({
     path: ["replicas"],
     wrong: "needs a client with one connection",
-    got: "send, or a client of a Cluster, of Sentinels, of Upstash or with a pool",
+    remark: "send, Upstash, pools, Clusters and the Sentinels of redis may use several",
     remedy: "pass a url instead",
   });
 }

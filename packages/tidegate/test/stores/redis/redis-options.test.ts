@@ -26,8 +26,8 @@ const table: Rejected[] = [
   [
     "redis send and replicas",
     () => redisStore({ send: async () => 1, replicas: 1 }),
-    "replicas needs a client with one connection, got send, or a client of a Cluster, of Sentinels, of Upstash or " +
-      "with a pool; pass a url instead",
+    "replicas needs a client with one connection (send, Upstash, pools, Clusters and the Sentinels of redis may " +
+      "use several); pass a url instead",
   ],
   [
     "redis prefix",
