@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { createClient } from "redis";
+import { createClient, createClientPool } from "redis";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patiently } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
@@ -150,6 +151,17 @@ describe("any client", { skip: withoutRedis }, () => {
     t.after(() => client.destroy());
     await eventually(async () => assert.equal((await check()).source, "store"));
   });
+
+  for (const [name, create] of Object.entries({ createClient, createClientPool })) {
+    test(`a check waits for the connect() of ${name} that follows it`, async (t) => {
+      const client = create({ url: redis.url });
+      const checked = open(t, { client }).check();
+      await settled();
+      await client.connect();
+      t.after(() => client.destroy());
+      assert.equal((await checked).source, "store");
+    });
+  }
 
   for (const library of ["struct", "cjson"]) {
     test(`a server without ${library} gets an error with a remedy`, async (t) => {

@@ -76,7 +76,14 @@ export function ioredisOptions(
           for (const decision of await limiter.checkAll(requests))
             assert.partialDeepStrictEqual(decision, { source: "store", allowed: true, remaining });
         };
+        const redirections = async () => {
+          const stats = await Promise.all(servers.map(({ client }) => client.info("errorstats")));
+          return stats.map((text) => /errorstat_MOVED:count=\d+/.exec(text)?.[0]);
+        };
+        const before = await redirections();
         await checkEach(2);
+        // See findings/ioredis-string-numbers-lose-slots.sh.
+        if (!options.stringNumbers) assert.deepEqual(await redirections(), before);
         await Promise.all(servers.map((server) => server.client.script("FLUSH")));
         await checkEach(1);
         await checkEach(0);
@@ -145,6 +152,17 @@ export function ioredisOptions(
       }
     }
     const client = new Counted([{ host: "127.0.0.1", port: cluster.nodes[0]!.port }]);
+    const { source } = await open(t, client, { limits: [bucket] }).check(requestsOf(t, 1)[0]!);
+    assert.equal(source, "store");
+  });
+
+  test("a wrapper whose methods are all asynchronous answers", async (t) => {
+    const client = new Proxy(new Redis(redis.port), {
+      get: (target, name: "call") =>
+        typeof target[name] === "function"
+          ? async (...args: [string]) => target[name](...args)
+          : target[name],
+    });
     const { source } = await open(t, client, { limits: [bucket] }).check(requestsOf(t, 1)[0]!);
     assert.equal(source, "store");
   });

@@ -8,6 +8,7 @@ import { createClient, createClientPool, createCluster } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patient } from "../../support/patient.ts";
@@ -190,6 +191,20 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
         assert.equal(await sourceOf(limiter, key), expected, redirection);
       }
     }
+
+    // Without a connection to the old node, ioredis sends a call and its WAIT to any two nodes.
+    const others = Array.from({ length: 16 }, () => open({ url: cluster.url }));
+    context.after(() => Promise.all(others.map((other) => other.close())));
+    for (const other of others)
+      await eventually(async () => assert.equal(await sourceOf(other, probes[0]), "store"));
+    const key = ofFirst.pop()!;
+    const id = await idOf(alone);
+    for (const { client } of [alone, first, kept])
+      await client.call("CLUSTER", "SETSLOT", slotOfKey(key), "NODE", id);
+    await first.client.call("CLIENT", "KILL", "TYPE", "normal");
+    await settled();
+    const sources = await Promise.all(others.map((other) => sourceOf(other, key)));
+    assert.deepEqual(new Set(sources), new Set(["fail-closed"]));
   });
 
   test("refuses clients that may send a WAIT on another connection", () => {

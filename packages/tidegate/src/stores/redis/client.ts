@@ -4,6 +4,8 @@
 import type { Command } from "ioredis";
 import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
+import { waitAtMost } from "../../ports/timer.ts";
+import { systemTimer } from "../../runtime/system.ts";
 import { rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";
 import { slotOf } from "./key.ts";
 
@@ -11,15 +13,13 @@ import { slotOf } from "./key.ts";
 interface ConnectionState {
   readonly status?: string;
   readonly isReady?: boolean;
-  /** False in redis until its connect() is called. */
-  readonly isOpen?: boolean;
   on?(event: "ready" | "reconnecting", listener: (delayMs?: unknown) => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
 export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
-  createBuiltinCommand?(name: string): { string(): unknown };
+  createBuiltinCommand?(name: string): { string?(): unknown };
   sendCommand?(command: never): unknown;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
@@ -114,6 +114,10 @@ const adapted = new WeakMap<RedisClient, RedisCommands>();
 /** Calls do not wait for a client that reconnects later than this. By default, ioredis begins after 50 to 250 ms. */
 const MAX_RECONNECT_DELAY_MS = 250;
 
+/** Pools and Clusters of redis emit no event when they are ready. The last refused ping gives the reason in time. */
+const PING_AGAIN_MS = 25;
+const PINGS_AGAIN = 30;
+
 const MISSES_FAILOVERS = {
   code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
   message:
@@ -154,10 +158,18 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
   return {
     ...commands,
     async whenReady(ping) {
-      const { promise, resolve, reject } = Promise.withResolvers<void>();
-      ping().then(resolve, (error) => (isReady() || client.isOpen === false) && reject(error));
       attempt ??= Promise.withResolvers();
-      await Promise.race([promise, attempt.promise]);
+      const { promise } = attempt;
+      const answer = async (left: number): Promise<void> => {
+        try {
+          await ping();
+        } catch (error) {
+          if (isReady() || left === 0) throw error;
+          await waitAtMost(PING_AGAIN_MS, systemTimer, promise);
+          if (!isReady()) await answer(left - 1);
+        }
+      };
+      await Promise.race([answer(PINGS_AGAIN), promise]);
     },
     watch(events) {
       watchers.add(events);
@@ -210,29 +222,24 @@ function adapt(client: RedisClient): RedisCommands {
  * automatic pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
  */
 function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
-  const { keyPrefix, redisOptions } = ioredis.options ?? {};
   // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
   // only to the keys of commands in lower case, so with a prefix all names must be written alike.
-  const evalsha = keyPrefix ? "EVALSHA" : "evalsha";
+  const nameOf = (name: string) =>
+    name === "EVALSHA" && !ioredis.options?.keyPrefix ? "evalsha" : name;
   const Class = commandClassOf(ioredis);
   if (Class === undefined)
-    return {
-      send: (_key, [name, ...args]) => ioredis.call(name === "EVALSHA" ? evalsha : name!, ...args),
-    };
-  const knowsSlots = ioredis.isCluster === true && !keyPrefix;
-  const hasLateAsking = redisOptions?.enableAutoPipelining === true;
-  const sendFor = (replyEncoding: "utf8" | null): RedisCommands["send"] => {
-    const options = { replyEncoding, keyPrefix } as { keyPrefix?: string };
-    return (key, args) => {
-      const name = args[0] === "EVALSHA" ? evalsha : args[0]!;
-      // The constructor adds the prefix. It also flattens its arguments, which costs a lone check 4 %.
-      const command = new Class(name, keyPrefix ? args.slice(1) : undefined, options);
-      if (!keyPrefix) command.args = args.slice(1);
-      // ioredis would search the arguments for the key, which takes 8 % of the time of a check.
-      if (knowsSlots) command.getSlot = () => slotOf(key);
-      if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
-      return ioredis.sendCommand!(command as never) as Promise<unknown>;
-    };
+    return { send: (_key, [name, ...args]) => ioredis.call(nameOf(name!), ...args) };
+  const hasLateAsking = ioredis.options?.redisOptions?.enableAutoPipelining === true;
+  const sendFor = (replyEncoding: "utf8" | null) => (key: string, args: string[]) => {
+    const keyPrefix = ioredis.options?.keyPrefix ?? "";
+    // The constructor adds the prefix. It also flattens its arguments, which costs a lone check 4 %.
+    const given = keyPrefix ? args.slice(1) : undefined;
+    const command = new Class(nameOf(args[0]!), given, { replyEncoding, keyPrefix });
+    if (given === undefined) command.args = args.slice(1);
+    // The search of ioredis for the key takes 8 % of a check. In upper case, ioredis 5 finds none, and asks any node.
+    if (ioredis.isCluster && command.args[2] === key) command.getSlot = () => slotOf(key);
+    if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
+    return ioredis.sendCommand!(command as never) as Promise<unknown>;
   };
   return { send: sendFor("utf8"), sendForBytes: sendFor(null) };
 }
@@ -241,7 +248,9 @@ function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendFo
 function commandClassOf(ioredis: IoredisLike): typeof Command | undefined {
   if (ioredis.sendCommand === undefined) return undefined;
   const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };
-  return ioredis.createBuiltinCommand?.("ping").string.call(receiver) as typeof Command | undefined;
+  return ioredis.createBuiltinCommand?.("ping").string?.call(receiver) as
+    | typeof Command
+    | undefined;
 }
 
 /** What ioredis shows of its connections. */

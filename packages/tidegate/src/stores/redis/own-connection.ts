@@ -129,6 +129,7 @@ export class OwnConnection implements RedisCommands {
     call.args = args.slice(1);
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
+    const mayStray = this.#afterRepeat !== undefined && (isRepeat || this.#lacksNode(key));
     if (this.#isOpen) this.#client.sendCommand(call);
     else this.#waiting.add(call);
     call.atOnce = false;
@@ -146,8 +147,8 @@ export class OwnConnection implements RedisCommands {
     try {
       const reply = await call.promise;
       this.#attempts = 0;
-      if (this.#afterRepeat !== undefined && (isRepeat || call.writes > 1))
-        await this.#afterRepeat((next) => this.#sendAfter(call, next), waitMs);
+      if (mayStray || call.writes > 1)
+        await this.#afterRepeat?.((next) => this.#sendAfter(call, next), waitMs);
       return reply;
     } catch (error) {
       // Redis has done nothing, so the call is repeated if there is time for that.
@@ -158,6 +159,14 @@ export class OwnConnection implements RedisCommands {
     } finally {
       cancel();
     }
+  }
+
+  /** Whether a Cluster has lost the connection to the node of a key. It then sends to any node. */
+  #lacksNode(key: string): boolean {
+    if (!this.cluster) return false;
+    const address = this.nodeOf(slotOf(key));
+    const nodes = (this.#client as Cluster).nodes();
+    return !nodes.some(({ options }) => `${options.host}:${options.port}` === address);
   }
 
   /** Sends a command on the connection that has answered a call. Resolves with undefined if it takes too long. */
