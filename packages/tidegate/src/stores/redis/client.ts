@@ -222,19 +222,17 @@ function adapt(client: RedisClient): RedisCommands {
  * automatic pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
  */
 function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
-  // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
-  // only to the keys of commands in lower case, so with a prefix all names must be written alike.
-  const nameOf = (name: string) =>
-    name === "EVALSHA" && !ioredis.options?.keyPrefix ? "evalsha" : name;
   const Class = commandClassOf(ioredis);
-  if (Class === undefined)
-    return { send: (_key, [name, ...args]) => ioredis.call(nameOf(name!), ...args) };
+  if (Class === undefined) return { send: (_key, [name, ...args]) => ioredis.call(name!, ...args) };
   const hasLateAsking = ioredis.options?.redisOptions?.enableAutoPipelining === true;
   const sendFor = (replyEncoding: "utf8" | null) => (key: string, args: string[]) => {
     const keyPrefix = ioredis.options?.keyPrefix ?? "";
+    // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
+    // only to the keys of commands in lower case, so with a prefix all names must be written alike.
+    const name = args[0] === "EVALSHA" && !keyPrefix ? "evalsha" : args[0]!;
     // The constructor adds the prefix. It also flattens its arguments, which costs a lone check 4 %.
     const given = keyPrefix ? args.slice(1) : undefined;
-    const command = new Class(nameOf(args[0]!), given, { replyEncoding, keyPrefix });
+    const command = new Class(name, given, { replyEncoding, keyPrefix });
     if (given === undefined) command.args = args.slice(1);
     // The search of ioredis for the key takes 8 % of a check. In upper case, ioredis 5 finds none, and asks any node.
     if (ioredis.isCluster && command.args[2] === key) command.getSlot = () => slotOf(key);
@@ -247,10 +245,10 @@ function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendFo
 /** Returns the class `Command` of a client's version of ioredis; undefined for a wrapper with fewer methods. */
 function commandClassOf(ioredis: IoredisLike): typeof Command | undefined {
   if (ioredis.sendCommand === undefined) return undefined;
+  // A method of the client creates a command, and passes it to this receiver. Nothing is sent.
   const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };
-  return ioredis.createBuiltinCommand?.("ping").string?.call(receiver) as
-    | typeof Command
-    | undefined;
+  const ping = ioredis.createBuiltinCommand?.("ping");
+  return ping?.string?.call(receiver) as typeof Command | undefined;
 }
 
 /** What ioredis shows of its connections. */
