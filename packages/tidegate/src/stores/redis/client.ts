@@ -84,7 +84,9 @@ export interface RedisCommands {
    * Sets the step that ends a call which a Cluster has redirected or repeated. Such a call runs after later commands,
    * and maybe on another node. The step can send to that node.
    */
-  afterRepeat?(step: RepeatStep): void;
+  afterRepeat?(
+    step: (send: (args: string[]) => Promise<unknown>, waitMs: number) => Promise<void>,
+  ): void;
   /** Holds back commands until the returned function is called. Each connection then writes its own at once. */
   holdWrites?(): () => void;
   /** Closes the connection. Left out if the application owns the client. */
@@ -97,10 +99,6 @@ export interface RedisCommands {
   /** Reports events of the connection, until the returned function is called. */
   watch?(events: ConnectionEvents): () => void;
 }
-
-/** Sends a command without a key. */
-export type SendToNode = (args: string[]) => Promise<unknown>;
-export type RepeatStep = (send: SendToNode, waitMs: number) => Promise<void>;
 
 export interface ConnectionEvents {
   /** An open connection was closed, as after Redis' `timeout`. The client opens a new one. */

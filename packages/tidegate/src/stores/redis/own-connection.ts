@@ -7,7 +7,7 @@ import { parseRedisUrl } from "../../options/redis-url.ts";
 import { waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type ConnectionEvents, corkAll, type RedisCommands, type RepeatStep } from "./client.ts";
+import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
@@ -18,6 +18,8 @@ import { followSentinels } from "./sentinels.ts";
 
 /** Time before the deadline at which the error of a moving slot should have arrived. */
 const SPARE_MS = 15;
+
+type RepeatStep = Parameters<NonNullable<RedisCommands["afterRepeat"]>>[0];
 
 export class OwnConnection implements RedisCommands {
   readonly cluster: boolean;

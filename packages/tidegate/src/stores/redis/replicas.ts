@@ -2,7 +2,7 @@
 // forget the last counts.
 
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { RedisCommands, SendToNode } from "./client.ts";
+import type { RedisCommands } from "./client.ts";
 import { slotOf } from "./key.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the deadline. */
@@ -96,7 +96,7 @@ export class ReplicatedCommands implements RedisCommands {
     return wait.confirmed;
   }
 
-  async #confirm(send: SendToNode, ms: number): Promise<void> {
+  async #confirm(send: (args: string[]) => Promise<unknown>, ms: number): Promise<void> {
     const count = Number((await send(["WAIT", String(this.#replicas), String(ms)])) ?? 0);
     if (count >= this.#replicas) return;
     throw new Error(`${count} of ${this.#replicas} replicas confirmed the write within ${ms} ms`);
