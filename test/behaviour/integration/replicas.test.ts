@@ -116,7 +116,10 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
       for (let turn = 0; turn < 10; turn += 1) {
         assert.equal(await sourceOf(limiter, `key-${turn}`), "fail-closed");
       }
-      await assert.rejects(limiter.ping(), /replica is down.*0 of 1 replicas .* within 250 ms/);
+      await assert.rejects(
+        limiter.ping(),
+        /replica is down.*0 of 1 replicas confirmed the write within 250 ms/,
+      );
       process.kill(replica.pid, "SIGCONT");
       await eventually(async () => assert.equal(await sourceOf(limiter, "new"), "store"));
     });
