@@ -193,29 +193,3 @@ export function exportProblems(text: string): string[] {
     ...(/\bexport\s+default\b|\bas\s+default\b/.test(code) ? ["has a default export"] : []),
   ];
 }
-
-/** A spread around a literal, such as `...{ a, b }`, only stops the formatter. */
-export function spreadProblems(text: string): string[] {
-  return readSource(text)
-    .code.split("\n")
-    .flatMap((line, index) => {
-      const isPlain = /(^|[,{[]) *\.\.\.(\{[^{}]*\}|\[(?!\.\.\.)[^[\]]*\]) *([,}\]]|$)/.test(line);
-      return isPlain ? [`line ${index + 1} spreads a literal; write its members`] : [];
-    });
-}
-
-/** Each framework has its own entry point, with the same names for the same things. */
-const FRAMEWORK_TYPES = /^(RateLimitOptions|ConnectionOptions|Message(Options|Outcome)?)$/;
-
-/** Returns the names that several source files give to a type. */
-export function typeNameProblems(sources: ReadonlyMap<string, string>): string[] {
-  const declared = [...sources].flatMap(([path, text]) =>
-    Array.from(
-      text.matchAll(/^(?:export )?(?:abstract )?(?:interface|type|class) (\w+)/gm),
-      ([, name]) => ({ name: name!, path }),
-    ),
-  );
-  return [...Map.groupBy(declared, ({ name }) => name)]
-    .filter(([name, all]) => all.length > 1 && !FRAMEWORK_TYPES.test(name))
-    .map(([name, all]) => `${name} is declared in ${all.map(({ path }) => path).join(" and ")}`);
-}

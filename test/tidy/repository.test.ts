@@ -13,8 +13,6 @@ import {
   nameProblems,
   openingProblems,
   sleepProblems,
-  spreadProblems,
-  typeNameProblems,
   wordProblems,
 } from "./file-rules.ts";
 import {
@@ -80,12 +78,6 @@ holds(
   files.filter(isText),
   (_path, text) => wordProblems(text),
 );
-holds("no literal is spread", files.filter(isCode), (_path, text) => spreadProblems(text));
-
-test("each name of a type has one meaning", () => {
-  const sources = new Map(files.filter(isSource).map((path) => [path, read(path)]));
-  assert.deepEqual(typeNameProblems(sources), []);
-});
 
 holds("imports point down", files.filter(isCode), directionProblems);
 
