@@ -18,7 +18,9 @@ export type ClaimLog = (text: string, after: number) => Promise<ClaimPage>;
 /** Creates a log in memory. `now` returns a monotonic time in milliseconds. */
 export function memoryClaimLog(now: () => number): ClaimLog {
   const entries = new Map<number, { readonly atMs: number; readonly text: string }>();
-  let [first, last, characters] = [1, 0, 0];
+  let first = 1;
+  let last = 0;
+  let characters = 0;
   return async (text, after) => {
     const nowMs = now();
     const from = after > last ? 1 : after + 1;

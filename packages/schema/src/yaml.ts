@@ -79,7 +79,8 @@ export class YamlFile {
 
   /** Returns the place of the value at a path, or of its key. If the file lacks it, that of its nearest parent. */
   placeOf(path: Path, atKey = false): Place {
-    let [parent, found] = [this.#root, this.#root];
+    let parent = this.#root;
+    let found = this.#root;
     for (const key of path) {
       if (parent === undefined) break;
       if (!this.#entries.has(parent)) this.#entries.set(parent, this.#ownEntries(parent));
@@ -268,7 +269,8 @@ export class YamlFile {
 
   #placeAt(offset: number): Place {
     this.#lineStarts ??= [0, ...Array.from(this.#text.matchAll(/\n/g), ({ index }) => index + 1)];
-    let [line, most] = [1, this.#lineStarts.length];
+    let line = 1;
+    let most = this.#lineStarts.length;
     while (line < most) {
       const middle = (line + most) >> 1;
       if (this.#lineStarts[middle]! <= offset) line = middle + 1;

@@ -73,7 +73,8 @@ export function createReloads(
       refuse([messageOf(error)]),
     );
     if (amended === undefined) return undefined;
-    [applied, accepted] = [next, next];
+    applied = next;
+    accepted = next;
     const restarts = fixed
       .filter((name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)))
       .map((name) => `${name} was changed in the file; restart to apply it`);

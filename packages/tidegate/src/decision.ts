@@ -201,7 +201,8 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
   if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
     bound = boundIndex(policy, state, verdict);
     if (bound === -1 && blockedUs > 0) {
-      const [retryMs, leftMs] = [Math.ceil(wait / 1_000), Math.ceil(blockedUs / 1_000)];
+      const retryMs = Math.ceil(wait / 1_000);
+      const leftMs = Math.ceil(blockedUs / 1_000);
       return { ...createBlocked(policy.name, key, retryMs, leftMs, policy.shadow), source };
     }
     bound = Math.max(bound, 0);

@@ -22,7 +22,8 @@ export function sendPieces(port: MessagePort, container: object, path: string[] 
     count += own;
     if (count <= VALUES_PER_PIECE) continue;
     port.postMessage([path, entries] satisfies Piece);
-    [entries, count] = [[], 0];
+    entries = [];
+    count = 0;
     if (isLarge) sendPieces(port, value as object, [...path, key]);
   }
   port.postMessage([path, entries] satisfies Piece);

@@ -56,7 +56,8 @@ export async function askService(
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       send(`${base}${path}`, options, resolve).on("error", reject).end(body);
     });
-    const [status, text] = [response.statusCode!, await readText(response)];
+    const status = response.statusCode!;
+    const text = await readText(response);
     return { url: base, status, ok: status < 300, text, body: parseJson(text) };
   } catch (error) {
     if (signal.aborted)

@@ -102,11 +102,13 @@ export class DenialLog {
 
   async #writeSample(): Promise<void> {
     const { timers } = this.#options;
-    const [sample, skipped] = [[...this.#sample], this.#skipped];
+    const sample = [...this.#sample];
+    const skipped = this.#skipped;
     if (sample.length + skipped === 0) return;
     this.#sample.clear();
     this.#byKey.clear();
-    [this.#repeats, this.#skipped] = [[], 0];
+    this.#repeats = [];
+    this.#skipped = 0;
     const steps = mapSteps(sample, (line) => printable(JSON.stringify(this.#fieldsOf(line))));
     const lines = await inSlices(steps, timers);
     if (skipped > 0) lines.push(JSON.stringify({ time: timers.timestamp(), skipped }));

@@ -62,7 +62,8 @@ export function checkCounts(
   const leftAfter = (own: Admitted[]) =>
     Math.max(limit.limit - sum(own.map(({ cost }) => cost)), 0);
   for (const [key, own] of Map.groupBy(admitted, ({ key }) => key)) {
-    const [least, most] = [leftAfter(own), leftAfter(own.filter(isSafe))];
+    const least = leftAfter(own);
+    const most = leftAfter(own.filter(isSafe));
     const left = nodes.map((node) => node.remaining(key));
     const detail = `"${key}" has ${left.join(", ")} units left on the nodes, not ${least} to ${most}`;
     if (left.some((one) => one !== left[0] || one < least || one > most))

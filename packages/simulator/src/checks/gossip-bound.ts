@@ -127,7 +127,8 @@ class RunningTotal {
   }
 
   since(fromUs: number): number {
-    let [low, high] = [0, this.#timesUs.length];
+    let low = 0;
+    let high = this.#timesUs.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#timesUs[middle]! < fromUs) low = middle + 1;

@@ -71,10 +71,15 @@ function lateReturn(asked: readonly AskedPart[], returns: readonly LeaseReturn[]
 
 /** Describes a late denial of units that were unused at the last request of any other node. `asked` is of one key. */
 function lateDenial(subject: Subject, asked: readonly AskedPart[]) {
-  let [first, spent] = [0, 0];
+  let first = 0;
+  let spent = 0;
   let unused: ReturnType<typeof unusedAfter> | undefined;
   for (const [index, { node, key, cost, allowed, askedUs }] of asked.entries()) {
-    if (node !== asked[first]!.node) [first, spent, unused] = [index, 0, undefined];
+    if (node !== asked[first]!.node) {
+      first = index;
+      spent = 0;
+      unused = undefined;
+    }
     if (allowed) spent += cost;
     const afterUs = askedUs - (asked[first - 1]?.askedUs ?? askedUs);
     if (allowed || afterUs <= RECEIVED_US) continue;

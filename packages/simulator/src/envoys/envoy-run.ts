@@ -46,7 +46,10 @@ export class EnvoyRun {
     const failovers = failoversOf(faults, startUs);
     const store = new SimulatedStore({ time, network, seed, isNear: false, failovers });
     const limit = quotaLimits(readPolicy(POLICY, configuration.options, ""))("", 0);
-    [this.#subject, this.#time, this.#store, this.#limit] = [subject, time, store, limit];
+    this.#subject = subject;
+    this.#time = time;
+    this.#store = store;
+    this.#limit = limit;
     const createLog = () => memoryClaimLog(() => time.nowUs / 1_000);
     let current = createLog();
     const log = (text: string, after: number) => {

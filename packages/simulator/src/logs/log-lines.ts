@@ -67,7 +67,10 @@ export function createLineReader(time = "time"): LineReader {
     if (line.startsWith("#")) {
       // The W3C format of CloudFront and IIS.
       const names = /^#Fields: *(.*)$/.exec(line)?.[1];
-      if (names !== undefined) [columns, split] = [names.trim().split(/\s+/), splitW3c];
+      if (names !== undefined) {
+        columns = names.trim().split(/\s+/);
+        split = splitW3c;
+      }
       return undefined;
     }
     if (columns === undefined) {

@@ -80,7 +80,8 @@ function shareOf({ demand, guaranteed, weight }: KeyDemand, level: number): numb
 
 /** Finds the level at which the shares add up to `units`, by bisection. */
 function levelOf(tenants: readonly KeyDemand[], units: number): number {
-  let [low, high] = [0, units];
+  let low = 0;
+  let high = units;
   for (let step = 0; step < 50; step += 1) {
     const middle = (low + high) / 2;
     if (sum(tenants.map((tenant) => shareOf(tenant, middle))) > units) high = middle;

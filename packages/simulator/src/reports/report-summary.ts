@@ -33,7 +33,8 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
     return `the backend served ${each.join("; ")}`;
   }
   const ranked = configurations.toSorted((a, b) => distance(a) - distance(b));
-  const [best, worst] = [ranked[0]!, ranked.at(-1)!];
+  const best = ranked[0]!;
+  const worst = ranked.at(-1)!;
   if (best === worst)
     return `“${best.name}” admitted ${difference(best)}, compared with an ideal limiter`;
   if (distance(worst) > 0.01) {

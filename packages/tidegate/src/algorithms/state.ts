@@ -32,7 +32,10 @@ let used = 0;
 
 /** Returns a state of zeros for brief use. Such states share blocks, because a Float64Array is slow to create. */
 export function briefState(width: number, now: number, entries?: KeyEntries): State {
-  if (used + width > block.length) [block, used] = [new Float64Array(BLOCK_NUMBERS), 0];
+  if (used + width > block.length) {
+    block = new Float64Array(BLOCK_NUMBERS);
+    used = 0;
+  }
   used += width;
   return { numbers: block, at: used - width, now, entries, index: 0 };
 }

@@ -15,7 +15,8 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
   // OpenTelemetry has no observable histogram. These gauges are the series that Prometheus stores for one.
   const buckets = REMAINING_BOUNDS.map((le) => of("token_bucket_size_bucket", { le: `${le}` }));
   const lastBucket = of("token_bucket_size_bucket", { le: "+Inf" });
-  const [count, sum] = [of("token_bucket_size_count"), of("token_bucket_size_sum")];
+  const count = of("token_bucket_size_count");
+  const sum = of("token_bucket_size_sum");
   const sources = new Map<Source, ReturnType<typeof addSource>>();
 
   function addSource(source: Source) {

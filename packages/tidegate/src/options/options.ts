@@ -188,7 +188,8 @@ export function nearest(
 function editDistance(a: string, b: string, most: number): number {
   let same = 0;
   while (same < a.length && a[same] === b[same]) same += 1;
-  const [from, to] = [a.slice(same), b.slice(same)];
+  const from = a.slice(same);
+  const to = b.slice(same);
   if (from === "" || to === "") return from.length + to.length;
   if (most <= 0) return 1;
   const isSwapped = from[0] === to[1] && from[1] === to[0];

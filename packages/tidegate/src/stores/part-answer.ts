@@ -125,7 +125,10 @@ export function outcomeOf(
     }
     receipts[index] = receipt;
     const own = decision.retryAfterMs ?? wait;
-    if (own > longest) [bound, longest] = [index, own];
+    if (own > longest) {
+      bound = index;
+      longest = own;
+    }
   }
   return {
     decision: decisions[bound]!,

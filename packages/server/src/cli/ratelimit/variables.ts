@@ -227,7 +227,8 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
 /** Returns the settings and the options that the variables stand for, and sentences about the others. */
 export function translateVariables(environment: Environment) {
   const read: Read = (name) => environment[name] || undefined;
-  const [problems, warnings]: [string[], string[]] = [[], []];
+  const problems: string[] = [];
+  const warnings: string[] = [];
   // Envoy calls each pod directly, and Envoy Gateway gives the pod no preStop hook.
   let tree: unknown = { host: "::", drain: { delay: "5s" } };
   for (const [name, row] of Object.entries(VARIABLES)) {

@@ -16,7 +16,8 @@ const LARGE_OLD_BYTES = 48 * 2 ** 20;
  */
 export function boundHeap(nodeOptions: string): void {
   if (/semi.space|heap.growing/.test(nodeOptions)) return;
-  let [isFull, isLarge] = [false, false];
+  let isFull = false;
+  let isLarge = false;
   new PerformanceObserver(() => {
     const spaces = getHeapSpaceStatistics();
     const sizeOf = (name: string) => spaces.find((one) => one.space_name === name)?.space_size ?? 0;

@@ -42,7 +42,8 @@ export function followFile(
     if (waiting === undefined)
       queue(async () => {
         const { isFresh } = waiting!;
-        [waiting, unsettled] = [undefined, undefined];
+        waiting = undefined;
+        unsettled = undefined;
         const loaded = await load(isFresh).catch(failed);
         if (loaded.mayBeCut) unsettled = loaded;
         await apply(loaded);

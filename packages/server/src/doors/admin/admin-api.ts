@@ -24,7 +24,8 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
   const status = withoutOverlap(() => collectStatus(node));
   async function answer(request: IncomingMessage, response: ServerResponse) {
     const caller = access.admin(request);
-    const [path, query] = [pathOf(request), queryOf(request)];
+    const path = pathOf(request);
+    const query = queryOf(request);
     if (path === "/admin/v1/openapi.json") return [await readFile(OPENAPI, "utf8")] as const;
     const route = PATTERNS.find(({ pattern }) => pattern.test(path));
     if (route === undefined) {

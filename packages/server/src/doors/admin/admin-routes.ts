@@ -279,9 +279,11 @@ async function updateAndRemember(
   changesIn: (log: ChangeLog) => Steps<Change[]>,
 ): Promise<Change[]> {
   const { changes, batches } = call.node.control;
-  let [at, seen] = ["", 0];
+  let at = "";
+  let seen = 0;
   const stored = await changes.update((log) => {
-    [at, seen] = [log.nextTime(nowOf(call)), log.changes.length];
+    at = log.nextTime(nowOf(call));
+    seen = log.changes.length;
     return changesIn(log);
   });
   batches.add({ at, ...request });

@@ -54,10 +54,8 @@ export function* editsOf(
       ...by,
       revision: by.revision ?? log.revision,
     });
-    const [plan, other] = [
-      log.inForce(editOf("plan", null), nowMs),
-      log.inForce(editOf("override", null), nowMs),
-    ];
+    const plan = log.inForce(editOf("plan", null), nowMs);
+    const other = log.inForce(editOf("override", null), nowMs);
     const keep = (reason: string) =>
       conflicts.push({ key, detail: `${subjectOf(editOf("override", null))} ${reason}.` });
     // Also if it has ended: that must not take the key's plan away.

@@ -38,7 +38,8 @@ export function* exportYaml(
     const policy = policies.byName.get(name);
     if (policy === undefined) continue;
     const { isImported, overridesFile } = policies.sources?.[name] ?? {};
-    let [plans, covered] = [0, 0];
+    let plans = 0;
+    let covered = 0;
     for (const one of lasting(control, name, nowMs)) {
       if (fitsCsv(one)) plans += 1;
       if (one.isCovered) covered += 1;

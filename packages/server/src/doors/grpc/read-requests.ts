@@ -76,7 +76,10 @@ export function decodeReserveRequest(bytes: Buffer) {
 }
 
 function readWaiter(reader: WireReader, requests: number): WaiterHint {
-  let [id, waitedMs, keepMs, index] = ["", 0, 0, 0];
+  let id = "";
+  let waitedMs = 0;
+  let keepMs = 0;
+  let index = 0;
   let deniedMs: number | undefined;
   reader.readNested((field) => {
     if (field === FIRST) id = reader.string("waiter.id");

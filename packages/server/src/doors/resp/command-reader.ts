@@ -9,7 +9,11 @@ const MAX_ARGUMENTS = 256;
 /** V8 stores a longer part of a text as a reference to the whole, so a stored key would keep its whole packet. */
 const MAX_SLICE = 12;
 
-const [ARRAY, BULK, CR, LF, ZERO] = [0x2a, 0x24, 0x0d, 0x0a, 0x30];
+const ARRAY = 0x2a;
+const BULK = 0x24;
+const CR = 0x0d;
+const LF = 0x0a;
+const ZERO = 0x30;
 const EMPTY = Buffer.alloc(0);
 const INCOMPLETE = -1;
 
@@ -85,7 +89,11 @@ export class CommandReader {
     this.#count = 0;
     this.#size = 0;
     // An idle connection keeps no packet.
-    if (this.isEmpty) [this.#bytes, this.#ascii, this.#start] = [EMPTY, undefined, 0];
+    if (this.isEmpty) {
+      this.#bytes = EMPTY;
+      this.#ascii = undefined;
+      this.#start = 0;
+    }
     return parts;
   }
 

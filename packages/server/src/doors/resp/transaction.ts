@@ -30,7 +30,10 @@ export class Transaction {
     const queued = this.#queued;
     if (name === "MULTI") {
       if (queued !== undefined) return failure("ERR MULTI calls can not be nested");
-      [this.#queued, this.#bytes, this.#heldBytes, this.#isAborted] = [[], 0, 0, false];
+      this.#queued = [];
+      this.#bytes = 0;
+      this.#heldBytes = 0;
+      this.#isAborted = false;
       return OK;
     }
     if (name === "EXEC" || name === "DISCARD") {

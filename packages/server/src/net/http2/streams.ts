@@ -115,7 +115,8 @@ export class Streams implements CallOwner {
       this.#unacknowledged = 0;
     }
     const isLast = (flags & FLAG.endStream) !== 0;
-    let [first, last] = [from, end];
+    let first = from;
+    let last = end;
     if ((flags & FLAG.padded) !== 0) {
       first += 1;
       last -= length > 0 ? buffer[from]! : 0;

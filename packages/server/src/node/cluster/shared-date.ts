@@ -59,7 +59,8 @@ export class SharedDate {
   /** Notes the date in an answer of Redis or a peer. Returns how far this node is ahead of it; 0 if both are equal. */
   note(name: string, { dateMs, dateAgeMs = Infinity }: DateReading, askedAtMs: number): number {
     this.own();
-    const [own, readAtMs] = [this.#own!, this.#timers.now()];
+    const own = this.#own!;
+    const readAtMs = this.#timers.now();
     const before = this.#others.get(name) ?? own;
     const zeroMs = adjust(before.zeroMs, dateMs - readAtMs, dateMs - askedAtMs);
     this.#others.set(name, { zeroMs, sinceMs: readAtMs - dateAgeMs, readAtMs });

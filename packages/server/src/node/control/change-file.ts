@@ -87,7 +87,8 @@ export class ChangeFile {
   }
 
   async #list(): Promise<string[]> {
-    const [folder, own] = [dirname(this.#path), basename(this.#path)];
+    const folder = dirname(this.#path);
+    const own = basename(this.#path);
     return (await namesIn(folder))
       .filter((name) => name === own || name.startsWith(`${own}.part-`))
       .map((name) => join(folder, name));
@@ -101,7 +102,8 @@ export class ChangeFile {
   }
 
   async #replace(head: string, changes: readonly Change[]): Promise<void> {
-    const [draft, part] = [this.#newPath("draft"), this.#newPath("part")];
+    const draft = this.#newPath("draft");
+    const part = this.#newPath("part");
     let stamp: string;
     try {
       stamp = await writeLines(draft, undefined, `${startOf(0)}${head.slice(1)}\n`, changes);
@@ -148,7 +150,8 @@ async function isAt(path: string, stamp: string): Promise<boolean> {
 
 async function readLog(path: string): Promise<ChangeLog> {
   let log: ChangeLog | undefined;
-  let [compactedAt, size] = ["", 0];
+  let compactedAt = "";
+  let size = 0;
   // A last line without its end is from a write that was never confirmed.
   let rest = "";
   const stream = (await open(path)).createReadStream({ encoding: "utf8" });
@@ -158,7 +161,9 @@ async function readLog(path: string): Promise<ChangeLog> {
     for (const line of lines) {
       if (log === undefined) {
         const head = parseHead(line);
-        [log, compactedAt, size] = [new ChangeLog(head.secret), head.compactedAt, head.size];
+        log = new ChangeLog(head.secret);
+        compactedAt = head.compactedAt;
+        size = head.size;
         continue;
       }
       const change = parseChange(line);
@@ -207,7 +212,8 @@ async function writeLines(
     throw new Error("another process has replaced the file");
   }
   try {
-    let [text, size] = [start, stats.size];
+    let text = start;
+    let size = stats.size;
     for (const change of changes) {
       text += `${JSON.stringify(change)}\n`;
       if (text.length < PAGE_BYTES) continue;

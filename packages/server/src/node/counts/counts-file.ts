@@ -38,7 +38,8 @@ export async function readFile(
 ): Promise<string | undefined> {
   let fault: string | undefined;
   // One buffer serves all reads. It begins with the `kept` bytes of a line whose end is yet to come.
-  let [buffer, kept] = [Buffer.allocUnsafe(2 ** 20), 0];
+  let buffer = Buffer.allocUnsafe(2 ** 20);
+  let kept = 0;
   let count = 0;
   let missing = 0;
   const readLine = (line: Buffer) => {

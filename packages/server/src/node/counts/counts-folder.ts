@@ -55,7 +55,8 @@ export class CountsFolder {
     const areFree = folders.map((folder) => this.#becomesFree(folder));
     for (const [index, folder] of folders.entries()) {
       if (!(await areFree[index])) continue;
-      [this.path, this.#former] = [folder.path, folder];
+      this.path = folder.path;
+      this.#former = folder;
       return false;
     }
     this.path = await this.#unused();
@@ -78,7 +79,10 @@ export class CountsFolder {
     }
     const wasClaimed = this.#isClaimed;
     const isTaken = wasClaimed ? found.touchedMs > 0 : found.id && found.id !== this.#former?.id;
-    if (isTaken) [this.path, this.#former] = [await this.#unused(), undefined];
+    if (isTaken) {
+      this.path = await this.#unused();
+      this.#former = undefined;
+    }
     await mkdir(this.path, { recursive: true, mode: 0o700 });
     await this.#write(this.#own);
     this.#isClaimed = true;
@@ -105,7 +109,8 @@ export class CountsFolder {
   async #becomesFree(first: Awaited<ReturnType<typeof readOwner>>): Promise<boolean> {
     const timers = this.#timers;
     const startMs = timers.now();
-    let [last, lastMs] = [first, startMs];
+    let last = first;
+    let lastMs = startMs;
     while (last.id !== undefined && !hasEnded(last) && timers.now() - lastMs < SILENCE_MS) {
       await new Promise<void>((resolve) => timers.after(POLL_MS, resolve));
       const next = await readOwner(first.path);
@@ -113,7 +118,8 @@ export class CountsFolder {
       // A service that is stopping has closed its ports, but has yet to save its last counts.
       if (next.id !== undefined && (!next.isStopping || timers.now() - startMs > STOP_MS))
         return false;
-      [last, lastMs] = [next, timers.now()];
+      last = next;
+      lastMs = timers.now();
     }
     return true;
   }

@@ -211,8 +211,11 @@ export class SavedCounts {
     if (file === undefined || this.#isFileGone) await this.#openNext();
     if (this.#next === undefined) return this.#continueFile(file!);
     file?.close().catch(() => undefined);
-    [this.#file, this.#next] = [this.#next, undefined];
-    [this.#isFileGone, this.#snapshot, this.#snapshotBytes] = [false, this.#pages("snapshot"), 0];
+    this.#file = this.#next;
+    this.#next = undefined;
+    this.#isFileGone = false;
+    this.#snapshot = this.#pages("snapshot");
+    this.#snapshotBytes = 0;
     return this.#file;
   }
 

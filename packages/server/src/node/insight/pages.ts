@@ -62,7 +62,8 @@ function* pageOf<Item>(
   const matches = (text: string | undefined) =>
     text !== undefined && (wanted === "" || text.toLowerCase().includes(wanted));
   let items: Item[] = [];
-  let [total, later] = [0, 0];
+  let total = 0;
+  let later = 0;
   let last: Item | undefined;
   for (const item of all) {
     yield;

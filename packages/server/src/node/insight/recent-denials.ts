@@ -39,7 +39,8 @@ export function deniedCost(
 
 /** Describes the denials that recentDenials() lacks. Returns undefined if there are none. */
 export function historyNoteOf({ key, policies }: History): string | undefined {
-  const [shadowed = 0, lost = 0] = [key?.shadowDenied, policies[0]?.deniedWithoutKey];
+  const shadowed = 0 = key?.shadowDenied;
+const lost = 0 = policies[0]?.deniedWithoutKey;
   const notes = [
     shadowed > 0 &&
       `Without shadow mode, ${sayNumber(shadowed)} of its requests would have been denied.`,

@@ -168,7 +168,8 @@ export const peersFeature = {
 } satisfies Feature<PeersSettings & LimiterSettings>;
 
 function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loading): void {
-  const [byList, byName] = [loading.isSet("peers.members"), loading.isSet("peers.dns")];
+  const byList = loading.isSet("peers.members");
+  const byName = loading.isSet("peers.dns");
   if (byList && byName)
     loading.report("peers", { wrong: "must have either members or dns", got: "both" }, "peers.dns");
   if (!byList && !byName) {

@@ -35,7 +35,8 @@ export class BusiestPolicies {
 
   /** Starts a round. @param policies all policies, with their requests in the last round. */
   advance(policies: ReadonlyMap<string, { readonly requests: number }>): void {
-    [this.#before, this.#current] = [this.#current, this.#next];
+    this.#before = this.#current;
+    this.#current = this.#next;
     const ranked = Array.from(policies, ([name, { requests }]) => {
       return { name, score: this.has(name) ? LEAD * requests + 0.5 : requests };
     }).sort((a, b) => b.score - a.score);

@@ -49,11 +49,15 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
 export function evictKeys(context: NodeContext, shares: Shares, telemetry?: Telemetry): void {
   const { keys, random, policyOf } = context;
   while (keys.isFull) {
-    let [victim, least] = [0, Number.POSITIVE_INFINITY];
+    let victim = 0;
+    let least = Number.POSITIVE_INFINITY;
     for (let sample = 0; sample < EVICTION_SAMPLES; sample += 1) {
       const index = Math.floor(random.next() * keys.active.length);
       const loss = lossOf(keys.active[index]!, context);
-      if (loss < least) [victim, least] = [index, loss];
+      if (loss < least) {
+        victim = index;
+        least = loss;
+      }
       if (least < SMALL_LOSS && keys.active[victim]!.unpublished === 0) break;
     }
     const key = keys.active[victim]!;

@@ -143,8 +143,12 @@ export class SavedGossip implements SavedLines {
       isMissed ||= floor > version && !isForgotten;
       saved.set(instance, Math.max(floor, version));
     }
-    [this.#pages, this.#saved] = [copier.pages, saved];
-    if (isMissed) [this.#hasMissed, this.#isWhole] = [true, false];
+    this.#pages = copier.pages;
+    this.#saved = saved;
+    if (isMissed) {
+      this.#hasMissed = true;
+      this.#isWhole = false;
+    }
   }
 
   /** Returns a line with the states of some keys, or else with the next registers. */

@@ -65,9 +65,15 @@ function findSnapshot(lines: readonly string[]): { from: number; isWhole: boolea
   let next = 0;
   for (const [index, line] of lines.entries()) {
     const [number, mark] = line.split(" ", 2);
-    if (Number(number) !== next && number !== "0") [first, found.isWhole] = [undefined, false];
+    if (Number(number) !== next && number !== "0") {
+      first = undefined;
+      found.isWhole = false;
+    }
     if (mark === "first") first = index;
-    if (mark === "last" && first !== undefined) [found.from, found.isWhole] = [first, true];
+    if (mark === "last" && first !== undefined) {
+      found.from = first;
+      found.isWhole = true;
+    }
     next = Number(number) + 1;
   }
   return found;

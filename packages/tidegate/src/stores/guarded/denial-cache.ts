@@ -118,8 +118,11 @@ export class DenialCache {
     if (policy.hasPermits) return;
     if (this.#young.get(policy.name)?.delete(key)) this.#youngSize -= 1;
     this.#old.get(policy.name)?.delete(key);
-    if (this.#changes.size >= this.#half || Math.abs(now - this.#changesSince) >= FLIGHT_US)
-      [this.#oldChanges, this.#changes, this.#changesSince] = [this.#changes, new Map(), now];
+    if (this.#changes.size >= this.#half || Math.abs(now - this.#changesSince) >= FLIGHT_US) {
+      this.#oldChanges = this.#changes;
+      this.#changes = new Map();
+      this.#changesSince = now;
+    }
     this.#changes.set(`${policy.name}:${ownCopy(key)}`, now);
   }
 

@@ -237,7 +237,8 @@ export class Lease {
     const yields = this.isYielding || this.isDropped;
     this.isYielding = false;
     const want = this.#want(yields, now);
-    const [held, waiting] = [this.held.unitsAt(now), this.#waitingUnits()];
+    const held = this.held.unitsAt(now);
+    const waiting = this.#waitingUnits();
     const first = this.#waiting[0];
     const missing = first === undefined ? 1 : first.request.cost - held;
     for (const { request } of this.#waiting) request.requests += 1;

@@ -41,7 +41,8 @@ export class OldestWaiters {
     now: number,
   ): void {
     if (part.keepUs === undefined) return;
-    const [name, since] = [nameOfWaiter(part), now - waitedUs];
+    const name = nameOfWaiter(part);
+    const since = now - waitedUs;
     const oldest = this.#find(name, now);
     const isOldest = oldest === undefined || oldest.id === id || since < oldest.since;
     if (isAdmitted ? oldest?.id !== id : !isOldest || part.keepUs === 0) return;

@@ -105,7 +105,8 @@ export class DataWatch {
   async inspect(now: number): Promise<void> {
     const { shards, prefix, listeners } = this.#options;
     if (!shards.isKnown) return;
-    [this.at, this.waitUs] = [now, REPEAT_US];
+    this.at = now;
+    this.waitUs = REPEAT_US;
     if (!listeners.all.some(({ warned }) => warned !== undefined)) return;
     const warn = (warning: Warning) => {
       for (const telemetry of listeners.all) telemetry.warned?.(warning);

@@ -115,7 +115,8 @@ export class InRedis implements Store {
     this.#script = script;
     this.#options = options;
     const { clock, prefix, dataWatch } = options;
-    const [warn, listeners] = [this.#warn, this.#listeners];
+    const warn = this.#warn;
+    const listeners = this.#listeners;
     const shards = new Shards(commands, warn, options.proxy);
     this.#shards = shards;
     this.#data = dataWatch && new DataWatch({ ...dataWatch, commands, shards, prefix, listeners });

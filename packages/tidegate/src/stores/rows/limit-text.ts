@@ -45,7 +45,9 @@ function wordsOf(own: CompiledLimit): unknown[] {
 
 function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): CompiledLimit {
   const algorithm = kind as CompiledLimit["algorithm"];
-  const [limit, name, soft] = [Number(most), named || undefined, softness === "soft"];
+  const limit = Number(most);
+  const name = named || undefined;
+  const soft = softness === "soft";
   const [, first, second] = rule.split(",");
   const numbers = more.map(Number);
   const compile = (values: object) =>
@@ -73,7 +75,9 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
       return compile({ max: limit, ttl: numbers[0], target: numbers[1], floor: numbers[2] });
     case "fair-share": {
       const rateAt = (at: number) => ({ units: numbers[at], periodUs: numbers[at + 1] });
-      const [refill, weight, guaranteed] = [rateAt(0), numbers[2], rateAt(3)];
+      const refill = rateAt(0);
+      const weight = numbers[2];
+      const guaranteed = rateAt(3);
       return compile({ capacity: limit, refill, weight, guaranteed });
     }
     default:

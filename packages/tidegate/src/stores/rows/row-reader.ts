@@ -74,9 +74,10 @@ export class RowReader {
       else if (row[0] === "r") this.#record(row);
       else if (row[0] === "w") this.#waiter(row);
       else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
-      else if (row[0] === "s")
-        [this.#memory.keys.hashStart, histories.noRefundsUs] = [row[1] ?? undefined, row[2]];
-      else throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);
+      else if (row[0] === "s") {
+        this.#memory.keys.hashStart = row[1] ?? undefined;
+        histories.noRefundsUs = row[2];
+      } else throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);
     }
   }
 

@@ -53,7 +53,9 @@ const FEW_ROWS = 8;
 /** After this many transactions that found all their rows, the next one expects that too. */
 const EXPECTS_AFTER = 4;
 
-const [NO_TABLE, NO_RIGHT, HELD_TOO_LONG] = ["42P01", "42501", "25P03"];
+const NO_TABLE = "42P01";
+const NO_RIGHT = "42501";
+const HELD_TOO_LONG = "25P03";
 
 export function schemaOf(table: string): string {
   return `CREATE TABLE IF NOT EXISTS ${quoted(table)} (

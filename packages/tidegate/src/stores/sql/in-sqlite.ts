@@ -91,7 +91,8 @@ export class InSqlite implements RowDatabase {
 
   close(): void {
     this.#database?.close();
-    [this.#database, this.#statements] = [undefined, undefined];
+    this.#database = undefined;
+    this.#statements = undefined;
   }
 }
 

@@ -32,7 +32,10 @@ export function createQuotaKeys(
     let blockedUntilMs = 0;
     const look = async () => {
       const nowMs = timers.now();
-      if (nowMs >= secondEndsMs) [looks, secondEndsMs] = [0, nowMs + 1_000];
+      if (nowMs >= secondEndsMs) {
+        looks = 0;
+        secondEndsMs = nowMs + 1_000;
+      }
       // Each earlier look in this second postpones the next by a millisecond, so that many keys do not flood the store.
       lookAtMs = nowMs + looks++;
       // Only a blocked key is denied a cost of 0.

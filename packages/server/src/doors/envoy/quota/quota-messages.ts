@@ -19,7 +19,8 @@ export interface BucketReport {
 
 const DAY_SECONDS = 86_400;
 const ACTIONS_PER_STEP = 100;
-const [ALLOW_ALL, DENY_ALL] = [0, 1];
+const ALLOW_ALL = 0;
+const DENY_ALL = 1;
 
 /** @throws WireError if the message is invalid. */
 export function readDomain(message: Buffer): string {

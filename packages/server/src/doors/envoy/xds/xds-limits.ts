@@ -35,7 +35,8 @@ export class XdsLimits {
   async follow(xds: XdsSettings | undefined): Promise<void> {
     if (isDeepStrictEqual(xds, this.#xds)) return;
     this.#following.abort();
-    [this.#xds, this.#following] = [xds, new AbortController()];
+    this.#xds = xds;
+    this.#following = new AbortController();
     this.#context.node.control.problems.set("xds", []);
     this.#hasLimits &&= xds !== undefined;
     if (xds === undefined) this.#context.tried();

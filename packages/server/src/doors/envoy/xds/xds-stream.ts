@@ -89,14 +89,17 @@ async function* messagesOf(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer
   for await (let chunk of source) {
     for (;;) {
       const copied = chunk.copy(bytes, filled);
-      [filled, chunk] = [filled + copied, chunk.subarray(copied)];
+      filled += copied;
+      chunk = chunk.subarray(copied);
       if (filled < bytes.length) break;
       if (!isPrefix) yield bytes;
       else if (bytes[0] !== 0) throw new Error("the response is not plain gRPC: check the url");
       const length: number = isPrefix ? bytes.readUInt32BE(1) : PREFIX_BYTES;
       if (length > MAX_MESSAGE_BYTES)
         throw new Error(`a response must have at most ${MAX_MESSAGE_BYTES} bytes, got ${length}`);
-      [bytes, filled, isPrefix] = [Buffer.allocUnsafe(length), 0, !isPrefix];
+      bytes = Buffer.allocUnsafe(length);
+      filled = 0;
+      isPrefix = !isPrefix;
     }
   }
 }

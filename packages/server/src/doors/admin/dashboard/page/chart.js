@@ -71,7 +71,8 @@ function Plot({ title, history, lines, isSmall = false }) {
   const plot = useRef(/** @type {uPlot | undefined} */ (undefined));
   const events = useRef(history.events);
   events.current = history.events;
-  const [from, step] = [secondsOf(history.from), history.stepMs / 1_000];
+  const from = secondsOf(history.from);
+  const step = history.stepMs / 1_000;
   const steps = Math.round((secondsOf(history.to) - from) / step);
   // One more point ends the last step.
   const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
