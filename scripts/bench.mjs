@@ -11,7 +11,7 @@ import { runWithRedis } from "./testing/run-with-redis.mjs";
 const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));
 if (
   names.length === 0 ||
-  names.some((name) => ["service", "doors", "proxies", "latency", "size"].includes(name))
+  names.some((name) => ["service", "frontends", "proxies", "latency", "size"].includes(name))
 ) {
   ensurePackages();
   process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(installPeers());

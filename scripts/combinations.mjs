@@ -1,5 +1,5 @@
 // `npm run combinations -- HISTORIES [WORLD] [FROM_SEED]`: holds this many random histories of features, calls and
-// doors against a model, for example 100000. A failure prints the command to replay it.
+// frontends against a model, for example 100000. A failure prints the command to replay it.
 
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 

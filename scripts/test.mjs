@@ -22,7 +22,7 @@ const LONG_TESTS = [
 /** No test of these starts another process. */
 const FAST_TESTS = [
   "packages/{tidegate,quota,schema,simulator}/test/**/*.test.ts",
-  "packages/server/test/{config,doors/grpc,doors/http,telemetry}/*.test.ts",
+  "packages/server/test/{config,frontends/grpc,frontends/http,telemetry}/*.test.ts",
   "test/tidy/*.test.ts",
 ];
 

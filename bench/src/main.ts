@@ -11,7 +11,7 @@ import { requirePlaces, writePages, writeTables } from "./pages/write-pages.ts";
 import { describeMachine } from "./report/machine.ts";
 import { sectionToMarkdown } from "./report/markdown.ts";
 import type { Section } from "./report/section.ts";
-import { createDoorsBenchmark } from "./service/doors.ts";
+import { createFrontendsBenchmark } from "./service/frontends.ts";
 import { createProxiesBenchmark } from "./service/proxies.ts";
 
 const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
@@ -28,7 +28,7 @@ const COMPARISONS = new Map<
     (other, parts) =>
       createAgainstBenchmark(other ?? refuse("against needs the path of another checkout"), parts),
   ],
-  ["doors", createDoorsBenchmark],
+  ["frontends", createFrontendsBenchmark],
   ["proxies", createProxiesBenchmark],
 ]);
 
@@ -117,7 +117,7 @@ function comparison([name, path, ...parts]: readonly string[]): Benchmark {
 function refuse(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
-    `${problem}.\nThe arguments are ${known}, against PATH [PARTS], doors [PATH], proxies [PATH], ` +
+    `${problem}.\nThe arguments are ${known}, against PATH [PARTS], frontends [PATH], proxies [PATH], ` +
       "--quick and --resume.",
   );
   process.exit(2);

@@ -5,10 +5,10 @@ import { limit } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { createCaller, RIGHTS } from "../../packages/server/src/access/caller.ts";
 import { PROBLEM_TYPE, PROBLEMS, problemDetails } from "../../packages/server/src/base/problem.ts";
-import { ADMIN_ROUTES } from "../../packages/server/src/doors/admin/admin-routes.ts";
-import type { DoorContext } from "../../packages/server/src/doors/door.ts";
-import type { LimiterRoute } from "../../packages/server/src/doors/http/limiter-routes.ts";
-import { V1_ROUTES } from "../../packages/server/src/doors/http/routes.ts";
+import { ADMIN_ROUTES } from "../../packages/server/src/frontends/admin/admin-routes.ts";
+import type { FrontendContext } from "../../packages/server/src/frontends/frontend.ts";
+import type { LimiterRoute } from "../../packages/server/src/frontends/http/limiter-routes.ts";
+import { V1_ROUTES } from "../../packages/server/src/frontends/http/routes.ts";
 import { readiness } from "../../packages/server/src/node/resources.ts";
 import { jsonSchemaOf } from "./json-schema.ts";
 
@@ -124,7 +124,7 @@ function securityOf(right: string | undefined): Json[] {
   return [{ token: roles }, { clientCertificate: roles }, {}];
 }
 
-async function createExampleContext(): Promise<DoorContext> {
+async function createExampleContext(): Promise<FrontendContext> {
   const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
   const policies = { api: { limits }, org: { limits } };
   const limiter = createLimiter({ policies, store: memoryStore({ clock: manualClock() }) });
@@ -133,13 +133,13 @@ async function createExampleContext(): Promise<DoorContext> {
     control: { policies: { inForce: { policies } } },
     denialId: () => "urn:tidegate:denial:tgd_1",
   };
-  return { limiter, node, access: { require() {} } } as unknown as DoorContext;
+  return { limiter, node, access: { require() {} } } as unknown as FrontendContext;
 }
 
 async function operationOf(
   name: string,
   route: LimiterRoute,
-  context: DoorContext,
+  context: FrontendContext,
   components: Components,
 ): Promise<Json> {
   const { summary, description, right, query } = route;

@@ -53,7 +53,7 @@ const SERVER = "packages/server/src/";
 
 /** The layers of the service. Imports point to earlier ones. */
 const SERVER_LAYERS =
-  "base/ net/ config/ telemetry/ access/ calls/ node/ doors/ configuration service.ts index.ts cli/".split(
+  "base/ net/ config/ telemetry/ access/ calls/ node/ frontends/ configuration service.ts index.ts cli/".split(
     " ",
   );
 
@@ -89,9 +89,9 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
     if (!target.startsWith("packages/server/")) return [`imports ${target}, outside the package`];
     if (!target.startsWith(SERVER)) return [];
     const [own, other] = [path, target].map(
-      (one) => /^doors\/[^/]+\//.exec(one.slice(SERVER.length))?.[0],
+      (one) => /^frontends\/[^/]+\//.exec(one.slice(SERVER.length))?.[0],
     );
-    if (own && other && own !== other) return [`imports ${target}, a part of another door`];
+    if (own && other && own !== other) return [`imports ${target}, a part of another frontend`];
     return levelOf(target) > level ? [`imports ${target}, which is not below it`] : [];
   });
 }

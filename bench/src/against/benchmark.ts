@@ -3,7 +3,7 @@
 
 import { startRedis } from "../../../test/support/redis-server.ts";
 import { measureServers, SERVERS_METHOD } from "../batching/measure.ts";
-import { EXPRESS, GRPC_DOOR, type ServerKind } from "../batching/servers.ts";
+import { EXPRESS, GRPC_FRONTEND, type ServerKind } from "../batching/servers.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { type RunResult, runWorkload } from "../hybrid/run-workload.ts";
 import { WORKLOADS } from "../hybrid/workloads.ts";
@@ -38,7 +38,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     const { port, stop } = await startRedis();
     return runAlgorithms({ path, names, keys: 10_000, port }, effort).finally(stop);
   },
-  "grpc-redis": (path, names, effort) => runServer(GRPC_DOOR, path, names, effort),
+  "grpc-redis": (path, names, effort) => runServer(GRPC_FRONTEND, path, names, effort),
   "express-redis": (path, names, effort) => runServer(EXPRESS, path, names, effort),
   hybrid: runHybrid,
 };

@@ -5,7 +5,7 @@ import type { Benchmark } from "../benchmark.ts";
 import { barsOf, count } from "../report/figures.ts";
 import { figure } from "../report/section.ts";
 import { CONNECTIONS, measureServers, PER_CALL, SERVERS_METHOD } from "./measure.ts";
-import { EXPRESS, GRPC_DOOR } from "./servers.ts";
+import { EXPRESS, GRPC_FRONTEND } from "./servers.ts";
 
 const MIDDLEWARE = "Tidegate, Express middleware";
 const SERVICE = "Tidegate, service over gRPC";
@@ -15,7 +15,7 @@ export const batchingBenchmark: Benchmark = {
   async *run(effort) {
     const subjects = [
       { contender: MIDDLEWARE, server: EXPRESS, checkout: HERE },
-      { contender: SERVICE, server: GRPC_DOOR, checkout: HERE },
+      { contender: SERVICE, server: GRPC_FRONTEND, checkout: HERE },
     ];
     const measurements = await measureServers(subjects, effort, 1);
     yield { title: "Servers on Redis", how: SERVERS_METHOD, measurements };

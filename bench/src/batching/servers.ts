@@ -40,7 +40,7 @@ export const EXPRESS: ServerKind = {
   },
 };
 
-export const GRPC_DOOR: ServerKind = {
+export const GRPC_FRONTEND: ServerKind = {
   name: "the service over gRPC",
   async start(checkout, redis) {
     const { pid, grpcPort, stop } = await startServiceOf(

@@ -12,9 +12,9 @@ const UNMEASURED = [
     "by `npm run bench -- against`",
   ],
   [
-    "speed of HTTP, Envoy's door and a gate ÷ an earlier commit",
+    "speed of HTTP, Envoy's frontend and a gate ÷ an earlier commit",
     "≥ 0.95 ×",
-    "by `npm run bench -- doors`",
+    "by `npm run bench -- frontends`",
   ],
   ["the bundle of the client, compressed", "≤ 30,000 bytes", "by a test"],
 ];

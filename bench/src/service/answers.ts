@@ -1,11 +1,11 @@
-// The questions about the doors of the service, for docs/benchmarks.md.
+// The questions about the frontends of the service, for docs/benchmarks.md.
 
 import type { Answer } from "../benchmark.ts";
 import { barOf, show } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
 import { CHECK_LIMIT, GATE, GUBERNATOR, HTTP_CHECK, THROTTLE, THROTTLECRAB } from "./names.ts";
 
-/** Returns the answers for gRPC, and for the other doors. */
+/** Returns the answers for gRPC, and for the other frontends. */
 export function answerService([grpc, single, http, resp]: readonly Section[]): Answer[] {
   return [answerGrpc(grpc!, single!), answerOthers(http!, resp!)];
 }

@@ -1,5 +1,5 @@
-// Measures the doors of the service beside other services: requests per second on one core, and the processor time of
-// one request.
+// Measures the frontends of the service beside other services: requests per second on one core, and the processor time
+// of one request.
 
 import { freePort } from "../../../test/support/free-port.ts";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";

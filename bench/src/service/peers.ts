@@ -45,9 +45,15 @@ export function peerVersions(): string[] {
 }
 
 /** Starts throttlecrab, a service in Rust, with one protocol. */
-export async function startThrottlecrab(door: "grpc" | "http" | "redis"): Promise<Peer> {
+export async function startThrottlecrab(frontend: "grpc" | "http" | "redis"): Promise<Peer> {
   const port = await freePort();
-  const args = [`--${door}`, `--${door}-host`, "127.0.0.1", `--${door}-port`, String(port)];
+  const args = [
+    `--${frontend}`,
+    `--${frontend}-host`,
+    "127.0.0.1",
+    `--${frontend}-port`,
+    String(port),
+  ];
   return start(port, [programOf("throttlecrab"), ...args]);
 }
 

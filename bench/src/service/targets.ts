@@ -1,4 +1,4 @@
-// The requests for each door of the service, and how the benchmarks measure them.
+// The requests for each frontend of the service, and how the benchmarks measure them.
 
 import type { TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import { describeCheckout, HERE } from "../against/checkout.ts";

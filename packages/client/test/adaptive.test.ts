@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createServer, request } from "node:http";
 import { test } from "node:test";
 import { adaptive } from "tidegate";
-import { ALL_RIGHTS } from "../../server/test/door-support.ts";
+import { ALL_RIGHTS } from "../../server/test/frontend-support.ts";
 import { listen } from "../../tidegate/test/middleware/adapter.ts";
 import { connect, serve } from "./support.ts";
 

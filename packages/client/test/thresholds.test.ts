@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { type Crossing, fixedWindow } from "tidegate";
 import { API, connect, serve } from "./support.ts";
 
-test("each door reports a crossing, and the service logs it once", async (t) => {
+test("each frontend reports a crossing, and the service logs it once", async (t) => {
   const limits = [fixedWindow({ name: "quota", limit: 100, window: "36500d" })];
   const policies = { api: { limits, thresholds: { quota: ["20%", "40%", "60%", "80%"] } } };
   const { url, http, grpc, log } = await serve(t, { policies });

@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 import type { CheckRequest, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { Rolldown } from "tsdown";
-import { ALL_RIGHTS } from "../../server/test/door-support.ts";
+import { ALL_RIGHTS } from "../../server/test/frontend-support.ts";
 import { AI, API, connect, POLICIES, serve, upTo } from "./support.ts";
 
 /** Returns a client without the fallback and one with it. Both have the catalog. */

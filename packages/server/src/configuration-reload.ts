@@ -10,8 +10,8 @@ import { inSlices, nextTurn, type Steps } from "./base/timers.ts";
 import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
-import type { Amendment } from "./doors/door.ts";
-import { NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
+import type { Amendment } from "./frontends/frontend.ts";
+import { NAMED_FRONTENDS, policyRulesOf } from "./frontends/frontends.ts";
 import type { ServiceNode } from "./node/service-node.ts";
 import type { Surroundings } from "./telemetry/surroundings.ts";
 
@@ -33,7 +33,7 @@ const RELOADED = Object.entries(configurationSchema.entries).flatMap(([key, sche
 /** Both return the configuration that is in force now. Call them one at a time. */
 export type Reloads = ReturnType<typeof createReloads>;
 
-/** @param open the doors that have opened at the start. The others need a restart. */
+/** @param open the frontends that have opened at the start. The others need a restart. */
 export function createReloads(
   running: Configuration,
   open: ReadonlyMap<string, unknown>,
@@ -44,8 +44,8 @@ export function createReloads(
   const apply = createApply(running, node, around);
   let applied = running;
   let amendment: Amendment<Configuration> = () => ({});
-  const closed = NAMED_DOORS.flatMap(([name, door]) =>
-    open.has(name) ? [] : Object.keys(door.schema),
+  const closed = NAMED_FRONTENDS.flatMap(([name, frontend]) =>
+    open.has(name) ? [] : Object.keys(frontend.schema),
   );
   const fixed = [
     ...SETTINGS.map(({ name }) => name),

@@ -19,7 +19,7 @@ import { CONFIG_VARIABLE, findSlips } from "./config/environment.ts";
 import { findFile, type LoadOptions, MAX_FILE_BYTES } from "./config/find-file.ts";
 import { type Feature, Loading } from "./config/loading.ts";
 import { settingsOf, valueAt } from "./config/settings.ts";
-import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
+import { FRONTEND_FEATURES, frontendSchema } from "./frontends/frontends.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { changesSchema } from "./node/control/changes-settings.ts";
 import { dataSchema } from "./node/data-settings.ts";
@@ -50,7 +50,7 @@ export const configurationSchema = section(
     ...storeFeature.schema,
     ...listenSchema,
     ...peersFeature.schema,
-    ...doorSchema,
+    ...frontendSchema,
     ...accessFeature.schema,
     ...tlsFeature.schema,
     ...telemetrySchema,
@@ -92,9 +92,9 @@ const portsDiffer: Feature<Configuration> = {
   },
 };
 
-/** The doors are first, because Envoy's files add policies. */
+/** The frontends are first, because Envoy's files add policies. */
 const FEATURES: readonly Feature<Configuration>[] = [
-  ...DOOR_FEATURES,
+  ...FRONTEND_FEATURES,
   storeFeature,
   policyFeature,
   peersFeature,

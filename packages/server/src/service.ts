@@ -1,5 +1,5 @@
-// The service: opens the node, and then each door. It starts even if the store does not answer yet, and lets calls in
-// flight finish before it stops.
+// The service: opens the node, and then each frontend. It starts even if the store does not answer yet, and lets calls
+// in flight finish before it stops.
 
 import type { Clock, Store, Timer } from "tidegate";
 import { Access } from "./access/access.ts";
@@ -8,8 +8,8 @@ import { createQueue } from "./base/queue.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
 import { createReloads, type Reloaded, type Reloads } from "./configuration-reload.ts";
-import type { Door, DoorContext, OpenDoor } from "./doors/door.ts";
-import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
+import type { Frontend, FrontendContext, OpenFrontend } from "./frontends/frontend.ts";
+import { type FrontendName, NAMED_FRONTENDS, policyRulesOf } from "./frontends/frontends.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
 import { openNode } from "./node/service-node.ts";
@@ -19,9 +19,9 @@ import { MetricRegistry } from "./telemetry/metric-registry.ts";
 
 /** A running service. */
 export interface Service {
-  /** By the name of the door: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
+  /** By the name of the frontend: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
   readonly addresses: Readonly<
-    Record<"http" | "grpc" | "admin", Address> & Partial<Record<DoorName | "peers", Address>>
+    Record<"http" | "grpc" | "admin", Address> & Partial<Record<FrontendName | "peers", Address>>
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
@@ -62,28 +62,31 @@ export function startService(
   configuration: Configuration,
   ports: ServicePorts = {},
 ): Promise<Service> {
-  return startWithDoors(configuration, NAMED_DOORS, ports);
+  return startWithFrontends(configuration, NAMED_FRONTENDS, ports);
 }
 
-/** Doors by name, in the order in which they open. */
-export type DoorList = readonly (readonly [string, Pick<Door<never, Configuration>, "open">])[];
+/** Frontends by name, in the order in which they open. */
+export type FrontendList = readonly (readonly [
+  string,
+  Pick<Frontend<never, Configuration>, "open">,
+])[];
 
-export async function startWithDoors(
+export async function startWithFrontends(
   configuration: Configuration,
-  doorList: DoorList = NAMED_DOORS,
+  frontendList: FrontendList = NAMED_FRONTENDS,
   ports: ServicePorts = {},
 ): Promise<Service> {
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
   const budget = new ConnectionBudget(timers);
   const around = { logger, timers, budget, metrics: new MetricRegistry() };
   const nodeAround = { ...ports, ...around };
-  const doors = new Map<string, OpenDoor<Configuration>>();
+  const frontends = new Map<string, OpenFrontend<Configuration>>();
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];
-  const drainDoors = (graceMs: number) =>
-    Promise.allSettled(Array.from(doors.values(), (door) => door.drain?.(graceMs)));
+  const drainFrontends = (graceMs: number) =>
+    Promise.allSettled(Array.from(frontends.values(), (frontend) => frontend.drain?.(graceMs)));
   async function close(): Promise<void> {
-    await drainDoors(0);
+    await drainFrontends(0);
     for (const closer of closers.toReversed()) await closer();
   }
   async function open() {
@@ -94,7 +97,7 @@ export async function startWithDoors(
     const { limiter, readiness, gossip } = node;
     const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);
     closers.push(stop);
-    const context: DoorContext = {
+    const context: FrontendContext = {
       ...around,
       node,
       limiter,
@@ -106,26 +109,30 @@ export async function startWithDoors(
       httpRoutes: {},
       grpcServices: [],
     };
-    await openDoors(doorList, context, configuration, doors);
+    await openFrontends(frontendList, context, configuration, frontends);
     return context;
   }
   const { node, access } = await open().catch(async (error: unknown) => {
     await close();
     throw error;
   });
-  const addresses = addressesOf([...doors, ["peers", node.gossip]]);
+  const addresses = addressesOf([...frontends, ["peers", node.gossip]]);
   logger.info({ addresses, policies: Object.keys(configuration.policies) }, "started");
   async function drain(): Promise<void> {
     const { delay: delayMs, timeout: timeoutMs } = configuration.drain;
     logger.info({ delayMs, timeoutMs }, "draining");
     node.readiness.startDraining();
     if (delayMs) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
-    const clean = await within(timeoutMs, timers, drainDoors(timeoutMs));
+    const clean = await within(timeoutMs, timers, drainFrontends(timeoutMs));
     if (!clean) logger.warn({ timeoutMs }, "calls in flight were cut off");
     await close();
     logger.info({ clean }, "stopped");
   }
-  const reload = startDoors(createReloads(configuration, doors, node, around), access, doors);
+  const reload = startFrontends(
+    createReloads(configuration, frontends, node, around),
+    access,
+    frontends,
+  );
   let drained: Promise<void> | undefined;
   return {
     addresses,
@@ -136,36 +143,38 @@ export async function startWithDoors(
   };
 }
 
-/** Opens the doors into `doors`, and joins the other nodes. */
-async function openDoors(
-  doorList: DoorList,
-  context: DoorContext,
+/** Opens the frontends into `frontends`, and joins the other nodes. */
+async function openFrontends(
+  frontendList: FrontendList,
+  context: FrontendContext,
   configuration: Configuration,
-  doors: Map<string, OpenDoor<Configuration>>,
+  frontends: Map<string, OpenFrontend<Configuration>>,
 ): Promise<void> {
   const { node } = context;
   const { reusePort } = configuration;
-  const open = async (list: DoorList) => {
-    for (const [name, door] of list) {
-      const opened = await door.open(context, configuration);
-      if (opened !== undefined) doors.set(name, opened);
+  const open = async (list: FrontendList) => {
+    for (const [name, frontend] of list) {
+      const opened = await frontend.open(context, configuration);
+      if (opened !== undefined) frontends.set(name, opened);
     }
   };
   // A shared port gets requests at once, ready or not. So it opens when the node has the blocks and overrides.
-  const shared = doorList.filter(([name]) => reusePort && name !== "admin");
+  const shared = frontendList.filter(([name]) => reusePort && name !== "admin");
   const release = node.readiness.hold();
-  await open(doorList.filter((door) => !shared.includes(door)));
-  await node.join(doors.get(reusePort ? "admin" : "http")!.address!.port);
+  await open(frontendList.filter((frontend) => !shared.includes(frontend)));
+  await node.join(frontends.get(reusePort ? "admin" : "http")!.address!.port);
   if (reusePort) await node.ready();
   await open(shared);
   release();
 }
 
-/** Applies files and amendments one after another: first the policies, and then the callers and doors that use them. */
-function startDoors(
+/**
+ * Applies files and amendments one after another: first the policies, and then the callers and frontends that use them.
+ */
+function startFrontends(
   reloads: Reloads,
   access: Access,
-  doors: ReadonlyMap<string, OpenDoor<Configuration>>,
+  frontends: ReadonlyMap<string, OpenFrontend<Configuration>>,
 ): Service["reload"] {
   const queue = createQueue();
   const apply = (applyPolicies: () => Promise<Configuration | undefined>) =>
@@ -173,10 +182,10 @@ function startDoors(
       const next = await applyPolicies();
       if (next === undefined) return;
       access.update(next);
-      for (const door of doors.values()) door.reload?.(next);
+      for (const frontend of frontends.values()) frontend.reload?.(next);
     });
-  for (const door of doors.values())
-    door.start?.((amendment) => apply(() => reloads.amend(amendment)));
+  for (const frontend of frontends.values())
+    frontend.start?.((amendment) => apply(() => reloads.amend(amendment)));
   return (loaded) => apply(() => reloads.reload(loaded));
 }
 

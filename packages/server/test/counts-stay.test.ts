@@ -1,13 +1,13 @@
-// Promise 8 through the doors and the command line: neither a look nor an override and its undo hands out units.
+// Promise 8 through the frontends and the command line: neither a look nor an override and its undo hands out units.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
 import { runHere } from "./cli/support.ts";
-import { adminOf } from "./doors/admin/support.ts";
-import { descriptor, serveFiles } from "./doors/envoy/support.ts";
-import { startResp } from "./doors/resp/support.ts";
+import { adminOf } from "./frontends/admin/support.ts";
+import { descriptor, serveFiles } from "./frontends/envoy/support.ts";
+import { startResp } from "./frontends/resp/support.ts";
 
 const burst = tokenBucket({ name: "burst", capacity: 300, refill: "100/s" });
 const policies = {

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../../test/support/eventually.ts";
 import { MAX_OPEN_READS } from "../src/calls/open-reads.ts";
-import { startDoors } from "./door-support.ts";
+import { startFrontends } from "./frontend-support.ts";
 import { createHttpClient } from "./service-support.ts";
 
 test("usage is refused while too many keys are being read, and answered again afterwards", async (context) => {
-  const { limiter, url } = await startDoors(context);
+  const { limiter, url } = await startFrontends(context);
   const http = createHttpClient(Number(new URL(url).port));
   const store = Promise.withResolvers<never>();
   let open = 0;

@@ -1,4 +1,4 @@
-// One key floods each door, under each coordination and failure policy.
+// One key floods each frontend, under each coordination and failure policy.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -20,7 +20,7 @@ import { settled } from "../../tidegate/test/support/manual-timer.ts";
 import { systemTimers } from "../src/base/timers.ts";
 import { FRAME } from "../src/net/http2/frames.ts";
 import type { Service } from "../src/service.ts";
-import { encode } from "./doors/resp/support.ts";
+import { encode } from "./frontends/resp/support.ts";
 import { connectRaw, data, frame, head } from "./net/http2/raw-client.ts";
 import {
   createHttpClient,
@@ -31,7 +31,7 @@ import {
 import { readSeries } from "./telemetry/read-series.ts";
 
 type Ask = (keys: readonly string[]) => Promise<readonly boolean[]>;
-type Door = (context: TestContext, addresses: Service["addresses"]) => Ask;
+type Frontend = (context: TestContext, addresses: Service["addresses"]) => Ask;
 
 /** Requests on one HTTP connection. */
 const PIPELINED = 25;
@@ -44,7 +44,7 @@ function field(number: number, ...content: (string | Buffer)[]): Buffer {
 }
 
 /** Both protocols begin the response to an admitted request with a 1 in the first field. */
-function grpcDoor(path: string, messageOf: (key: string) => Buffer[]): Door {
+function grpcFrontend(path: string, messageOf: (key: string) => Buffer[]): Frontend {
   return (context, { grpc }) =>
     async (keys) => {
       const { socket, frames } = await connectRaw(context, grpc.port);
@@ -69,7 +69,7 @@ async function pipeline(port: number, requests: string, answer: RegExp): Promise
   return Array.from((await text(socket)).matchAll(answer), (match) => match[1] !== undefined);
 }
 
-function httpDoor(requestOf: (key: string, head: string) => string, answer: RegExp): Door {
+function httpFrontend(requestOf: (key: string, head: string) => string, answer: RegExp): Frontend {
   const headOf = (isLast: boolean) =>
     `HTTP/1.1\r\nHost: a\r\n${isLast ? "Connection: close\r\n" : ""}`;
   return (_context, { http }) =>
@@ -86,18 +86,21 @@ function httpDoor(requestOf: (key: string, head: string) => string, answer: RegE
 const descriptor = (name: string, value: string) =>
   field(2, field(1, field(1, name), field(2, value)));
 
-const DOORS: Record<string, Door> = {
-  gRPC: grpcDoor("/tidegate.v1.RateLimiter/CheckLimit", (key) => [field(1, "api"), field(2, key)]),
-  Envoy: grpcDoor("/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", (key) => [
+const FRONTENDS: Record<string, Frontend> = {
+  gRPC: grpcFrontend("/tidegate.v1.RateLimiter/CheckLimit", (key) => [
+    field(1, "api"),
+    field(2, key),
+  ]),
+  Envoy: grpcFrontend("/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", (key) => [
     field(1, "edge"),
     descriptor("site", "all"),
     descriptor("user", key),
   ]),
-  HTTP: httpDoor((key, head) => {
+  HTTP: httpFrontend((key, head) => {
     const body = JSON.stringify({ policy: "api", key });
     return `POST /v1/check ${head}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
   }, /"allowed":(?:(true)|false)/g),
-  gate: httpDoor(
+  gate: httpFrontend(
     (key, head) => `GET /gate/web ${head}X-User: ${key}\r\n\r\n`,
     /HTTP\/1.1 (?:(200)|429|503)/g,
   ),
@@ -165,7 +168,7 @@ const SETTINGS: Partial<PolicyOptions>[] = [
   ),
 ];
 
-for (const [name, door] of Object.entries(DOORS)) {
+for (const [name, frontend] of Object.entries(FRONTENDS)) {
   for (const options of SETTINGS) {
     const { coordination, onStoreFailure = "no store" } = options;
     // A flood that is taken for an outage does most harm with this pair.
@@ -178,7 +181,7 @@ for (const [name, door] of Object.entries(DOORS)) {
       const arrival = async (key: string) => {
         for (let turns = 0; turns < 200 && !paced.seen.has(key); turns += 1) await settled();
       };
-      await assertFloodIsLimited(paced, door(context, service.addresses), arrival);
+      await assertFloodIsLimited(paced, frontend(context, service.addresses), arrival);
     });
   }
 }

@@ -1,4 +1,4 @@
-// Features, calls, doors and coordinations keep their promises together, in random histories.
+// Features, calls, frontends and coordinations keep their promises together, in random histories.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";

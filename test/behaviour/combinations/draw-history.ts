@@ -57,8 +57,8 @@ export type Action =
   | { kind: "refund" | "reset" | "block" | "peek" | "check nothing"; request: Request }
   | { kind: "pause"; ms: number };
 
-/** `door` selects one of the nodes or doors that can express the step. */
-export type Step = Action & { readonly door: number };
+/** `frontend` selects one of the nodes or frontends that can express the step. */
+export type Step = Action & { readonly frontend: number };
 
 export interface History {
   readonly policies: Policies;
@@ -91,10 +91,13 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   };
   const drawer = new Drawer(features);
   const policies = { ...drawer.policies };
-  const steps = Array.from({ length: STEPS }, () => ({ ...drawer.next(), door: random.below(60) }));
+  const steps = Array.from({ length: STEPS }, () => ({
+    ...drawer.next(),
+    frontend: random.below(60),
+  }));
   // The last looks find wrong counts that no decision has shown.
   for (const policy of Object.keys(policies))
-    for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, door: 0 });
+    for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, frontend: 0 });
   return { policies, steps, isExact: !changesRules && !hasShare };
 }
 
@@ -105,7 +108,7 @@ export function drawPlainHistory(seed: number): History {
   const steps = Array.from({ length: STEPS }, () => drawPlainAction(random));
   return {
     policies,
-    steps: steps.map((one) => ({ ...one, door: random.below(60) })),
+    steps: steps.map((one) => ({ ...one, frontend: random.below(60) })),
     isExact: true,
   };
 }

@@ -169,7 +169,7 @@ export function libraryWorld(
     }
     await finish(Promise.all(limiters.map((limiter) => limiter.ping())));
     return {
-      doors: limiters.map((limiter, index) => ({
+      frontends: limiters.map((limiter, index) => ({
         ...limiter,
         name: names[index]!,
         charge: (requests) => limiter.check(requests, { chargeDenied: true }),

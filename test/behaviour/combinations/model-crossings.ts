@@ -43,7 +43,7 @@ export function judgeCrossed<Result>(
   const before = reachedBy(model, requests, nowMs);
   const result = step();
   const after = reachedBy(model, requests, nowMs);
-  // Doors without the name of the limit have no crossings either.
+  // Frontends without the name of the limit have no crossings either.
   if (before === undefined || after === undefined || answer.limitName === undefined) return result;
   const told = (answer.crossed ?? []).map(
     (one) => `${one.policy} ${one.key} ${one.limitName} ${one.threshold}`,

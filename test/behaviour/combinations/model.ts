@@ -16,12 +16,12 @@ import {
   msOf,
 } from "./model-limits.ts";
 
-/** The fields of an answer that a door shows. */
+/** The fields of an answer that a frontend shows. */
 export type Answer = Pick<Decision, "allowed"> &
   Partial<KeyStatus> & {
     /** From a `Retry-After`. */
     readonly roundedWaitMs?: number | undefined;
-    /** Whether the door also charges a key that an override blocks. */
+    /** Whether the frontend also charges a key that an override blocks. */
     readonly chargesBlocked?: boolean;
   };
 

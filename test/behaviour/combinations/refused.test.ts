@@ -69,23 +69,23 @@ function describe(tries: readonly Try[]): string[] {
     simple !== one &&
     simple.other === "" &&
     simple.coordination === one.coordination &&
-    (simple.door === "library" || simple.door === one.door) &&
+    (simple.frontend === "library" || simple.frontend === one.frontend) &&
     (simple.feature === "any policy" || [one.feature, one.other].includes(simple.feature)) &&
     (simple.call === "" || simple.call === (one.call || "check"));
   const own = refused.filter((one) => !refused.some((simple) => implies(simple, one)));
-  const groups = Map.groupBy(own, ({ feature, other, door, call }) => {
+  const groups = Map.groupBy(own, ({ feature, other, frontend, call }) => {
     const name = feature === "any policy" ? `the call \`${call}\`` : feature;
-    return `${name} + ${other || (door === "library" ? "" : door)}`;
+    return `${name} + ${other || (frontend === "library" ? "" : frontend)}`;
   });
   return [...groups].flatMap(([name, some]) => {
     const found = COORDINATIONS.filter((one) =>
       some.some(({ coordination }) => coordination === one),
     );
     if (name.endsWith(" + ")) return found.map((one) => `${name}\`${one}\``);
-    // A pair or a door that is refused wherever it could be tried needs no coordination.
-    const [{ feature, other, door }] = some as [Try];
+    // A pair or a frontend that is refused wherever it could be tried needs no coordination.
+    const [{ feature, other, frontend }] = some as [Try];
     const tried = tries.filter(
-      (one) => one.feature === feature && one.other === other && one.door === door,
+      (one) => one.feature === feature && one.other === other && one.frontend === frontend,
     );
     const isAll = tried.every((one) => one.isRefused || found.includes(one.coordination));
     return isAll ? name : found.map((one) => `${name} and \`${one}\``);

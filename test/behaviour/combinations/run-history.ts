@@ -14,7 +14,7 @@ import { type Answer, type Hold, Model } from "./model.ts";
 import { judgeCrossed } from "./model-crossings.ts";
 import { CALLS } from "./model-limits.ts";
 import { judgeUsage } from "./model-usage.ts";
-import type { Door, World, WorldKind } from "./world.ts";
+import type { Frontend, World, WorldKind } from "./world.ts";
 
 const RESERVE_MS = 20_000;
 const ID_MS = 60_000;
@@ -31,7 +31,7 @@ interface Open {
   readonly held: Held;
   readonly hold: Hold;
   readonly tried: Hold | undefined;
-  readonly door: number;
+  readonly frontend: number;
 }
 
 /**
@@ -89,7 +89,7 @@ class Runner {
   /** A candidate is a policy of its own. Its decisions are hidden, so only an exact model can follow them. */
   readonly #candidates: Model;
   readonly #open: Open[] = [];
-  #door = 0;
+  #frontend = 0;
 
   constructor(world: World, kind: WorldKind, history: History, lines: string[]) {
     this.#world = world;
@@ -105,8 +105,8 @@ class Runner {
   async run(step: Step): Promise<void> {
     // A reset separates the units before it from those after it by their time.
     if (!isLook(step)) await this.#world.pass(1);
-    const { door, ...action } = step;
-    this.#door = door;
+    const { frontend, ...action } = step;
+    this.#frontend = frontend;
     this.#lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${JSON.stringify(action)}`);
     if (step.kind === "pause") return this.#world.pass(step.ms);
     if (step.kind === "schedule") await this.#schedule(step);
@@ -139,22 +139,24 @@ class Runner {
     );
   }
 
-  #doorsFor(name: keyof Door, requests: readonly Request[], id?: string): Door[] {
-    const doors = this.#world.doors.filter((one) => one[name] && one.can?.(requests, id) !== false);
-    const preferred = doors.filter((one) => one.isPreferred);
-    return preferred.length > 0 ? preferred : doors;
+  #frontendsFor(name: keyof Frontend, requests: readonly Request[], id?: string): Frontend[] {
+    const frontends = this.#world.frontends.filter(
+      (one) => one[name] && one.can?.(requests, id) !== false,
+    );
+    const preferred = frontends.filter((one) => one.isPreferred);
+    return preferred.length > 0 ? preferred : frontends;
   }
 
-  /** Makes a call through one of the doors that can express it. */
-  async #call<Name extends Exclude<keyof Door, "name" | "can" | "isPreferred">, Result>(
+  /** Makes a call through one of the frontends that can express it. */
+  async #call<Name extends Exclude<keyof Frontend, "name" | "can" | "isPreferred">, Result>(
     name: Name,
     { requests, id }: { requests: readonly Request[]; id?: string | undefined },
-    call: (method: NonNullable<Door[Name]>) => Promise<Result>,
+    call: (method: NonNullable<Frontend[Name]>) => Promise<Result>,
   ): Promise<Result> {
-    const doors = this.#doorsFor(name, requests, id);
-    const door = doors[this.#door++ % doors.length]!;
-    const result = await this.#world.finish(call(door[name]!));
-    this.#lines.push(`  ${door.name}: ${JSON.stringify(result, SHOWN)}`);
+    const frontends = this.#frontendsFor(name, requests, id);
+    const frontend = frontends[this.#frontend++ % frontends.length]!;
+    const result = await this.#world.finish(call(frontend[name]!));
+    this.#lines.push(`  ${frontend.name}: ${JSON.stringify(result, SHOWN)}`);
     return result;
   }
 
@@ -186,7 +188,7 @@ class Runner {
         this.#open.push({
           ...open,
           held: { id, requests, ttlMs: answer.ttlMs },
-          door: this.#door - 1,
+          frontend: this.#frontend - 1,
         });
       const waitMs = answer.retryAfterMs ?? answer.roundedWaitMs ?? Number.POSITIVE_INFINITY;
       if (answer.allowed) return;
@@ -208,7 +210,7 @@ class Runner {
 
   async #charge(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
     const { requests } = ask;
-    if (this.#doorsFor("charge", requests).length === 0) return this.#ask(ask);
+    if (this.#frontendsFor("charge", requests).length === 0) return this.#ask(ask);
     const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));
     this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining]));
     this.#judgeCrossed(ask, answer, () => this.#model.charge(requests, answer));
@@ -239,8 +241,8 @@ class Runner {
     if (!retry && this.#tried(ask.requests).length > 0 && this.#model.ahead(ask.requests) > 0)
       return;
     const options = { ttlMs: RESERVE_MS, holdsPermits: true, startsBlocks: !retry };
-    const door = this.#world.doors.filter((one) => one.schedule);
-    const { schedule, settle, name } = door[this.#door % door.length]!;
+    const frontend = this.#world.frontends.filter((one) => one.schedule);
+    const { schedule, settle, name } = frontend[this.#frontend % frontend.length]!;
     const work = async (reservation: Answer & Held) => {
       this.#lines.push(`  ${name} at ${this.#world.nowMs() % 86_400_000}: runs the work`);
       assert.equal(this.#model.ahead(ask.requests), 0, "the work ran before its turn");
@@ -272,7 +274,7 @@ class Runner {
     const { ask, held, hold, tried } = open;
     // With gossip, only the node that decided a call has its id. The same holds for a permit of an adaptive limit.
     const isAdaptive = hold.taken.some(({ limits }) => limits.some(({ unit }) => unit === CALLS));
-    if (this.#kind.coordination === "gossip" || isAdaptive) this.#door = open.door;
+    if (this.#kind.coordination === "gossip" || isAdaptive) this.#frontend = open.frontend;
     const call = { requests: hold.requests, id: held.id };
     if (step.kind === "settle") {
       // The units of a refund may have been those of this call, so its settlement has no certain effect.

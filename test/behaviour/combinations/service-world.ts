@@ -5,7 +5,7 @@ import { type CoordinationName, manualClock, type Timer } from "tidegate";
 import { createClient } from "tidegate-client";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startService } from "../../../packages/server/src/service.ts";
-import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
+import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { createLogLines } from "../../../packages/server/test/service-support.ts";
 import {
   createManualTimer,
@@ -13,7 +13,7 @@ import {
 } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
 import { type Change, type Policies, START_MS } from "./draw-history.ts";
-import { openDoors } from "./service-doors.ts";
+import { openFrontends } from "./service-frontends.ts";
 import type { World, WorldKind } from "./world.ts";
 
 const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
@@ -90,7 +90,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     const admin = adminOf(service.addresses.admin.port, TOKEN);
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
     const client = createClient({ url, token: TOKEN, deadline: "1m", telemetry: {} });
-    const opened = openDoors(service, TOKEN);
+    const opened = openFrontends(service, TOKEN);
     const file = { ...first };
     let last = { id: "" };
     async function change({ kind, policy, options, override }: Change) {
@@ -105,7 +105,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       }
     }
     return {
-      doors: [...opened.doors, { ...client, name: "client" }],
+      frontends: [...opened.frontends, { ...client, name: "client" }],
       nowMs: () => clock.now() / 1_000,
       pass: timer.advanceMs,
       // The calls for a candidate follow the answer.

@@ -1,4 +1,4 @@
-// Tries every feature with every coordination, door and call, and every pair of features. Collects the refusals.
+// Tries every feature with every coordination, frontend and call, and every pair of features. Collects the refusals.
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
@@ -20,9 +20,9 @@ import { createManualClock } from "../../../packages/tidegate/test/support/manua
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
 import type { Request } from "./draw-history.ts";
 import { inMemory, inSlots, libraryWorld } from "./library-worlds.ts";
-import { openDoors } from "./service-doors.ts";
+import { openFrontends } from "./service-frontends.ts";
 import { ACCESS, TOKEN } from "./service-world.ts";
-import type { Door } from "./world.ts";
+import type { Frontend } from "./world.ts";
 
 export const COORDINATIONS = ["local", "central", "hybrid", "gossip"] as const;
 
@@ -88,7 +88,7 @@ export interface Try {
   readonly feature: string;
   readonly other: string;
   readonly coordination: CoordinationName;
-  readonly door: string;
+  readonly frontend: string;
   /** "" if the policy or the configuration is tried. */
   readonly call: string;
   readonly isRefused: boolean;
@@ -120,36 +120,37 @@ async function refuses(attempt: () => Promise<unknown>): Promise<boolean> {
 
 let ids = 0;
 
-/** Makes each call that a door has. */
+/** Makes each call that a frontend has. */
 async function tryCalls(
-  door: Door,
+  frontend: Frontend,
   { request, requests, options: given }: ReturnType<typeof combine>,
   finish: <Result>(call: Promise<Result>) => Promise<Result>,
-): Promise<Pick<Try, "door" | "call" | "isRefused">[]> {
-  if (door.can?.([requests].flat(), given.id) === false) return [];
+): Promise<Pick<Try, "frontend" | "call" | "isRefused">[]> {
+  if (frontend.can?.([requests].flat(), given.id) === false) return [];
   const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
   const { cost: _, priority: __, ...key } = request;
   let held: Held | undefined;
   const calls = {
-    check: () => door.check!(requests, options()),
-    peek: () => door.peek!(request),
-    usage: () => door.usage!(key),
+    check: () => frontend.check!(requests, options()),
+    peek: () => frontend.peek!(request),
+    usage: () => frontend.usage!(key),
     async reserve() {
-      const { id } = await door.reserve!(requests, { id: options().id, ttl: 1_000 });
+      const { id } = await frontend.reserve!(requests, { id: options().id, ttl: 1_000 });
       held = { id, requests: [requests].flat() };
     },
-    extend: () => door.extend!(held!),
-    settle: () => door.settle!(held!, 1),
-    schedule: () => door.schedule!(requests, undefined, { retry: false }),
-    refund: () => door.refund!(request),
-    block: () => door.block!(key, 1),
-    reset: () => door.reset!(door.can === undefined ? key : { policy: "web", key: "ann" }),
+    extend: () => frontend.extend!(held!),
+    settle: () => frontend.settle!(held!, 1),
+    schedule: () => frontend.schedule!(requests, undefined, { retry: false }),
+    refund: () => frontend.refund!(request),
+    block: () => frontend.block!(key, 1),
+    reset: () => frontend.reset!(frontend.can === undefined ? key : { policy: "web", key: "ann" }),
   };
   const tries = [];
   for (const [call, attempt] of Object.entries(calls)) {
-    if (!(call in door) || (held === undefined && ["extend", "settle"].includes(call))) continue;
+    if (!(call in frontend) || (held === undefined && ["extend", "settle"].includes(call)))
+      continue;
     tries.push({
-      door: door.name,
+      frontend: frontend.name,
       call,
       isRefused: await refuses(() => finish<unknown>(attempt())),
     });
@@ -162,9 +163,9 @@ async function tryLibrary(coordination: CoordinationName, all: ReturnType<typeof
     all.policies,
     1,
   );
-  if (await refuses(() => opening)) return [{ door: "library", call: "", isRefused: true }];
+  if (await refuses(() => opening)) return [{ frontend: "library", call: "", isRefused: true }];
   const world = await opening;
-  const tries = await tryCalls({ ...world.doors[0]!, name: "library" }, all, world.finish);
+  const tries = await tryCalls({ ...world.frontends[0]!, name: "library" }, all, world.finish);
   await world.close();
   return tries;
 }
@@ -194,19 +195,19 @@ async function openService(context: TestContext, coordination: CoordinationName)
   assert.ok(await service.ready());
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, token: TOKEN, deadline: "1m", telemetry: {} });
-  const { doors, close } = openDoors(service, TOKEN);
-  const own = doors.filter(({ name }) => name !== "gate" && name !== "Envoy");
+  const { frontends, close } = openFrontends(service, TOKEN);
+  const own = frontends.filter(({ name }) => name !== "gate" && name !== "Envoy");
   const closeAll = () => client.close().finally(close);
   return {
     service,
     configure,
-    doors: [...own, { ...client, name: "the client" }],
+    frontends: [...own, { ...client, name: "the client" }],
     close: closeAll,
   };
 }
 
 async function tryService(opened: Awaited<ReturnType<typeof openService>>, feature: Feature) {
-  const { service, configure, doors } = opened;
+  const { service, configure, frontends } = opened;
   const all = combine(feature);
   const { policies } = all;
   const use = { policy: "web", ...feature.proxy };
@@ -215,21 +216,21 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
     Envoy: { envoy: { domains: { edge: { descriptors: [{ ...use, key: "user" }] } } } },
   };
   const tries = [];
-  for (const [door, settings] of Object.entries(proxies))
+  for (const [frontend, settings] of Object.entries(proxies))
     tries.push({
-      door,
+      frontend,
       call: "",
       isRefused: await refuses(() => configure({ policies, ...settings })),
     });
   await service.reload({ configuration: await configure({ policies }) });
   // Only JSON can send an option that the service does not have.
-  const isJson = ({ name }: Door) => name === "HTTP" || name === "the client";
-  for (const door of all.options.chargeDenied ? doors.filter(isJson) : doors)
-    tries.push(...(await tryCalls(door, all, (call) => call)));
+  const isJson = ({ name }: Frontend) => name === "HTTP" || name === "the client";
+  for (const frontend of all.options.chargeDenied ? frontends.filter(isJson) : frontends)
+    tries.push(...(await tryCalls(frontend, all, (call) => call)));
   return tries;
 }
 
-/** @param inFull the coordinations under which the doors, and pairs of features, are tried too. */
+/** @param inFull the coordinations under which the frontends, and pairs of features, are tried too. */
 export async function tryFeatures(
   context: TestContext,
   inFull: readonly CoordinationName[],
@@ -239,7 +240,7 @@ export async function tryFeatures(
   for (const coordination of COORDINATIONS) {
     const opened = inFull.includes(coordination) && (await openService(context, coordination));
     for (const [index, [feature, own]] of features.entries()) {
-      const add = (other: string, some: Pick<Try, "door" | "call" | "isRefused">[]) =>
+      const add = (other: string, some: Pick<Try, "frontend" | "call" | "isRefused">[]) =>
         tries.push(...some.map((one) => ({ feature, other, coordination, ...one })));
       const alone = await tryLibrary(coordination, combine(own));
       add("", alone);

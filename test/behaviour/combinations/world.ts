@@ -1,11 +1,11 @@
-// A world runs a history: nodes of the library, or a service with its doors.
+// A world runs a history: nodes of the library, or a service with its frontends.
 
 import type { CoordinationName, Cost, Held, KeyUsage, Limiter, Reservation } from "tidegate";
 import type { Change, Policies, Request } from "./draw-history.ts";
 import type { Answer } from "./model.ts";
 
 /** A way to make calls. A limiter is one. */
-export interface Door extends Partial<Pick<Limiter, "schedule">> {
+export interface Frontend extends Partial<Pick<Limiter, "schedule">> {
   readonly name: string;
   /** Whether it can express a call that it has. Default: yes. */
   can?(requests: readonly Request[], id: string | undefined): boolean;
@@ -28,7 +28,7 @@ export interface Door extends Partial<Pick<Limiter, "schedule">> {
 }
 
 export interface World {
-  readonly doors: readonly Door[];
+  readonly frontends: readonly Frontend[];
   nowMs(): number;
   pass(ms: number): Promise<void>;
   /** Waits for a call and for its work in the background. Time passes if the call waits for it. */

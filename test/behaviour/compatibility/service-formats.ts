@@ -11,7 +11,7 @@ import { createConfiguration } from "../../../packages/server/src/configuration.
 import type { OwnNode } from "../../../packages/server/src/node/cluster/cluster.ts";
 import { throughPeers } from "../../../packages/server/src/node/cluster/through-peers.ts";
 import type { History } from "../../../packages/server/src/node/history-resources.ts";
-import { adminOf, startNode } from "../../../packages/server/test/doors/admin/support.ts";
+import { adminOf, startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { createClock } from "../../../packages/server/test/node/history/support.ts";
 import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
 import { eventually } from "../../support/eventually.ts";

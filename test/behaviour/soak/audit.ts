@@ -110,7 +110,7 @@ export class Auditor {
     const read = async () => {
       const { running } = this.#services;
       const usages = await Promise.all(
-        running.map(({ doors }) => doors[0]!.usage!({ policy, key })),
+        running.map(({ frontends }) => frontends[0]!.usage!({ policy, key })),
       );
       const shown = usages.map(({ limits }) => limits[0]!);
       const { used } = shown[0]!;

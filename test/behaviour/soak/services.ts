@@ -1,10 +1,11 @@
-// Three service processes that share their counts through Redis or by gossip, with a client for each of their doors.
+// Three service processes that share their counts through Redis or by gossip, with a client for each of their
+// frontends.
 
 import { hash } from "node:crypto";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createClient } from "tidegate-client";
-import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
+import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { freePort } from "../../support/free-port.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import {
@@ -12,8 +13,8 @@ import {
   TIDEGATE_COMMAND,
   type TidegateProcess,
 } from "../../support/tidegate-process.ts";
-import { openDoors } from "../combinations/service-doors.ts";
-import type { Door } from "../combinations/world.ts";
+import { openFrontends } from "../combinations/service-frontends.ts";
+import type { Frontend } from "../combinations/world.ts";
 
 export const PLACES = [0, 1, 2] as const;
 /** The policies whose counts are audited. On Redis, "api" is central and "web" is hybrid. */
@@ -43,14 +44,14 @@ export const totalOf = (limit: number) => [
 export interface Member {
   readonly place: number;
   readonly process: TidegateProcess;
-  readonly doors: readonly Door[];
+  readonly frontends: readonly Frontend[];
   readonly admin: ReturnType<typeof adminOf>;
   /** Whether the soak has begun to stop or kill this service. If so, calls to the service may fail. */
   isEnding: boolean;
   /** Rejects each call in flight. A client may wait for a reconnection instead. */
   readonly inFlight: Set<(error: Error) => void>;
   metrics(): Promise<string>;
-  closeDoors(): Promise<void>;
+  closeFrontends(): Promise<void>;
 }
 
 export class Services {
@@ -95,13 +96,13 @@ export class Services {
       admin: { port: started.adminPort },
       resp: { host: "127.0.0.1", port: resp },
     };
-    const { doors, close } = openDoors({ addresses }, TOKEN);
+    const { frontends, close } = openFrontends({ addresses }, TOKEN);
     const url = `http://127.0.0.1:${http}`;
     const client = createClient({ url, token: TOKEN, deadline: "10s", telemetry: {} });
     this.#members.set(place, {
       place,
       process: started,
-      doors: [...doors, { ...client, name: "client" }],
+      frontends: [...frontends, { ...client, name: "client" }],
       admin: adminOf(started.adminPort, TOKEN),
       isEnding: false,
       inFlight: new Set(),
@@ -109,7 +110,7 @@ export class Services {
         const headers = { authorization: `Bearer ${TOKEN}` };
         return (await fetch(`http://127.0.0.1:${started.adminPort}/metrics`, { headers })).text();
       },
-      async closeDoors() {
+      async closeFrontends() {
         close();
         await client.close();
       },
@@ -122,7 +123,7 @@ export class Services {
     member.isEnding = true;
     await member.process[how]();
     this.#members.delete(place);
-    await member.closeDoors();
+    await member.closeFrontends();
     for (const reject of member.inFlight) reject(new Error("the service has ended"));
     const lines = member.process.log().split("\n");
     this.errors.push(...lines.filter((line) => /^[^{]|"level":"(error|fatal)"/.test(line)));

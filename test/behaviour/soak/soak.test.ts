@@ -7,14 +7,14 @@ import { SEED } from "../../support/seed.ts";
 import { onlyLong } from "../../support/size.ts";
 import { soak } from "./soak.ts";
 
-const DOORS = ["HTTP", "gRPC", "Redis protocol", "admin API", "gate", "Envoy", "client"];
+const FRONTENDS = ["HTTP", "gRPC", "Redis protocol", "admin API", "gate", "Envoy", "client"];
 
 describe("a short soak", { concurrency: true, skip: onlyLong }, () => {
   for (const sharing of ["redis", "gossip"] as const) {
     const skip = sharing === "redis" && withoutRedis;
     test(`${sharing}: usage shows the callers' count after each event`, { skip }, async () => {
       const { calls, exhausted, samples } = await soak({ sharing, durationMs: 0, seed: SEED });
-      for (const door of DOORS) assert.ok(calls[door]! > 0, `${door} got calls`);
+      for (const frontend of FRONTENDS) assert.ok(calls[frontend]! > 0, `${frontend} got calls`);
       assert.ok(exhausted > 0, "some keys have reached their limit");
       for (const [name, value] of Object.entries(samples.at(-1)!)) assert.ok(value >= 0, name);
     });

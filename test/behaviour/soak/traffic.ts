@@ -1,4 +1,4 @@
-// Callers that send mixed calls through all doors of all running services, and book each answer.
+// Callers that send mixed calls through all frontends of all running services, and book each answer.
 
 import { randomUUID } from "node:crypto";
 import { isCounted, type Source } from "tidegate";
@@ -6,7 +6,7 @@ import type { ReadinessAnswer } from "../../../packages/server/src/node/resource
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import type { Request } from "../combinations/draw-history.ts";
-import type { Door } from "../combinations/world.ts";
+import type { Frontend } from "../combinations/world.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
 import type { Booking } from "./accounts.ts";
@@ -56,7 +56,7 @@ async function readLag({ process }: Member): Promise<number | undefined> {
 
 export class Traffic {
   round = new Round(0);
-  /** The number of calls, by door. */
+  /** The number of calls, by frontend. */
   readonly calls = new Map<string, number>();
   /** Answers that no fault explains. */
   readonly problems: string[] = [];
@@ -95,15 +95,15 @@ export class Traffic {
     const other = this.#sumRequest(visit);
     if (this.#random.below(4) === 0 && other.key !== requests[0]!.key) requests.push(other);
     const id = this.#random.below(8) === 0 ? randomUUID() : undefined;
-    const door = this.#doorFor(visit, "check", requests, id);
-    const check = () => door.check!(requests.length > 1 ? requests : requests[0]!, { id });
-    if (!(await this.#take(visit, door, requests, check))) return;
-    if (id !== undefined) await this.#send(visit, door, check);
+    const frontend = this.#frontendFor(visit, "check", requests, id);
+    const check = () => frontend.check!(requests.length > 1 ? requests : requests[0]!, { id });
+    if (!(await this.#take(visit, frontend, requests, check))) return;
+    if (id !== undefined) await this.#send(visit, frontend, check);
     else if (this.#random.below(8) === 0) {
       const [request] = requests as [Request];
       // Envoy's answer does not show whether a refund has failed.
-      const doors = visit.member.doors.filter(({ name }) => !/Envoy|THROTTLE/.test(name));
-      const giver = this.#random.pick(doors.filter(({ refund }) => refund));
+      const frontends = visit.member.frontends.filter(({ name }) => !/Envoy|THROTTLE/.test(name));
+      const giver = this.#random.pick(frontends.filter(({ refund }) => refund));
       const { answer, times } = await this.#send(visit, giver, () => giver.refund!(request));
       this.#book(visit, request, -Number(request.cost), times, answer ? "done" : "unknown");
     }
@@ -111,21 +111,24 @@ export class Traffic {
 
   async #exhaust(visit: Visit): Promise<void> {
     const request = { ...this.#sumRequest(visit), key: visit.round.smallKey };
-    const door = this.#doorFor(visit, "check", [request]);
+    const frontend = this.#frontendFor(visit, "check", [request]);
     const knowsUntilMs = this.#services.store ? undefined : await readLag(visit.member);
-    await this.#take({ ...visit, knowsUntilMs }, door, [request], () => door.check!(request, {}));
+    await this.#take({ ...visit, knowsUntilMs }, frontend, [request], () =>
+      frontend.check!(request, {}),
+    );
   }
 
   async #reserve(visit: Visit): Promise<void> {
     const request = this.#sumRequest(visit);
-    const door = this.#doorFor(visit, "reserve", [request]);
-    const reserve = () => door.reserve!(request, { ttl: TTL_MS });
-    const reservation = await this.#take(visit, door, [request], reserve);
+    const frontend = this.#frontendFor(visit, "reserve", [request]);
+    const reserve = () => frontend.reserve!(request, { ttl: TTL_MS });
+    const reservation = await this.#take(visit, frontend, [request], reserve);
     if (!reservation) return;
     const held = { id: reservation.id, ttlMs: reservation.ttlMs, requests: [request] };
-    if (this.#random.below(4) === 0) await this.#send(visit, door, () => door.extend!(held));
+    if (this.#random.below(4) === 0)
+      await this.#send(visit, frontend, () => frontend.extend!(held));
     const used = this.#random.below(6);
-    const { answer, times } = await this.#send(visit, door, () => door.settle!(held, used));
+    const { answer, times } = await this.#send(visit, frontend, () => frontend.settle!(held, used));
     const outcome = answer?.settled ? "done" : "unknown";
     this.#book(visit, request, used - Number(request.cost), times, outcome);
   }
@@ -133,8 +136,8 @@ export class Traffic {
   async #look(visit: Visit): Promise<void> {
     const { cost: _, ...request } = this.#sumRequest(visit);
     const call = this.#random.pick(["peek", "usage"] as const);
-    const door = this.#doorFor(visit, call, [request]);
-    await this.#send<unknown>(visit, door, () => door[call]!(request));
+    const frontend = this.#frontendFor(visit, call, [request]);
+    await this.#send<unknown>(visit, frontend, () => frontend[call]!(request));
   }
 
   /** Keys that never return, and permits that are never released. */
@@ -143,16 +146,16 @@ export class Traffic {
     const kind = this.#random.below(this.#services.store ? 4 : 3);
     if (kind === 0) {
       const request = requestOf("jobs");
-      const door = this.#doorFor(visit, "reserve", [request]);
-      await this.#send(visit, door, () => door.reserve!(request, { ttl: TTL_MS }));
+      const frontend = this.#frontendFor(visit, "reserve", [request]);
+      await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: TTL_MS }));
     } else if (kind === 3) {
       const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "5/1s" }] as const;
-      const door = visit.member.doors.find(({ name }) => name === "CL.THROTTLE")!;
-      await this.#send(visit, door, () => door.check!({ ...requestOf("api"), limits }, {}));
+      const frontend = visit.member.frontends.find(({ name }) => name === "CL.THROTTLE")!;
+      await this.#send(visit, frontend, () => frontend.check!({ ...requestOf("api"), limits }, {}));
     } else {
       const requests = Array.from({ length: 4 }, () => requestOf("visitors"));
-      const door = this.#doorFor(visit, "check", requests);
-      await this.#send(visit, door, () => door.check!(requests, {}));
+      const frontend = this.#frontendFor(visit, "check", requests);
+      await this.#send(visit, frontend, () => frontend.check!(requests, {}));
     }
   }
 
@@ -162,31 +165,36 @@ export class Traffic {
     return { policy, key, cost: random.between(1, 3) };
   }
 
-  #doorFor({ member }: Visit, call: keyof Door, requests: Request[], id?: string): Door {
-    const fits = (door: Door) => call in door && (door.can?.(requests, id) ?? true);
-    return this.#random.pick(member.doors.filter(fits));
+  #frontendFor(
+    { member }: Visit,
+    call: keyof Frontend,
+    requests: Request[],
+    id?: string,
+  ): Frontend {
+    const fits = (frontend: Frontend) => call in frontend && (frontend.can?.(requests, id) ?? true);
+    return this.#random.pick(member.frontends.filter(fits));
   }
 
   /** Sends a call that takes units, and books them. Returns the answer if they were admitted. */
   async #take<Result extends Verdict>(
     visit: Visit,
-    door: Door,
+    frontend: Frontend,
     requests: readonly Request[],
     call: () => Promise<Result>,
   ): Promise<Result | undefined> {
-    const { answer, times } = await this.#send(visit, door, call);
+    const { answer, times } = await this.#send(visit, frontend, call);
     // A proxy gets no source. The audited policies deny if Redis fails, so only its admissions are sure.
     const isSure = answer?.source ? isCounted({ source: answer.source }) : answer?.allowed;
     const outcome = !isSure ? "unknown" : answer!.allowed ? "done" : "denied";
     for (const request of requests)
       this.#book(visit, request, Number(request.cost), times, outcome);
     if (outcome === "denied" && requests[0]!.key !== visit.round.smallKey)
-      this.problems.push(`${door.name} denied a key with room: ${JSON.stringify(answer)}`);
+      this.problems.push(`${frontend.name} denied a key with room: ${JSON.stringify(answer)}`);
     return outcome === "done" ? answer : undefined;
   }
 
-  async #send<Result>({ round, member }: Visit, door: Door, call: () => Promise<Result>) {
-    this.calls.set(door.name, (this.calls.get(door.name) ?? 0) + 1);
+  async #send<Result>({ round, member }: Visit, frontend: Frontend, call: () => Promise<Result>) {
+    this.calls.set(frontend.name, (this.calls.get(frontend.name) ?? 0) + 1);
     const sentMs = monotonicMs();
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
@@ -196,7 +204,7 @@ export class Traffic {
     const answer = await promise.catch((error) => {
       const text = `${error.message} ${error.code}`;
       if (!member.isEnding && !(this.#services.store && STORE_ERRORS.test(text)))
-        this.problems.push(`${door.name} of node ${member.place} failed: ${text}`);
+        this.problems.push(`${frontend.name} of node ${member.place} failed: ${text}`);
       return undefined;
     });
     cancel();

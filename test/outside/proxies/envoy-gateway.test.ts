@@ -8,7 +8,7 @@ import { parse } from "yaml";
 import { translateVariables } from "../../../packages/server/src/cli/ratelimit/variables.ts";
 import { valueAt } from "../../../packages/server/src/config/settings.ts";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
-import { requestOf } from "../../../packages/server/test/doors/envoy/support.ts";
+import { requestOf } from "../../../packages/server/test/frontends/envoy/support.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";

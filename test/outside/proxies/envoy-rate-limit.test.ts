@@ -15,7 +15,7 @@ import {
   limit as limitOf,
   startRatelimit,
 } from "../../../packages/server/test/cli/ratelimit-support.ts";
-import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
+import { writeFiles } from "../../../packages/server/test/frontends/envoy/support.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";

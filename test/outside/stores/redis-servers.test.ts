@@ -16,7 +16,7 @@ import {
 import { connectRedis, type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { systemTimers } from "../../../packages/server/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/server/src/node/cluster/through-redis.ts";
-import { startNode } from "../../../packages/server/test/doors/admin/support.ts";
+import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis } from "../../support/redis-server.ts";

@@ -43,7 +43,7 @@ export class TokenNeeded extends ProblemError {
     this.#reason = reason;
   }
 
-  /** Returns the error for a door that takes tokens in another way, such as "AUTH". */
+  /** Returns the error for a frontend that takes tokens in another way, such as "AUTH". */
   sentAs(prefix: string): TokenNeeded {
     return new TokenNeeded(this.#reason, prefix);
   }

@@ -1,4 +1,4 @@
-// The errors that callers receive, the same at every door. Over HTTP they are problem details (RFC 9457).
+// The errors that callers receive, the same at every frontend. Over HTTP they are problem details (RFC 9457).
 
 import { TidegateError } from "tidegate";
 import * as v from "valibot";

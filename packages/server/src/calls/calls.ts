@@ -1,4 +1,4 @@
-// The calls that the service offers, each with the right that it needs. A door adds only its codec.
+// The calls that the service offers, each with the right that it needs. A frontend adds only its codec.
 
 import type {
   CheckRequest,

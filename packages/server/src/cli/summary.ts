@@ -4,7 +4,7 @@ import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
 import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
-import { type DoorName, NAMED_DOORS } from "../doors/doors.ts";
+import { type FrontendName, NAMED_FRONTENDS } from "../frontends/frontends.ts";
 import { summarizeLimits } from "../node/control/definitions.ts";
 
 /** A label with its lines. A row without lines is not shown. */
@@ -57,13 +57,15 @@ export function sayAccess({ access, tls }: Configuration): TableRow[] {
   ];
 }
 
-/** Returns the rows about the policies, and those of the doors. `addressOf` finds a door's address by its name. */
+/**
+ * Returns the rows about the policies, and those of the frontends. `addressOf` finds a frontend's address by its name.
+ */
 export function sayRules(
   configuration: Configuration,
-  addressOf?: (door: DoorName) => string | undefined,
+  addressOf?: (frontend: FrontendName) => string | undefined,
 ): TableRow[] {
-  const rows = NAMED_DOORS.flatMap(([name, door]) =>
-    Object.entries(door.describe?.(configuration, addressOf?.(name)) ?? {}),
+  const rows = NAMED_FRONTENDS.flatMap(([name, frontend]) =>
+    Object.entries(frontend.describe?.(configuration, addressOf?.(name)) ?? {}),
   );
   return [
     ["Policies", sayPolicies(configuration)],

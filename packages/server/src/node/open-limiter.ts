@@ -152,7 +152,7 @@ async function createOrClose(
   { clock, timer }: NodeSurroundings,
 ): Promise<Limiter> {
   const { coordination, defaultPolicy, expectedNodes, region } = configuration;
-  // The overrides follow before a door opens, and are compiled only then. But peers may send counts at once.
+  // The overrides follow before a frontend opens, and are compiled only then. But peers may send counts at once.
   const policies = Object.entries(configuration.policies).map(([name, one]) => [
     name,
     {

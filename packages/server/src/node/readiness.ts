@@ -8,7 +8,7 @@ import type { StoreWatch } from "./store/store-watch.ts";
 
 /**
  * A node becomes ready when its ports are open, the first ping of the store has ended, gossip, if used, has joined the
- * peers, and no door holds it back. It stays ready until the service drains.
+ * peers, and no frontend holds it back. It stays ready until the service drains.
  */
 export class Readiness {
   draining = false;

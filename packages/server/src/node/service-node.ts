@@ -1,4 +1,4 @@
-// The node behind the doors: its limiter, its policies in force, its report, and its link to the other nodes.
+// The node behind the frontends: its limiter, its policies in force, its report, and its link to the other nodes.
 
 import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";

@@ -9,7 +9,7 @@ import type { ProblemError } from "../../src/base/problem.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import type { Logger } from "../../src/telemetry/logger.ts";
 import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
-import { createFakeLimiter, startDoors } from "../door-support.ts";
+import { createFakeLimiter, startFrontends } from "../frontend-support.ts";
 import {
   createHttpClient,
   createLogLines,
@@ -89,7 +89,7 @@ test("the log warns once whenever other machines get open access", () => {
 });
 
 test("a revoked token fails at once on an open gRPC connection", async (context) => {
-  const { access, grpc } = await startDoors(context);
+  const { access, grpc } = await startFrontends(context);
   const check = () => grpc.call("CheckLimit", CHECK, { authorization: "Bearer shop" });
   access.update(CLOSED);
   for (let count = 0; count < 3; count += 1) await check();

@@ -5,7 +5,7 @@ import { type TestContext, test } from "node:test";
 import { type Grant, RIGHTS } from "../../src/access/caller.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { Configuration } from "../../src/configuration.ts";
-import { LIMITER_ROUTES } from "../../src/doors/http/limiter-routes.ts";
+import { LIMITER_ROUTES } from "../../src/frontends/http/limiter-routes.ts";
 import { POLICIES, PROTO_FILE, protobuf, startTestService } from "../service-support.ts";
 
 const rate = (team: string) => ({ policy: `${team}-api`, key: "k" });
@@ -71,7 +71,11 @@ function choosing(input: { readonly requests?: object[] } | object, choice: obje
   };
 }
 
-async function start(context: TestContext, door: string, overrides: Partial<Configuration> = {}) {
+async function start(
+  context: TestContext,
+  frontend: string,
+  overrides: Partial<Configuration> = {},
+) {
   const { http, grpc } = await startTestService(context, {
     policies,
     access: { callers },
@@ -79,7 +83,7 @@ async function start(context: TestContext, door: string, overrides: Partial<Conf
   });
   return async (token: string | undefined, route: Route, request: object): Promise<Answer> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-    if (door === "gRPC") {
+    if (frontend === "gRPC") {
       return grpc
         .call(
           CALLS[route][0],
@@ -109,10 +113,10 @@ test("the table has every route and every method", () => {
   );
 });
 
-for (const door of ["HTTP", "gRPC"]) {
+for (const frontend of ["HTTP", "gRPC"]) {
   for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
-    test(`${door}: ${route} needs "${needed}" for its policy, and "choose" for a plan or priority`, async (context) => {
-      const send = await start(context, door);
+    test(`${frontend}: ${route} needs "${needed}" for its policy, and "choose" for a plan or priority`, async (context) => {
+      const send = await start(context, frontend);
       const rows = [
         ...RIGHTS.map((right) => [right, "a", right === needed ? 200 : 403] as const),
         ["team-a", "a", 200],
@@ -140,17 +144,17 @@ for (const door of ["HTTP", "gRPC"]) {
     });
   }
 
-  test(`${door}: without access configuration, no caller can choose limits, reset or block`, async (context) => {
-    const send = await start(context, door, { access: undefined as never });
+  test(`${frontend}: without access configuration, no caller can choose limits, reset or block`, async (context) => {
+    const send = await start(context, frontend, { access: undefined as never });
     assert.equal((await send(undefined, "reserve", rate("a"))).status, 200);
     assert.equal((await send(undefined, "check", { ...rate("a"), plan: "pro" })).status, 401);
     for (const route of ["reset", "block"] as const)
       assert.equal((await send(undefined, route, CALLS[route][2]("a"))).status, 401);
   });
 
-  test(`${door}: only an admin of the policy sees the override and the candidate of a key`, async (context) => {
+  test(`${frontend}: only an admin of the policy sees the override and the candidate of a key`, async (context) => {
     const tried = { ...api, candidate: api.limits, overrides: [{ key: "vip-*", plan: "pro" }] };
-    const send = await start(context, door, { policies: { "a-api": tried } });
+    const send = await start(context, frontend, { policies: { "a-api": tried } });
     const look = async (token: string, key: string) => {
       const status = await send(token, "peek", { policy: "a-api", key });
       return ["plan", "override", "candidate"].filter((field) => field in status).join();
@@ -162,8 +166,8 @@ for (const door of ["HTTP", "gRPC"]) {
     assert.deepEqual([await look("check", "vip-1"), await look("check", "k")], ["plan", ""]);
   });
 
-  test(`${door}: a rejected batch or refund changes no count`, async (context) => {
-    const send = await start(context, door);
+  test(`${frontend}: a rejected batch or refund changes no count`, async (context) => {
+    const send = await start(context, frontend);
     await send("team-b", "check", rate("b"));
     await send("team-a", "refund", rate("b"));
     assert.equal((await send("team-b", "check", rate("b"))).remaining, 98);
@@ -172,15 +176,15 @@ for (const door of ["HTTP", "gRPC"]) {
     assert.equal((await send("team-a", "check", rate("a"))).remaining, 99);
   });
 
-  test(`${door}: a check with an id needs "check", and settling it needs "hold"`, async (context) => {
-    const send = await start(context, door);
+  test(`${frontend}: a check with an id needs "check", and settling it needs "hold"`, async (context) => {
+    const send = await start(context, frontend);
     const request = { ...rate("a"), id: "1" };
     assert.equal((await send("check", "check", request)).status, 200);
     assert.equal((await send("check", "settle", { requests: [rate("a")], id: "1" })).status, 403);
   });
 
-  test(`${door}: a missing or unknown name needs the right for the default policy`, async (context) => {
-    const send = await start(context, door, { defaultPolicy: "b-api" });
+  test(`${frontend}: a missing or unknown name needs the right for the default policy`, async (context) => {
+    const send = await start(context, frontend, { defaultPolicy: "b-api" });
     for (const request of [{ key: "k" }, { policy: "a-unknown", key: "k" }]) {
       const { status, detail } = await send("team-a", "refund", request);
       assert.equal(status, 403);
@@ -189,16 +193,16 @@ for (const door of ["HTTP", "gRPC"]) {
     }
   });
 
-  test(`${door}: errors do not show the policies of other teams`, async (context) => {
-    const send = await start(context, door);
+  test(`${frontend}: errors do not show the policies of other teams`, async (context) => {
+    const send = await start(context, frontend);
     const { status, detail } = await send("team-a", "check", { policy: "a-apo", key: "k" });
     assert.deepEqual([status, detail], [404, 'unknown policy "a-apo"']);
     assert.equal((await send("team-a", "check", rate("c"))).status, 403);
   });
 
-  test(`${door}: every caller has the anonymous rights, except with a wrong token`, async (context) => {
+  test(`${frontend}: every caller has the anonymous rights, except with a wrong token`, async (context) => {
     const anonymous: Grant = { rights: ["check"], policies: ["b-api"] };
-    const send = await start(context, door, { access: { callers, anonymous } });
+    const send = await start(context, frontend, { access: { callers, anonymous } });
     assert.equal((await send(undefined, "check", rate("b"))).status, 200);
     assert.equal((await send("team-a", "check", rate("b"))).status, 200);
     assert.equal((await send("team-a", "refund", rate("b"))).status, 403);

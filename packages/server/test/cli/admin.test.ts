@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
-import { startNode } from "../doors/admin/support.ts";
+import { startNode } from "../frontends/admin/support.ts";
 import { runHere } from "./support.ts";
 
 test("each admin command does its work, or exits with 2 and the remedy", async (context) => {

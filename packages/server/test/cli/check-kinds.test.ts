@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MAX_UNITS } from "tidegate/validation";
-import { type Asked, startDoors } from "../door-support.ts";
+import { type Asked, startFrontends } from "../frontend-support.ts";
 import { decisionWith } from "../service-support.ts";
 import { runHere } from "./support.ts";
 
@@ -33,7 +33,7 @@ const QUESTIONS: readonly (readonly [
 
 for (const [args, asked, said] of QUESTIONS) {
   test(`check ${args.join(" ")} calls ${asked[0]}`, async (context) => {
-    const { limiter, url } = await startDoors(context);
+    const { limiter, url } = await startFrontends(context);
     const outcome = await runHere(["check", ...args, "--url", url]);
     assert.deepEqual(outcome, { code: 0, stdout: `${said}\n`, stderr: "" });
     assert.deepEqual(limiter.calls, [asked]);
@@ -171,7 +171,7 @@ const ANSWERS: readonly (readonly [
 
 for (const [args, method, answer, code, said] of ANSWERS) {
   test(`check prints: ${said}`, async (context) => {
-    const { limiter, url } = await startDoors(context);
+    const { limiter, url } = await startFrontends(context);
     limiter.answers.set(method, answer);
     const outcome = await runHere(["check", ...args, "--url", url]);
     assert.deepEqual(outcome, { code, stdout: `${said}\n`, stderr: "" });
@@ -179,7 +179,7 @@ for (const [args, method, answer, code, said] of ANSWERS) {
 }
 
 test("--peek prints each limit, if there are several", async (context) => {
-  const { limiter, url } = await startDoors(context);
+  const { limiter, url } = await startFrontends(context);
   const limits = [
     { name: "minute", limit: 100, remaining: 99, resetAfterMs: 100 },
     { name: "plan", limit: 50_000, remaining: 50_000, resetAfterMs: 0 },
@@ -195,7 +195,7 @@ test("--peek prints each limit, if there are several", async (context) => {
 });
 
 test("--json prints the answer of the service, with the same exit code", async (context) => {
-  const { limiter, url } = await startDoors(context);
+  const { limiter, url } = await startFrontends(context);
   const answer = decisionWith({ allowed: false, retryAfterMs: 5 });
   for (const [decision, code] of [
     [decisionWith(), 0],
@@ -219,7 +219,7 @@ const MISTAKES: readonly (readonly [readonly string[], string])[] = [
 
 for (const [args, expected] of MISTAKES) {
   test(`check ${args.join(" ")} is a usage error`, async (context) => {
-    const { limiter, url } = await startDoors(context);
+    const { limiter, url } = await startFrontends(context);
     const { code, stdout, stderr } = await runHere(["check", ...args, "--url", url]);
     assert.deepEqual([code, stdout], [2, ""]);
     assert.ok(stderr.includes(expected), stderr);

@@ -7,7 +7,7 @@ import { eventually } from "../../../../test/support/eventually.ts";
 import { extendDeadlines } from "../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
 import { createConfiguration } from "../../src/configuration.ts";
-import { bucket, startNode } from "../doors/admin/support.ts";
+import { bucket, startNode } from "../frontends/admin/support.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../service-support.ts";
 import { runHere } from "./support.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
-import { writeFiles } from "../doors/envoy/support.ts";
+import { writeFiles } from "../frontends/envoy/support.ts";
 import { readSeries } from "../telemetry/read-series.ts";
 import { start } from "./support.ts";
 
@@ -46,7 +46,7 @@ export async function startRatelimit(
     assert.ok(started, running.stderr());
     return JSON.parse(started[0]).addresses;
   });
-  const url = (door: keyof typeof addresses) => `http://127.0.0.1:${addresses[door].port}`;
+  const url = (frontend: keyof typeof addresses) => `http://127.0.0.1:${addresses[frontend].port}`;
   const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
   await eventually(async () => assert.ok((await fetch(`${url("http")}/readyz`)).ok));
   /** Sends text/plain, as `fetch` does by default. */

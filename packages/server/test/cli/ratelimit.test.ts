@@ -14,7 +14,7 @@ import {
 import { startWatched } from "../../../../test/support/sentinel.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { MAX_DETAILED } from "../../src/cli/ratelimit/rule-metrics.ts";
-import { descriptor, requestOf, shouldRateLimit } from "../doors/envoy/support.ts";
+import { descriptor, requestOf, shouldRateLimit } from "../frontends/envoy/support.ts";
 import { createGrpcClient } from "../service-support.ts";
 import { limit, startRatelimit } from "./ratelimit-support.ts";
 import { execute } from "./support.ts";

@@ -12,7 +12,7 @@ import { freePort } from "../../../../test/support/free-port.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
 import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { createConfiguration } from "../../src/configuration.ts";
-import { adminOf, bucket } from "../doors/admin/support.ts";
+import { adminOf, bucket } from "../frontends/admin/support.ts";
 import { createHttpClient } from "../service-support.ts";
 import { runHere, start } from "./support.ts";
 
@@ -113,16 +113,16 @@ const skip = withoutRedis || process.platform !== "linux";
 test("two services share their data ports", { skip }, async (context) => {
   const { directory, ports, write, serve, nodes } = await startTwo(context);
   const [first, second] = nodes;
-  for (const door of ["http", "grpc", "resp"] as const) {
-    await context.test(`both get calls through ${door}, and count them together`, async () => {
+  for (const frontend of ["http", "grpc", "resp"] as const) {
+    await context.test(`both get calls through ${frontend}, and count them together`, async () => {
       const before = await Promise.all(nodes.map((node) => node.decided()));
-      for (let call = 0; call < 30; call += 1) await CHECKS[door](ports[door], door);
+      for (let call = 0; call < 30; call += 1) await CHECKS[frontend](ports[frontend], frontend);
       const own = await Promise.all(
         nodes.map(async (node, at) => (await node.decided()) - before[at]!),
       );
       assert.ok(Math.min(...own) > 0, own.join());
       await eventually(async () => {
-        const { limits } = await first.explain({ policy: "api", key: door });
+        const { limits } = await first.explain({ policy: "api", key: frontend });
         assert.ok(1_000 - limits[0]!.remaining > Math.max(...own));
       });
     });

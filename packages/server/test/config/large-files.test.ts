@@ -16,7 +16,7 @@ import { POLL_FILES_MS, watchFiles } from "../../src/config/watch-files.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { findRefusals } from "../../src/configuration-reload.ts";
 import { runHere } from "../cli/support.ts";
-import { serveFiles, writeFiles } from "../doors/envoy/support.ts";
+import { serveFiles, writeFiles } from "../frontends/envoy/support.ts";
 import { accepted, inDirectory, load } from "./support.ts";
 
 const POLICY = `policies:

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { Environment } from "../../src/config/environment.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { serveFiles } from "../doors/envoy/support.ts";
+import { serveFiles } from "../frontends/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 
 const FILES = new URL("../../../../test/fixtures/tls/nodes/", import.meta.url);

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { policyRulesOf } from "../../src/doors/doors.ts";
-import { gateKey } from "../../src/doors/gate/gate-key.ts";
-import type { KeyPart } from "../../src/doors/key-forms.ts";
+import { policyRulesOf } from "../../src/frontends/frontends.ts";
+import { gateKey } from "../../src/frontends/gate/gate-key.ts";
+import type { KeyPart } from "../../src/frontends/key-forms.ts";
 import { findMisfit } from "../../src/node/control/policy-rules.ts";
-import { adminOf, bucket } from "../doors/admin/support.ts";
-import { serveFiles } from "../doors/envoy/support.ts";
+import { adminOf, bucket } from "../frontends/admin/support.ts";
+import { serveFiles } from "../frontends/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 
 const gate = (key: string) => `gates: { web: { policy: api, key: ${key} } }\n`;
@@ -17,7 +17,7 @@ const quota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${
 const policy = (options: string) =>
   `policies: { api: { limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }], ${options} } }\n`;
 
-for (const [doors, fitting, others] of [
+for (const [frontends, fitting, others] of [
   [
     FORMS,
     ["192.0.2.1|POST|/a", "192.0.2.1|*", "192.0.*", "*|/a", "*|GET|/", "192.0.2.1|GET|/a/*", "*"],
@@ -36,9 +36,9 @@ for (const [doors, fitting, others] of [
   [FORMS + rule("{ key: user, policy: api }"), ["ann", "192.0.2.1|GET|/"], ["a|b"]],
   ["", ["ann", "a|b"], []],
 ] as const) {
-  test(`overrides in the file that ${doors.trim() || "no proxy"} never matches`, async () => {
+  test(`overrides in the file that ${frontends.trim() || "no proxy"} never matches`, async () => {
     const overrides = [...fitting, ...others].map((key) => ({ key, blocked: true }));
-    const loaded = await load(policy(`overrides: ${JSON.stringify(overrides)}`) + doors);
+    const loaded = await load(policy(`overrides: ${JSON.stringify(overrides)}`) + frontends);
     accepted(loaded);
     const indexes = loaded.warnings.map(
       (text) => /overrides\[(\d+)\] has no effect/.exec(text)![1],

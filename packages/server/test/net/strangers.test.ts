@@ -13,7 +13,7 @@ import { FRAME } from "../../src/net/http2/frames.ts";
 import { literal } from "../../src/net/http2/hpack.ts";
 import { STATUS } from "../../src/net/http2/status.ts";
 import { accepted, load, POLICIES } from "../config/support.ts";
-import { encode } from "../doors/resp/support.ts";
+import { encode } from "../frontends/resp/support.ts";
 import {
   createHttpClient,
   createManualTimers,

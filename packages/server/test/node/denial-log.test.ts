@@ -9,7 +9,7 @@ import { nextTurn } from "../../src/base/timers.ts";
 import type { DeniedRequest } from "../../src/node/denial-ids.ts";
 import { DenialLog } from "../../src/node/denial-log.ts";
 import { accepted, load } from "../config/support.ts";
-import { startNode } from "../doors/admin/support.ts";
+import { startNode } from "../frontends/admin/support.ts";
 import { createManualTimers } from "../service-support.ts";
 
 const parse = (text: string) => text.split("\n").flatMap((line) => (line ? JSON.parse(line) : []));

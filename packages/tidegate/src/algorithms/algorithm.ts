@@ -29,7 +29,7 @@ export type OptionValues<Options extends OptionRules> = {
   readonly [Name in keyof Options]: ReturnType<Options[Name]["read"]>;
 };
 
-/** Properties of an algorithm that decide which calls, doors and coordinations can use it. */
+/** Properties of an algorithm that decide which calls, frontends and coordinations can use it. */
 export interface AlgorithmTraits {
   /** Units are held as permits, so callers use `reserve` or `schedule` instead of `check`. */
   readonly holdsPermits?: boolean;

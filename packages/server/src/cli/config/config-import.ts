@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { Document, isScalar, visit } from "yaml";
-import { readRatelimitFiles } from "../../doors/envoy/ratelimit/ratelimit-files.ts";
+import { readRatelimitFiles } from "../../frontends/envoy/ratelimit/ratelimit-files.ts";
 import { defineWithOverrides } from "../../node/control/definitions.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";

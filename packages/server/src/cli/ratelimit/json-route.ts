@@ -15,10 +15,10 @@ import {
   word,
 } from "tidegate-schema";
 import { ProblemError, problemOf } from "../../base/problem.ts";
-import type { DoorContext } from "../../doors/door.ts";
-import type { RateLimitService } from "../../doors/envoy/rate-limit-service.ts";
-import { fromStruct } from "../../doors/envoy/struct.ts";
-import { MAX_UINT32, UNITS } from "../../doors/envoy/units.ts";
+import type { RateLimitService } from "../../frontends/envoy/rate-limit-service.ts";
+import { fromStruct } from "../../frontends/envoy/struct.ts";
+import { MAX_UINT32, UNITS } from "../../frontends/envoy/units.ts";
+import type { FrontendContext } from "../../frontends/frontend.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
 import type { AnsweringRoute } from "../../net/http/router.ts";
 import { AS_OBJECT, REQUEST, RESPONSE } from "./messages.ts";
@@ -58,7 +58,10 @@ function normalize(json: unknown, depth = 0): unknown {
   return Object.fromEntries(entries);
 }
 
-export function createJsonRoute(service: RateLimitService, context: DoorContext): AnsweringRoute {
+export function createJsonRoute(
+  service: RateLimitService,
+  context: FrontendContext,
+): AnsweringRoute {
   const answer: AnsweringRoute["answer"] = async (request) => {
     const { socket, headers } = request;
     try {

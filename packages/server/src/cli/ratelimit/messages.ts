@@ -3,9 +3,9 @@
 import { fileURLToPath } from "node:url";
 import protobuf from "protobufjs";
 import { merge } from "../../base/merge.ts";
-import type { AnsweredRequest } from "../../doors/envoy/rate-limit-service.ts";
-import { findRule } from "../../doors/envoy/rule-tree.ts";
-import { toStruct } from "../../doors/envoy/struct.ts";
+import type { AnsweredRequest } from "../../frontends/envoy/rate-limit-service.ts";
+import { findRule } from "../../frontends/envoy/rule-tree.ts";
+import { toStruct } from "../../frontends/envoy/struct.ts";
 
 const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
 const root = protobuf.loadSync(fileURLToPath(PROTO));

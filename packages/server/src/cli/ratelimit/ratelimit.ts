@@ -3,13 +3,13 @@
 
 import type { TLSSocket } from "node:tls";
 import type { Configuration } from "../../configuration.ts";
-import type { DoorContext } from "../../doors/door.ts";
-import { NAMED_DOORS } from "../../doors/doors.ts";
+import type { FrontendContext } from "../../frontends/frontend.ts";
+import { NAMED_FRONTENDS } from "../../frontends/frontends.ts";
 import type { Secure } from "../../net/tcp-server.ts";
-import type { DoorList } from "../../service.ts";
+import type { FrontendList } from "../../service.ts";
 import { CommandError, type Context } from "../context.ts";
 import { serve } from "../serve/serve.ts";
-import { openRatelimit } from "./ratelimit-door.ts";
+import { openRatelimit } from "./ratelimit-frontend.ts";
 import { type RatelimitOptions, translateVariables } from "./variables.ts";
 
 export function ratelimit(
@@ -20,24 +20,24 @@ export function ratelimit(
   if (problems.length > 0) throw new CommandError(problems.join("\n"));
   if (given.ignored.length > 0)
     warnings.push("the arguments are ignored; to name a file of Tidegate, set TIDEGATE_CONFIG");
-  return serve(given, context, { translated: settings, warnings, doors: doorsOf(options) });
+  return serve(given, context, { translated: settings, warnings, frontends: frontendsOf(options) });
 }
 
-/** Returns the usual doors, each with its own host and TLS, and one more after Envoy's. */
-function doorsOf(options: RatelimitOptions): DoorList {
+/** Returns the usual frontends, each with its own host and TLS, and one more after Envoy's. */
+function frontendsOf(options: RatelimitOptions): FrontendList {
   const { hosts, tls } = options;
-  const secureOf = (name: string, { secure }: DoorContext, settings: Configuration) => {
+  const secureOf = (name: string, { secure }: FrontendContext, settings: Configuration) => {
     if (!tls?.isOn) return secure;
     if (name !== "grpc") return undefined;
     return settings.tls.clientCa ? demandCertificate(secure!, tls.name) : secure;
   };
-  const own: DoorList[number] = [
+  const own: FrontendList[number] = [
     "prometheus",
     { open: (context, settings) => openRatelimit(context, settings, options) },
   ];
-  return NAMED_DOORS.flatMap(([name, door]): DoorList => {
-    const open = (context: DoorContext, settings: Configuration) =>
-      door.open(
+  return NAMED_FRONTENDS.flatMap(([name, frontend]): FrontendList => {
+    const open = (context: FrontendContext, settings: Configuration) =>
+      frontend.open(
         { ...context, secure: secureOf(name, context, settings) },
         { ...settings, host: hosts?.[name] ?? settings.host },
       );

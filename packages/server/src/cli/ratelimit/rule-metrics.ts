@@ -1,11 +1,11 @@
 // The counters ratelimit_service_rate_limit_*. envoyproxy/ratelimit joins the domain and the entries with dots, and its
 // labels are the first three parts of that name, also if a dot stood within an entry.
 
-import { toBytes } from "../../doors/envoy/descriptor-key.ts";
-import type { DescriptorRule } from "../../doors/envoy/envoy-settings.ts";
-import type { AnsweredRequest } from "../../doors/envoy/rate-limit-service.ts";
-import type { DescriptorEntry } from "../../doors/envoy/read-request.ts";
-import { findRule } from "../../doors/envoy/rule-tree.ts";
+import { toBytes } from "../../frontends/envoy/descriptor-key.ts";
+import type { DescriptorRule } from "../../frontends/envoy/envoy-settings.ts";
+import type { AnsweredRequest } from "../../frontends/envoy/rate-limit-service.ts";
+import type { DescriptorEntry } from "../../frontends/envoy/read-request.ts";
+import { findRule } from "../../frontends/envoy/rule-tree.ts";
 import type { Metric } from "../../telemetry/exposition.ts";
 
 const COUNTERS = {

@@ -7,7 +7,7 @@ import type { Environment } from "../../config/environment.ts";
 
 /** The options that tidegate.yaml does not have. */
 export interface RatelimitOptions {
-  /** By door. */
+  /** By frontend. */
   readonly hosts?: Readonly<Record<string, string>>;
   readonly tls?: { readonly isOn?: boolean; readonly name?: string };
   readonly health?: { readonly needsRedis?: boolean; readonly needsLimits?: boolean };

@@ -48,7 +48,7 @@ export function writeBanner(facts: BannerFacts): string {
     ["Store", [`${sayStore(configuration, facts.isUnwritable)}${away}`]],
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
-    ...sayRules(configuration, (door) => addresses[door] && authority(addresses[door])),
+    ...sayRules(configuration, (frontend) => addresses[frontend] && authority(addresses[frontend])),
     ["From", [file ?? "no file: example policies"]],
   ]);
   const plain = configuration.tls.cert ? "" : " -plaintext";

@@ -8,7 +8,7 @@ import { readVersion } from "../../base/version.ts";
 import { type Configuration, type LoadedConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
 import { findUnread, ownFolderOf, withDataPaths } from "../../node/data-settings.ts";
-import type { DoorList, Service } from "../../service.ts";
+import type { FrontendList, Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
@@ -23,7 +23,7 @@ type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 interface Variant {
   readonly translated: object;
   readonly warnings: readonly string[];
-  readonly doors: DoorList;
+  readonly frontends: FrontendList;
 }
 
 /** Variables that only envoyproxy/ratelimit has. */
@@ -45,7 +45,7 @@ export async function serve(
   let follower: ReturnType<typeof followFile> | undefined;
   const stopped = stopSignal(() => follower?.reload());
   const options = { file, environment, directory, translated: variant?.translated };
-  const [first, { startWithDoors }] = await Promise.all([
+  const [first, { startWithFrontends }] = await Promise.all([
     loadFirst(options),
     import("../../service.ts"),
   ]);
@@ -65,7 +65,7 @@ export async function serve(
   if (log === undefined) reportWarnings([...loaded.warnings, ...unread], stderr);
   let service: Service;
   try {
-    service = await startWithDoors(configuration, variant?.doors);
+    service = await startWithFrontends(configuration, variant?.frontends);
   } catch (error) {
     const reason = describeStartError(error);
     if (log === undefined) stderr.write(`tidegate: ${reason}\n`);

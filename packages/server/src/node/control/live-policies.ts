@@ -223,7 +223,7 @@ export class LivePolicies {
       else this.#publish(build);
       yield;
     }
-    // Removals last, and without a pause after them: the doors use these policies until this returns.
+    // Removals last, and without a pause after them: the frontends use these policies until this returns.
     for (const build of builds) if (build.policy === undefined) this.#publish(build);
     const digests = builds.flatMap(({ name, file }) => (file ? name + file.digest : []));
     this.fileHash = digestOf(digests.join())!;
@@ -249,7 +249,7 @@ export class LivePolicies {
       const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : undefined;
       const isChanged = file?.digest !== old?.file?.digest;
       if (isChanged) changed.push(name);
-      // A door may need the policy that the file drops.
+      // A frontend may need the policy that the file drops.
       if (isChanged && file === undefined)
         rules.validate({ name, options: undefined, coordination: this.coordinationOf() });
       if (!isChanged && old !== undefined && (yield* old.canStayUnder(rules))) builds.push(old);

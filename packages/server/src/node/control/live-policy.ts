@@ -47,19 +47,19 @@ export class LivePolicy {
     return this;
   }
 
-  /** Checks that the doors can enforce the policy, and the overrides of the file. */
-  *checkDoors(rules: PolicyRules, file: FilePolicy | undefined): Steps {
-    this.#checkDoorsWith(rules, []);
+  /** Checks that the frontends can enforce the policy, and the overrides of the file. */
+  *checkFrontends(rules: PolicyRules, file: FilePolicy | undefined): Steps {
+    this.#checkFrontendsWith(rules, []);
     for (const one of file?.overrides.values() ?? []) {
-      if (one.limits !== undefined) this.#checkDoorsWith(rules, [one]);
+      if (one.limits !== undefined) this.#checkFrontendsWith(rules, [one]);
       yield;
     }
   }
 
-  /** Checks that an override fits the policy and its doors. */
+  /** Checks that an override fits the policy and its frontends. */
   checkOverride(rules: PolicyRules, override: OverrideOptions): void {
     this.compiled.overrides.check(override.key, [override]);
-    if (override.limits !== undefined) this.#checkDoorsWith(rules, [override]);
+    if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
   }
 
   /** Replaces the overrides of a key. Each applies when the one before it has ended. */
@@ -78,7 +78,7 @@ export class LivePolicy {
     this.#limiter = limiter;
   }
 
-  #checkDoorsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {
+  #checkFrontendsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {
     const { name, definition, coordination, compiled } = this;
     const otherUnits = Array.from(compiled.overrides.units.values(), ({ unit }) => unit);
     rules.validate({ name, options: { ...definition, overrides }, coordination, otherUnits });

@@ -72,7 +72,7 @@ export class PolicyBuild {
     // A new file must work alone, even if a change replaces its policy for now.
     const ofNewFile = isNewFile && file ? yield* this.#prepare(file.definition, rules) : undefined;
     this.policy = (yield* this.#prepareChanged()) ?? ofNewFile;
-    // An older file has passed the doors before.
+    // An older file has passed the frontends before.
     if (file !== undefined)
       this.policy ??= yield* compile(name, file.definition).addOverridesOf(file);
     // Overrides of the file may have ended.
@@ -100,7 +100,7 @@ export class PolicyBuild {
   *canStayUnder(rules: PolicyRules): Steps<boolean> {
     if (this.policy === undefined || this.problems.size > 0) return false;
     try {
-      yield* this.policy.checkDoors(rules, this.file);
+      yield* this.policy.checkFrontends(rules, this.file);
       return true;
     } catch {
       return false;
@@ -144,11 +144,11 @@ export class PolicyBuild {
     yield* this.update(keys);
   }
 
-  /** Returns a policy with the overrides of the file, if it fits the running service and its doors. */
+  /** Returns a policy with the overrides of the file, if it fits the running service and its frontends. */
   *#prepare(definition: PolicyDefinition, rules: PolicyRules, change?: Change): Steps<LivePolicy> {
     const policy = this.#context.compile(this.name, definition, change);
     yield* policy.addOverridesOf(this.file);
-    yield* policy.checkDoors(rules, this.file);
+    yield* policy.checkFrontends(rules, this.file);
     return policy;
   }
 

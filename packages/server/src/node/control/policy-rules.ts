@@ -1,4 +1,4 @@
-// The demands of the doors on policies and keys. They apply to the file, and to changes at run time.
+// The demands of the frontends on policies and keys. They apply to the file, and to changes at run time.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 
@@ -22,7 +22,7 @@ export interface KeyForm {
 }
 
 export interface PolicyRules {
-  /** @throws TidegateError INVALID_OPTION if a door uses the policy, and cannot enforce it. */
+  /** @throws TidegateError INVALID_OPTION if a frontend uses the policy, and cannot enforce it. */
   validate(policy: ProposedPolicy): void;
   /** By policy. */
   readonly keyForms: ReadonlyMap<string, readonly KeyForm[]>;

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
-import type { DoorContext } from "../../../src/doors/door.ts";
+import type { FrontendContext } from "../../../src/frontends/frontend.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
 import type { Tracing } from "../../../src/telemetry/tracing.ts";
-import { countTimed, createFakeLimiter } from "../../door-support.ts";
+import { countTimed, createFakeLimiter } from "../../frontend-support.ts";
 import { createManualTimers, decisionWith } from "../../service-support.ts";
 import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
 
@@ -29,7 +29,7 @@ async function send(socket: MemorySocket, ...pieces: string[]): Promise<MemorySo
 }
 
 /** Opens a port whose checks wait until the test calls their function in `waiting`. */
-function openSlowPort(context: TestContext, overrides: Partial<DoorContext> = {}) {
+function openSlowPort(context: TestContext, overrides: Partial<FrontendContext> = {}) {
   const waiting: (() => void)[] = [];
   const check = (request: unknown) =>
     new Promise<Decision>((resolve) =>
@@ -161,7 +161,7 @@ test("a client that does not read is no longer read", async (context) => {
 });
 
 test("a drain answers the request in flight and closes all connections", async (context) => {
-  const readiness = { draining: false } as { draining: boolean } & DoorContext["readiness"];
+  const readiness = { draining: false } as { draining: boolean } & FrontendContext["readiness"];
   const { connect, drain, waiting, timers } = openSlowPort(context, { readiness });
   const [idle, busy, stuck] = [
     connect(),

@@ -5,14 +5,14 @@ import { Duplex } from "node:stream";
 import type { TestContext } from "node:test";
 import type { CheckRequest, Limiter } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
-import type { DoorContext } from "../../../src/doors/door.ts";
-import { createGateRoute } from "../../../src/doors/gate/gate-route.ts";
-import type { Gate } from "../../../src/doors/gate/gate-settings.ts";
-import { createServer } from "../../../src/doors/http/http-server.ts";
-import { createHttpRouter } from "../../../src/doors/http/routes.ts";
+import type { FrontendContext } from "../../../src/frontends/frontend.ts";
+import { createGateRoute } from "../../../src/frontends/gate/gate-route.ts";
+import type { Gate } from "../../../src/frontends/gate/gate-settings.ts";
+import { createServer } from "../../../src/frontends/http/http-server.ts";
+import { createHttpRouter } from "../../../src/frontends/http/routes.ts";
 import type { PlainRequest } from "../../../src/net/http/plain-request.ts";
 import type { Router } from "../../../src/net/http/router.ts";
-import { createDoorContext, createFakeLimiter } from "../../door-support.ts";
+import { createFakeLimiter, createFrontendContext } from "../../frontend-support.ts";
 import { createManualTimers, decisionWith } from "../../service-support.ts";
 
 /** A request as a route got it. */
@@ -81,10 +81,10 @@ function createLimiter(): Limiter {
 export function openMemoryPort(
   context: TestContext,
   hasLane: boolean,
-  overrides: Partial<DoorContext> = {},
+  overrides: Partial<FrontendContext> = {},
 ) {
   const timers = createManualTimers();
-  const { options, unexpected } = createDoorContext(context, {
+  const { options, unexpected } = createFrontendContext(context, {
     timers,
     limiter: createLimiter(),
     ...overrides,

@@ -13,8 +13,8 @@ import type { Configuration } from "../../../src/configuration.ts";
 import type { Reloaded } from "../../../src/configuration-reload.ts";
 import { findRefusals } from "../../../src/configuration-reload.ts";
 import { accepted, load, POLICIES } from "../../config/support.ts";
-import { adminOf } from "../../doors/admin/support.ts";
-import { serveFiles } from "../../doors/envoy/support.ts";
+import { adminOf } from "../../frontends/admin/support.ts";
+import { serveFiles } from "../../frontends/envoy/support.ts";
 import { createManualTimers } from "../../service-support.ts";
 
 const ACCESS = `access:

@@ -8,8 +8,8 @@ import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
-import { api, keysOf, onPlan } from "../../doors/admin/many-support.ts";
-import { bucket, startNode } from "../../doors/admin/support.ts";
+import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";
+import { bucket, startNode } from "../../frontends/admin/support.ts";
 
 extendDeadlines();
 

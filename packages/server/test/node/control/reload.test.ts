@@ -9,7 +9,7 @@ import { eventually } from "../../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { start } from "../../cli/support.ts";
-import { adminOf, bucket } from "../../doors/admin/support.ts";
+import { adminOf, bucket } from "../../frontends/admin/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 
 const fileWith = (capacity: unknown) =>

@@ -9,7 +9,7 @@ import { startRedis, withoutRedis } from "../../../../../test/support/redis-serv
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { POLL_MS } from "../../../src/node/cluster/cluster.ts";
-import { startNode } from "../../doors/admin/support.ts";
+import { startNode } from "../../frontends/admin/support.ts";
 import { PATIENT_POLICIES as policies } from "../../service-support.ts";
 import { gossipOf } from "../peers/support.ts";
 

@@ -24,7 +24,7 @@ import {
 import type { History } from "../../../src/node/history-resources.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { totalsOf } from "../../../src/node/traffic/tally.ts";
-import { adminOf, bucket } from "../../doors/admin/support.ts";
+import { adminOf, bucket } from "../../frontends/admin/support.ts";
 import { decisionWith, POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 

@@ -1,4 +1,4 @@
-// The history and the log of denials, together with doors, rights, reloads and damaged steps.
+// The history and the log of denials, together with frontends, rights, reloads and damaged steps.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { brotliCompressSync } from "node:zlib";
 import { countedKey } from "tidegate/validation";
-import { openDoors } from "../../../../../test/behaviour/combinations/service-doors.ts";
+import { openFrontends } from "../../../../../test/behaviour/combinations/service-frontends.ts";
 import { ACCESS, TOKEN } from "../../../../../test/behaviour/combinations/service-world.ts";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
@@ -16,14 +16,14 @@ import { hashToken } from "../../../src/access/token.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { nameOf } from "../../../src/node/history/step.ts";
 import type { History } from "../../../src/node/history-resources.ts";
-import { adminOf, bucket, startNode } from "../../doors/admin/support.ts";
+import { adminOf, bucket, startNode } from "../../frontends/admin/support.ts";
 import { POLICIES, startTestService, TEST_CONFIGURATION } from "../../service-support.ts";
 import { gossipOf, gossipWith } from "../peers/support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
 const ports = { http: 0, grpc: 0, admin: 0 };
 
-test("a denial at each door is once in the log, and once in a hashed history", async (context) => {
+test("a denial at each frontend is once in the log, and once in a hashed history", async (context) => {
   const file = join(temporaryFolder("admin"), "denials.jsonl");
   const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
   const configuration = await createConfiguration({
@@ -37,7 +37,7 @@ test("a denial at each door is once in the log, and once in a hashed history", a
     log: { denials: { file } },
   });
   const { service, http } = await startNode(context, configuration);
-  const { doors, close } = openDoors(service, TOKEN);
+  const { frontends, close } = openFrontends(service, TOKEN);
   context.after(close);
   const keys: string[] = [];
   const next = (start: string) => {
@@ -45,12 +45,14 @@ test("a denial at each door is once in the log, and once in a hashed history", a
     return { policy: "web", key: keys.at(-1)!, cost: 3 };
   };
   const long = "k".repeat(300);
-  for (const door of doors.filter(({ name }) => /^(HTTP|gRPC|Redis.*|gate|Envoy)$/.test(name))) {
-    const isProxy = door.peek === undefined;
-    await door.check!(next(isProxy ? "k" : "k\u009b\u2028\n"), {});
-    if (!isProxy) await door.check!([{ policy: "web", key: "fits", cost: 1 }, next(long)], {});
-    await door.reserve?.(next(long), { id: door.name, ttl: 1_000 });
-    await door.peek?.({ policy: "web", key: "look", cost: 3 });
+  for (const frontend of frontends.filter(({ name }) =>
+    /^(HTTP|gRPC|Redis.*|gate|Envoy)$/.test(name),
+  )) {
+    const isProxy = frontend.peek === undefined;
+    await frontend.check!(next(isProxy ? "k" : "k\u009b\u2028\n"), {});
+    if (!isProxy) await frontend.check!([{ policy: "web", key: "fits", cost: 1 }, next(long)], {});
+    await frontend.reserve?.(next(long), { id: frontend.name, ttl: 1_000 });
+    await frontend.peek?.({ policy: "web", key: "look", cost: 3 });
   }
   close();
   const headers = { authorization: `Bearer ${TOKEN}` };

@@ -8,7 +8,7 @@ import type { Configuration } from "../../../src/configuration.ts";
 import { SharedDate } from "../../../src/node/cluster/shared-date.ts";
 import type { History } from "../../../src/node/history-resources.ts";
 import { ROTATE_EVERY_MS } from "../../../src/node/traffic/distinct-keys.ts";
-import { startNode } from "../../doors/admin/support.ts";
+import { startNode } from "../../frontends/admin/support.ts";
 
 export const at = (time: string, day = 2) => `2027-02-0${day}T${time}:00.000Z`;
 

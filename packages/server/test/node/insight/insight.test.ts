@@ -4,7 +4,7 @@ import { tokenBucket } from "tidegate";
 import { hashOf } from "../../../src/node/traffic/distinct-keys.ts";
 import { addKeys } from "../../../src/node/traffic/tally.ts";
 import { TopKeys } from "../../../src/node/traffic/top-keys.ts";
-import { startNode } from "../../doors/admin/support.ts";
+import { startNode } from "../../frontends/admin/support.ts";
 import { createHttpClient, createManualTimers, POLICIES } from "../../service-support.ts";
 
 test("heavy keys are found among 200,000 others, and never counted too high", () => {

@@ -1,0 +1,57 @@
+// `npm run bench -- frontends [PATH]`: the processor time of one request through each frontend, here and in that
+// checkout.
+
+import type { Benchmark } from "../benchmark.ts";
+import type { Goal } from "../report/section.ts";
+import { startThrottlecrab } from "./peers.ts";
+import {
+  CPU,
+  checkLimitTarget,
+  checkoutsOf,
+  envoyTargets,
+  httpTargets,
+  measure,
+  startCheckout,
+  type Target,
+  throttlecrabHttpTarget,
+} from "./targets.ts";
+
+function noSlower(contender: string, against: string): Goal {
+  const title = `${contender} ÷ the other checkout's`;
+  return { title, contender, against, column: CPU, atMost: 1 / 0.95 };
+}
+
+/** @param other path of a checkout whose frontends are measured in the same run. */
+export function createFrontendsBenchmark(other?: string): Benchmark {
+  const checkouts = checkoutsOf(other);
+  return {
+    name: "frontends",
+    async *run(effort) {
+      const crab = await startThrottlecrab("http");
+      const servers: { stop(): Promise<void> }[] = [crab];
+      const targets: Target[] = [];
+      const goals: Goal[] = [];
+      try {
+        for (const [checkout, suffix] of checkouts) {
+          const service = await startCheckout(checkout);
+          servers.push(service);
+          const own = [
+            await checkLimitTarget(service),
+            ...(await envoyTargets(service)),
+            ...httpTargets(service),
+          ];
+          for (const [name, , load] of own) targets.push([name + suffix, service, load]);
+          if (suffix !== "") goals.push(...own.map(([name]) => noSlower(name, name + suffix)));
+        }
+        yield {
+          title: "The frontends of the service",
+          how: "The loads of the benchmark `service`, in turn. throttlecrab answers over HTTP.",
+          ...(await measure([...targets, throttlecrabHttpTarget(crab)], effort)),
+          goals,
+        };
+      } finally {
+        await Promise.all(servers.map((server) => server.stop()));
+      }
+    },
+  };
+}

@@ -1,0 +1,51 @@
+// Finds the limit of a key in the policies that are in force.
+
+import { hash } from "node:crypto";
+import type { CompiledPolicy } from "tidegate/validation";
+import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
+import type { FrontendContext } from "../../frontend.ts";
+
+/** Returns a function that creates the key for the node `nodeName`. */
+export function createQuotaKeys(
+  { node, timers, limiter }: FrontendContext,
+  nodeName: string,
+): (policy: string, key: string) => QuotaKey {
+  const { policies } = node.control;
+  const { region = "" } = node.configuration;
+  const buckets = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
+  const nowUs = () => 1_000 * node.date.nowMs();
+  const limitOf = (policy: string, key: string) => {
+    const compiled = policies.byName.get(policy)?.compiled;
+    if (compiled === undefined) return UNLIMITED;
+    if (!buckets.has(compiled)) buckets.set(compiled, quotaLimits(compiled));
+    // Only overrides need the date.
+    return buckets.get(compiled)!(key, compiled.overrides.size > 0 ? nowUs() : 0);
+  };
+  let looks = 0;
+  let secondEndsMs = 0;
+  return (policy, key) => {
+    const options = policies.byName.get(policy)?.definition;
+    const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
+    const scope = isLocal ? nodeName : options?.regions && region;
+    const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
+    let lookAtMs = 0;
+    let blockedUntilMs = 0;
+    const look = async () => {
+      const nowMs = timers.now();
+      if (nowMs >= secondEndsMs) {
+        looks = 0;
+        secondEndsMs = nowMs + 1_000;
+      }
+      // Each earlier look in this second postpones the next by a millisecond, so that many keys do not flood the store.
+      lookAtMs = nowMs + looks++;
+      // Only a blocked key is denied a cost of 0.
+      const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
+      blockedUntilMs = status?.allowed === false ? timers.now() + (status.retryAfterMs ?? 0) : 0;
+    };
+    const limit = () => {
+      if (timers.now() >= lookAtMs) void look();
+      return timers.now() < blockedUntilMs ? BLOCKED : limitOf(policy, key);
+    };
+    return { id, limit };
+  };
+}

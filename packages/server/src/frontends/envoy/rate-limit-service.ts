@@ -1,0 +1,227 @@
+// envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
+// token or right gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
+// answered with a denial.
+
+import { MAX_LIST_REQUESTS, messageOf, requestError, show } from "tidegate/validation";
+import type { Caller } from "../../access/caller.ts";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
+import { ProblemError } from "../../base/problem.ts";
+import { CALLS, describeDecision } from "../../calls/calls.ts";
+import { statusOf } from "../../net/http2/error-status.ts";
+import type { ServerCall } from "../../net/http2/method.ts";
+import { STATUS } from "../../net/http2/status.ts";
+import { by } from "../../telemetry/exposition.ts";
+import { seldom } from "../../telemetry/fault-log.ts";
+import type { FrontendContext, GrpcService } from "../frontend.ts";
+import { type AskOptions, askLimiter, type DescriptorCall } from "./ask-limiter.ts";
+import { toBytes } from "./descriptor-key.ts";
+import type { EnvoySection } from "./envoy-settings.ts";
+import { type IndexedDomain, questionsOf } from "./questions.ts";
+import { type RateLimitRequest, readRequest } from "./read-request.ts";
+import { RequestReports } from "./request-reports.ts";
+import { createRuleTree } from "./rule-tree.ts";
+import { type DescriptorStatus, writeResponse } from "./write-response.ts";
+
+const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
+const METHOD = "ShouldRateLimit";
+const ADMITTED: DescriptorStatus = { isDenied: false };
+const DENIED: DescriptorStatus = { isDenied: true };
+/** Created once, because a stack trace takes longer than a decision. */
+const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived by xDS yet.");
+
+/** A request with a question for each descriptor that has a limit. */
+export interface AnsweredRequest {
+  readonly request: RateLimitRequest;
+  readonly domain: IndexedDomain;
+  readonly questions: readonly (DescriptorCall | undefined)[];
+}
+
+export class RateLimitService implements GrpcService {
+  /** Receives each message of a known domain. Its result may change the response, or throw a ProblemError. */
+  extension?: (message: Buffer) => (response: Buffer, answered: AnsweredRequest) => Buffer;
+  /** Whether a control plane has yet to send its first limits. */
+  lacksLimits = () => false;
+  readonly name = SERVICE;
+  readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
+  readonly methods: GrpcService["methods"];
+  #domains: ReadonlyMap<string, IndexedDomain>;
+  readonly #context: FrontendContext;
+  readonly #misses: ReturnType<typeof createMisses>;
+  readonly #askOptions: AskOptions;
+  readonly #observe: (durationMs: number) => void;
+
+  constructor(context: FrontendContext, envoy: EnvoySection) {
+    const { handle, rejected, refuse } = this;
+    this.methods = { [METHOD]: { kind: "unary", handle, rejected, refuse } };
+    this.#domains = indexDomains(envoy);
+    this.#context = context;
+    this.#misses = createMisses(context);
+    const { report } = new RequestReports(context.node.telemetry);
+    this.#askOptions = { limiter: context.limiter, refundFailed: this.#refundFailed, report };
+    this.#observe = context.metrics.timer("grpc", METHOD);
+  }
+
+  reload(envoy: EnvoySection | undefined): void {
+    this.#domains = indexDomains(envoy);
+  }
+
+  readonly rejected = (reason: string) => this.#misses.rejected(reason);
+
+  readonly handle = (message: Buffer, call: ServerCall): void => {
+    const { timers } = this.#context;
+    const startedMs = timers.now();
+    const reply = (response: Buffer) => {
+      call.reply(response);
+      this.#observe(timers.now() - startedMs);
+    };
+    const fail = (error: unknown) => {
+      if (!(error instanceof ProblemError)) return reply(this.refuse(messageOf(error)));
+      this.rejected(error.message);
+      call.end(statusOf(error, this.#context.unexpected));
+      this.#observe(timers.now() - startedMs);
+    };
+    try {
+      const response = this.respond(message, call);
+      if (response instanceof Promise) response.then(reply).catch(fail);
+      else reply(response);
+    } catch (error) {
+      fail(error);
+    }
+  };
+
+  readonly refuse = (reason: string): Buffer => {
+    this.#misses.error(reason);
+    return writeResponse([DENIED], false);
+  };
+
+  /** @throws if the message is invalid, or the caller lacks the right. */
+  respond(
+    message: Buffer,
+    call: Pick<ServerCall, "socket" | "head" | "metadata">,
+  ): NowOrLater<Buffer> {
+    const { access, limiter, tracing } = this.#context;
+    const caller = access.identify(call.socket, call.head);
+    const request = readRequest(message);
+    const domain = this.#domains.get(request.domain);
+    if (domain === undefined) {
+      if (this.lacksLimits()) throw NO_LIMITS;
+      this.#misses.unknownDomain(`envoy.domains and envoy.files lack ${show(request.domain)}`);
+      return writeResponse(
+        request.descriptors.map(() => ADMITTED),
+        false,
+      );
+    }
+    const questions = questionsOf(request, domain, this.#misses, limiter);
+    const asked = questions.filter(
+      (one): one is DescriptorCall => one !== undefined && this.#mayAsk(caller, one),
+    );
+    if (asked.length > MAX_LIST_REQUESTS)
+      throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, asked.length);
+    const finish = this.extension?.(message);
+    const write = () => {
+      const response = writeResponse(questions.map(this.#statusOf), domain.headers !== false);
+      return finish ? finish(response, { request, domain, questions }) : response;
+    };
+    if (asked.length === 0) return write();
+    const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
+    return andThen(askLimiter(asked, this.#askOptions), () => {
+      endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
+      return write();
+    });
+  }
+
+  /**
+   * A refund without the right is left out, so that the checks beside it are still decided.
+   * @throws ProblemError if the caller may not check.
+   */
+  #mayAsk(caller: Caller, { kind, request }: DescriptorCall): boolean {
+    try {
+      const { right } = CALLS[kind === "charge" ? "check" : kind];
+      this.#context.access.require(caller, right, request.policy);
+      return true;
+    } catch (error) {
+      if (kind !== "refund") throw error;
+      this.#refundFailed(error);
+      return false;
+    }
+  }
+
+  readonly #refundFailed = (error: unknown) => this.#misses.refund(messageOf(error));
+
+  readonly #statusOf = (question: DescriptorCall | undefined): DescriptorStatus => {
+    if (question === undefined) return ADMITTED;
+    const { limiter, node } = this.#context;
+    const { isDenied, decision, request, noUnits } = question;
+    // A reload may have removed the policy during the call.
+    if (decision === undefined || !node.control.policies.byName.has(request.policy))
+      return { isDenied };
+    const description = describeDecision(limiter, decision, request);
+    return {
+      isDenied,
+      decision,
+      description: noUnits ? { ...description, limits: [] } : description,
+    };
+  };
+}
+
+function indexDomains(envoy: EnvoySection | undefined): Map<string, IndexedDomain> {
+  return new Map(
+    Object.entries(envoy?.domains ?? {}).map(([name, domain]) => [
+      toBytes(name),
+      { ...domain, tree: createRuleTree(domain.descriptors) },
+    ]),
+  );
+}
+
+/** Counts and logs the calls that are not limited as Envoy asks. */
+function createMisses({ metrics, timers, logger, node }: FrontendContext) {
+  const counts: Record<string, number> = {};
+  metrics.add(() => [
+    {
+      name: "rate_limiter_envoy_misses_total",
+      help: "Calls or descriptors of Envoy that were not counted as they asked, by reason.",
+      samples: by("reason", counts),
+    },
+  ]);
+  const counter = (label: string) => {
+    counts[label] = 0;
+    return () => {
+      counts[label]! += 1;
+    };
+  };
+  /** A mistake in the configuration, which the dashboard shows. */
+  const problem = (label: string, message: string) => {
+    const count = counter(label);
+    return (reason: string) => {
+      count();
+      node.control.problems.recur("envoy", label, `${message}: ${reason}`);
+    };
+  };
+  const warning = (label: string, message: string) => {
+    const count = counter(label);
+    const log = seldom(timers, (reason: string, leftOut) =>
+      logger.warn({ reason, leftOut }, message),
+    );
+    return (reason: string) => {
+      count();
+      log(reason);
+    };
+  };
+  return {
+    noRule: counter("no-rule"),
+    rejected: problem(
+      "rejected",
+      "a call of Envoy was rejected, so Envoy admits the request unless it has failure_mode_deny",
+    ),
+    refund: warning("refund", "could not refund units for Envoy"),
+    unknownDomain: problem(
+      "unknown-domain",
+      "Envoy sent an unknown domain; its requests are not limited",
+    ),
+    ignoredOverride: warning(
+      "ignored-override",
+      "ignored a limit override of Envoy; the rules decide",
+    ),
+    error: warning("error", "denied a call of Envoy that could not be decided"),
+  };
+}

@@ -1,0 +1,108 @@
+// GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
+
+import type { IncomingMessage } from "node:http";
+import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
+import { show } from "tidegate/validation";
+import { TokenNeeded } from "../../access/access.ts";
+import { andThen } from "../../base/now-or-later.ts";
+import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
+import { CALLS, describeDecision } from "../../calls/calls.ts";
+import type { HttpAnswer } from "../../net/http/answer.ts";
+import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
+import type { FrontendContext } from "../frontend.ts";
+import { gateKey } from "./gate-key.ts";
+import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
+
+type GateLookup = (name: string) => Gate | undefined;
+type GateRequest = Pick<IncomingMessage, "socket" | "url" | "headers">;
+
+/** Creates the route of all gates. It throws a ProblemError if the proxy is configured wrongly. */
+export function createGateRoute(context: FrontendContext, gateOf: GateLookup): AnsweringRoute {
+  const { limiter, metrics, timers, tracing } = context;
+  const observe = metrics.timer("http", "gate");
+  return {
+    method: "GET",
+    answer(request) {
+      const startedMs = timers.now();
+      const { headers } = request;
+      const gate = authorizedGate(context, gateOf, request);
+      const { policy, cost } = gate;
+      const asked = {
+        policy,
+        key: gateKey(gate, headers),
+        cost,
+        plan: planOf(context, gate, request),
+      };
+      const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
+      return andThen(limiter.checkNow(asked) ?? limiter.check(asked), (decision) => {
+        const answer = answerOf(context, gate, asked, decision);
+        endSpan?.(answer.status, decision);
+        observe(timers.now() - startedMs);
+        return answer;
+      });
+    },
+  };
+}
+
+function authorizedGate(
+  { access }: FrontendContext,
+  gateOf: GateLookup,
+  request: GateRequest,
+): Gate {
+  const { socket, headers } = request;
+  // Not Authorization: proxies pass on that header of their client.
+  const token = headers["tidegate-token"];
+  try {
+    const caller = access.identify(socket, { authorization: token && `Bearer ${token}` });
+    const name = pathOf(request).slice(GATE_PREFIX.length);
+    const gate = gateOf(name);
+    if (gate === undefined)
+      throw new ProblemError(
+        "not-found",
+        `There is no gate ${show(name)}. Add it to "gates" in the configuration.`,
+      );
+    access.require(caller, CALLS.check.right, gate.policy);
+    return gate;
+  } catch (error) {
+    throw error instanceof TokenNeeded ? error.sentAs("Tidegate-Token:") : error;
+  }
+}
+
+/** If the header names no plan of the policy, the gate's own plan or the policy's limits still apply. */
+function planOf(
+  { node }: FrontendContext,
+  { policy, plan, planHeader }: Gate,
+  request: GateRequest,
+): string | undefined {
+  if (planHeader === undefined) return plan;
+  const { policies, problems } = node.control;
+  const named = request.headers[planHeader.toLowerCase()]?.toString();
+  if (named && Object.hasOwn(policies.byName.get(policy)?.definition.plans ?? {}, named))
+    return named;
+  if (named || plan === undefined) {
+    const path = pathOf(request);
+    const wrong = named
+      ? `${show(named)} in ${planHeader}, which is no plan of ${policy}`
+      : `no ${planHeader}`;
+    const instead =
+      plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
+    problems.recur("gate", `${path} ${Boolean(named)}`, `${path} received ${wrong}; ${instead}`);
+  }
+  return plan;
+}
+
+function answerOf(
+  { limiter, node }: FrontendContext,
+  { deniedStatus = 429 }: Gate,
+  request: CheckRequest,
+  decision: Decision,
+): HttpAnswer {
+  const limits = rateLimitHeaders(decision, describeDecision(limiter, decision, request));
+  const headers = { "Cache-Control": "no-store", ...limits };
+  // Without a body, because nginx does not reuse a connection after a body that it has not read.
+  if (decision.allowed) return { status: 200, body: "", headers, result: decision };
+  const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
+  const status = problem.status === 429 ? deniedStatus : problem.status;
+  const body = JSON.stringify({ ...problem, status });
+  return { status, body, headers: { ...headers, "Content-Type": PROBLEM_TYPE }, result: decision };
+}

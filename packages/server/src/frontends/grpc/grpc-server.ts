@@ -1,0 +1,42 @@
+// The gRPC port: the rate limiter, the services of other frontends, health and reflection.
+
+import { statusOf } from "../../net/http2/error-status.ts";
+import { startHttp2Server } from "../../net/http2/http2-server.ts";
+import type { PortSettings } from "../../net/listen-error.ts";
+import type { FrontendContext, OpenFrontend } from "../frontend.ts";
+import { createHealthService } from "./health.ts";
+import { createRateLimiterService } from "./rate-limiter-service.ts";
+import { createReflectionMethods } from "./reflection.ts";
+
+/** @throws ListenError if the port is not available. */
+export function startGrpcServer(
+  context: FrontendContext,
+  port: PortSettings,
+): Promise<OpenFrontend> {
+  const { access, readiness, unexpected } = context;
+  const own = [createRateLimiterService(context), ...context.grpcServices];
+  const health = createHealthService(own.map(({ name }) => name));
+  readiness.watch(health.set);
+  const services = [...own, health];
+  const protoFiles = [...new Set(services.map(({ protoFile }) => protoFile))];
+  const methods = new Map(createReflectionMethods(unexpected, protoFiles));
+  for (const service of services) {
+    for (const [name, method] of Object.entries(service.methods))
+      methods.set(`/${service.name}/${name}`, method);
+  }
+  return startHttp2Server(
+    {
+      ...context,
+      methods,
+      authenticate({ socket, head }) {
+        try {
+          access.identify(socket, head);
+          return undefined;
+        } catch (error) {
+          return statusOf(error, unexpected);
+        }
+      },
+    },
+    port,
+  );
+}

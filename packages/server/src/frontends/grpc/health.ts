@@ -1,0 +1,90 @@
+// grpc.health.v1.Health for the whole server ("") and each of its services.
+
+import { show } from "tidegate/validation";
+import { invalidArgument } from "../../net/http2/error-status.ts";
+import type { ServerCall } from "../../net/http2/method.ts";
+import { STATUS } from "../../net/http2/status.ts";
+import { bytesTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import { writer } from "../../net/protobuf/wire-writer.ts";
+import type { GrpcService } from "../frontend.ts";
+
+export interface HealthService extends GrpcService {
+  /** Sets all statuses, and sends them to the clients that watch them. */
+  set(serving: boolean): void;
+}
+
+const SERVING = 1;
+const NOT_SERVING = 2;
+const SERVICE_UNKNOWN = 3;
+
+/** Creates the service. Its first status is NOT_SERVING. */
+export function createHealthService(services: readonly string[]): HealthService {
+  const names = ["", ...services];
+  let status = NOT_SERVING;
+  const watchers = new Set<ServerCall>();
+  const check = (message: Buffer, call: ServerCall) => {
+    const name = readName(message, call);
+    if (name === undefined) return;
+    if (names.includes(name)) call.reply(encodeStatus(status));
+    else call.end({ code: STATUS.notFound, details: `unknown service ${show(name)}` });
+  };
+  const list = (message: Buffer, call: ServerCall) => {
+    if (readName(message, call) !== undefined) call.reply(encodeList(names, status));
+  };
+  const watch = (call: ServerCall) => ({
+    message(bytes: Buffer): undefined {
+      const name = readName(bytes, call);
+      if (name === undefined) return;
+      const isKnown = names.includes(name);
+      if (isKnown) watchers.add(call);
+      call.send(encodeStatus(isKnown ? status : SERVICE_UNKNOWN));
+    },
+    closed: () => watchers.delete(call),
+  });
+  return {
+    name: "grpc.health.v1.Health",
+    protoFile: "grpc/health/v1/health.proto",
+    methods: {
+      Check: { kind: "unary", isPublic: true, handle: check },
+      List: { kind: "unary", isPublic: true, handle: list },
+      Watch: { kind: "stream", isPublic: true, open: watch },
+    },
+    set(serving) {
+      const next = serving ? SERVING : NOT_SERVING;
+      if (next === status) return;
+      status = next;
+      for (const call of watchers) call.send(encodeStatus(status));
+    },
+  };
+}
+
+/** Reads the name of the service. Ends the call and returns undefined if the message is invalid. */
+function readName(message: Buffer, call: ServerCall): string | undefined {
+  const reader = new WireReader(message);
+  let name = "";
+  try {
+    reader.readFields((field) => {
+      if (field === bytesTag(1)) name = reader.string("service");
+    });
+    return name;
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error;
+    call.end(invalidArgument(error.message));
+    return undefined;
+  }
+}
+
+function encodeStatus(status: number): Buffer {
+  return writer.encode(() => writer.int64(1, status));
+}
+
+function encodeList(names: readonly string[], status: number): Buffer {
+  return writer.encode(() => {
+    for (const name of names) {
+      writer.nested(1, () => {
+        writer.string(1, name);
+        writer.wrappedInt64(2, status);
+      });
+    }
+  });
+}

@@ -1,0 +1,114 @@
+// Listens on the HTTP port and on the Unix socket, and drains their connections. routes.ts answers the requests.
+
+import type { Server as HttpListener } from "node:http";
+import { Server, type Socket } from "node:net";
+import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
+import { type Timers, within } from "../../base/timers.ts";
+import { KEEP_ALIVE_MS } from "../../net/http/lane.ts";
+import type { Router } from "../../net/http/router.ts";
+import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
+import type { PortSettings } from "../../net/listen-error.ts";
+import { listen } from "../../net/tcp-server.ts";
+import { listenOnSocket } from "../../net/unix-socket.ts";
+import type { FrontendContext, OpenFrontend } from "../frontend.ts";
+import { createHttpRouter } from "./routes.ts";
+
+/** While the service stops, connections stay open this long for requests that are already on their way. */
+const LEAVE_MS = 200;
+
+/**
+ * @param socket path of a Unix socket that serves the same routes, without TLS.
+ * @throws TidegateError INVALID_OPTION if the port or the socket is not available.
+ */
+export async function startHttpServer(
+  context: FrontendContext,
+  port: PortSettings,
+  socket?: string,
+): Promise<OpenFrontend> {
+  const router = createHttpRouter(context);
+  const tcp = createServer(context, router);
+  const address = await listen(tcp.server, port);
+  const all = [tcp];
+  if (socket !== undefined) {
+    const unix = createServer({ ...context, secure: undefined }, router);
+    await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
+      await tcp.drain(0);
+      throw error;
+    });
+    all.push(unix);
+  }
+  return {
+    address,
+    async drain(graceMs) {
+      await Promise.all(all.map((one) => one.drain(graceMs)));
+    },
+  };
+}
+
+/** Returns a server that does not listen yet. Without `answer`, it has no lane. */
+export function createServer(
+  context: FrontendContext,
+  { listener, answer }: Pick<Router, "listener"> & Partial<Router>,
+) {
+  const { readiness, timers } = context;
+  const lane = answer && { answer, readiness, timers };
+  const server = createWebServer(context, listener, {
+    keepAliveTimeout: KEEP_ALIVE_MS,
+    lane,
+  });
+  server.on("clientError", answerClientError);
+  let closed: Promise<void> | undefined;
+  return {
+    server,
+    /**
+     * Closes each connection after its next response. After 200 ms, or after `graceMs` if that is less, it closes all
+     * connections without a whole request.
+     */
+    async drain(graceMs: number): Promise<void> {
+      if (graceMs > 0) await leave(server, Math.min(graceMs, LEAVE_MS), context.timers);
+      closed ??= new Promise((resolve) => server.close(() => resolve()));
+      if (graceMs > 0) server.closeUnlessAnswering();
+      else server.closeAllConnections();
+      await closed;
+    },
+  };
+}
+
+/**
+ * Stops listening. Resolves when all connections are closed, or after `graceMs`. Until then, open connections still
+ * answer a request that is already on its way. If they were closed immediately, its caller would get a reset.
+ */
+function leave(server: HttpListener, graceMs: number, timers: Timers): Promise<boolean> {
+  // Not server.close(): for HTTP, it closes idle connections immediately.
+  const closed = new Promise((resolve) => Server.prototype.close.call(server, resolve));
+  return within(graceMs, timers, closed);
+}
+
+const CLIENT_ERRORS: Readonly<Record<string, readonly [ProblemName, string]>> = {
+  HPE_HEADER_OVERFLOW: [
+    "header-too-large",
+    `The header may have ${MAX_HEADER_BYTES} bytes at most.`,
+  ],
+  ERR_HTTP_REQUEST_TIMEOUT: ["request-timeout", "The request did not arrive in time."],
+};
+
+/** Answers a request that node:http rejected. There is no response object, so it writes to the socket and closes it. */
+function answerClientError(error: Error & { readonly code?: string }, socket: Socket): void {
+  // A client that does not read its responses would not read this one either.
+  if (error.code === "ECONNRESET" || !socket.writable || socket.writableNeedDrain) {
+    socket.destroy();
+    return;
+  }
+  const [name, detail] = CLIENT_ERRORS[error.code ?? ""] ?? [
+    "invalid-request",
+    "The request is not valid HTTP.",
+  ];
+  const problem = new ProblemError(name, detail).details;
+  const body = JSON.stringify(problem);
+  socket.write(
+    `HTTP/1.1 ${problem.status} ${problem.title}\r\nConnection: close\r\n` +
+      `Content-Type: ${PROBLEM_TYPE}\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
+  );
+  // Not end(), which waits for the client to close its side.
+  socket.destroySoon();
+}

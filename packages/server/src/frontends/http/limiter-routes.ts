@@ -1,0 +1,147 @@
+// The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
+
+import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
+import { countedKey } from "tidegate/validation";
+import type { GenericSchema } from "valibot";
+import type { Caller, Right } from "../../access/caller.ts";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
+import {
+  CALLS,
+  CHECK_SOON,
+  describeDecision,
+  runCall,
+  type ServiceCall,
+} from "../../calls/calls.ts";
+import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/requests.ts";
+import * as results from "../../calls/results.ts";
+import type { HttpAnswer } from "../../net/http/answer.ts";
+import { readJson, readQuery } from "../../net/http/read-json.ts";
+import type { FrontendContext } from "../frontend.ts";
+import { decisionJson, decisionsJson, withProblem } from "./decision-json.ts";
+
+export interface LimiterRoute {
+  readonly summary: string;
+  readonly description?: string;
+  /** Undefined if the calls in the body have their own. */
+  readonly right?: Right;
+  /** Set for a GET request. Other routes take `body` by POST. */
+  readonly query?: GenericSchema;
+  readonly body: GenericSchema;
+  /** Maximum size of the body, if it is not the usual one. */
+  readonly maxBytes?: number;
+  readonly response: GenericSchema;
+  /**
+   * @param input the parsed body, or the query string.
+   * @throws ProblemError if the input is invalid or the caller lacks the right, or the TidegateError of the limiter.
+   */
+  answer(input: unknown, caller: Caller, context: FrontendContext): NowOrLater<HttpAnswer>;
+}
+
+const toJson = (result: object) => JSON.stringify(result);
+
+/** By the last part of the path, which is also the `method` label of the metric. */
+export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
+  check: route(CHECK_SOON, decisionJson, results.decision, {
+    summary: "Decide one request, or a list as one, and take the cost if it is allowed",
+    description:
+      "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
+      "is taken. The decision is that of the most restrictive request, and `parts` has each one.",
+    takes: true,
+  }),
+  "check-all": route(CALLS.checkAll, decisionsJson, results.decisions, {
+    summary: "Decide several requests separately, in order",
+    description:
+      "If one request is invalid, the whole call is rejected and nothing is taken. If an id belongs to an earlier, " +
+      "different request, the call also fails, but the other requests are decided.",
+  }),
+  peek: route(CALLS.peek, toJson, results.status, {
+    summary: "Return the decision that a check would get now, and every limit; change nothing",
+    description: "Without `plan` and `limits`, those of the key's last charge apply.",
+  }),
+  status: route(CALLS.peek, toJson, results.status, {
+    summary: "Like /v1/peek, for a request that fits into a query string",
+    query: requestQuery,
+  }),
+  usage: route(CALLS.usage, (found) => toJson({ usages: [found].flat() }), results.usages, {
+    summary: "Return the spent and the held units of keys, with their periods; change nothing",
+    description:
+      "Without `plan` and `limits`, those of a key's last charge apply. If the store does not answer, the call " +
+      "fails with 503.",
+  }),
+  reserve: route(CALLS.reserve, toJson, results.reservation, {
+    summary: "Take an estimated cost, and hold the permits of concurrency limits, until /v1/settle",
+    description: "If a reservation is not settled within its ttl, the estimate stays charged.",
+    takes: true,
+  }),
+  settle: route(CALLS.settle, toJson, results.settlement, {
+    summary: "Release the permits of a reservation, and replace its estimate with the true cost",
+    description:
+      "Gives back the unused units, or charges the excess. A window counts all of it, a bucket up to twice its size. " +
+      "Settling again changes nothing. Returns the current state of the keys.",
+    maxBytes: MAX_CALL_BYTES,
+  }),
+  extend: route(CALLS.extend, (done) => `{"extended":${done}}`, results.extended, {
+    summary: "Restart the ttl of a reservation and of its permits",
+    maxBytes: MAX_CALL_BYTES,
+  }),
+  refund: route(CALLS.refund, decisionJson, results.decision, {
+    summary: "Return units to a key: the latest first, and never more than were taken",
+  }),
+  reset: route(CALLS.reset, () => "{}", results.done, {
+    summary: "Clear the counts of a key, release its permits and end its block",
+  }),
+  block: route(CALLS.block, () => "{}", results.done, {
+    summary: "Deny a key on all nodes for a duration",
+  }),
+};
+
+interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "description" | "maxBytes"> {
+  readonly query?: GenericSchema<unknown, Input>;
+  /** Whether the call takes units. Its denials then have problem details. */
+  readonly takes?: true;
+}
+
+function route<Input extends CallInput, Result>(
+  call: ServiceCall<Input, NowOrLater<Result>>,
+  write: (result: Result) => string,
+  response: GenericSchema,
+  options: RouteOptions<Input>,
+): LimiterRoute {
+  const { query, takes } = options;
+  return {
+    ...options,
+    right: call.right,
+    body: call.input,
+    response,
+    answer(given, caller, context) {
+      const input = query ? readQuery(query, given as string) : readJson(call.input, given);
+      return andThen(runCall(context, caller, call, input), (result): HttpAnswer => {
+        let body = write(result);
+        if (!isDecision(result)) return { status: 200, body, headers: undefined, result };
+        const headers = headersOf(context.limiter, result, input);
+        if (takes && !result.allowed)
+          body = withProblem(body, result, context.node.denialId(result, requestOf(result, input)));
+        return { status: 200, body, headers, result };
+      });
+    },
+  };
+}
+
+export function headersOf(limiter: Limiter, decision: Decision, input: CallInput) {
+  const description = describeDecision(limiter, decision, requestOf(decision, input));
+  return rateLimitHeaders(decision, description);
+}
+
+export function isDecision(result: unknown): result is Decision {
+  return typeof result === "object" && "allowed" in result!;
+}
+
+/** Finds the request that a decision belongs to. */
+function requestOf(decision: Decision, input: CallInput): CheckRequest {
+  if (input.requests === undefined) return input as CheckRequest;
+  const counted = countedKey(decision.key);
+  const own = input.requests.find(({ policy = decision.policy, key }) => {
+    return policy === decision.policy && countedKey(key) === counted;
+  });
+  return own ?? { key: decision.key };
+}

@@ -1,0 +1,51 @@
+// The frontend of the Redis protocol (RESP).
+
+import { show } from "tidegate/validation";
+import { optional, section } from "tidegate-schema";
+import { port } from "../../net/listen-settings.ts";
+import { policyReference, requirePolicy } from "../../node/policy-settings.ts";
+import type { Frontend } from "../frontend.ts";
+
+const entries = {
+  port: optional(port, {
+    description: "the port of the [Redis protocol](redis-protocol.md), usually `8084`",
+    otherwise: "off",
+  }),
+  throttlePolicy: optional(policyReference, {
+    description:
+      "the policy that [`CL.THROTTLE`](redis-protocol.md#replace-redis-cell) counts under",
+    otherwise: "off",
+  }),
+};
+
+const schema = { resp: optional(section(entries, "{ port: 8084 }"), { default: {} }) };
+const THROTTLE = ["resp", "throttlePolicy"];
+
+export const respFrontend: Frontend<typeof schema> = {
+  schema,
+  check(settings, loading) {
+    const policy = requirePolicy(settings, THROTTLE, settings.resp.throttlePolicy, loading);
+    if (policy && !loading.isSet("resp.port"))
+      loading.report(THROTTLE, { wrong: "needs resp.port, such as 8084" });
+  },
+  validatePolicy({ name, options, coordination }, _, { resp }) {
+    if (name !== resp.throttlePolicy) return [];
+    const refuse = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
+    if (!options) return refuse("kept in the policies until a restart");
+    // CL.THROTTLE replaces the limits of the policy.
+    if (coordination === "gossip") return refuse("a policy without gossip");
+    return [];
+  },
+  describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {
+    const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;
+    return port === undefined
+      ? {}
+      : { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
+  },
+  async open(context, { host, reusePort, resp: { port, throttlePolicy } }) {
+    if (port === undefined) return undefined;
+    const { startRespServer } = await import("./resp-server.ts");
+    const settings = { name: "the Redis protocol", setting: "resp.port", host, port, reusePort };
+    return startRespServer(context, settings, throttlePolicy);
+  },
+};

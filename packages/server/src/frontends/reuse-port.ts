@@ -1,0 +1,45 @@
+// The demands of `reusePort`. The kernel gives each connection to any of the services, so all must answer alike.
+
+import type { FieldProblem } from "tidegate/validation";
+import type { Feature } from "../config/loading.ts";
+import type { ProposedPolicy } from "../node/control/policy-rules.ts";
+import { allLimitsOf } from "../node/policy-settings.ts";
+import { needsStore } from "../node/store/store-settings.ts";
+import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
+import type { CommonSettings } from "./frontend.ts";
+
+/** Services cannot share these paths. */
+const OWN_PATHS = ["socket", "changes.file"];
+
+/** Returns a problem if the policy counts in one process. */
+export function reusePortProblems({ name, options, coordination }: ProposedPolicy): FieldProblem[] {
+  if (options === undefined) return [];
+  const limits = [...allLimitsOf(options), ...(options.candidate ?? [])];
+  const isAdaptive = limits.some(({ algorithm }) => algorithm === "adaptive");
+  if (needsStore(coordination) && !isAdaptive) return [];
+  const cause = isAdaptive ? "an adaptive limit" : `coordination ${coordination}`;
+  const wrong = `cannot be true, because the policy ${name} has ${cause}, which counts in one process`;
+  const remedy = "count in Redis, by central or hybrid, or serve that policy on other ports";
+  return [{ path: ["reusePort"], wrong, remedy }];
+}
+
+export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySettings>> = {
+  check({ reusePort, ports, log }, loading) {
+    if (!reusePort) return;
+    const refuse = (path: string, remedy: string) =>
+      loading.report(path, { wrong: "does not work with reusePort", remedy });
+    if (ports.admin === 0)
+      loading.report("ports.admin", {
+        expected: "a fixed port with reusePort, as the name of this service",
+        got: "0",
+      });
+    if (loading.isSet("envoy.xds"))
+      refuse(
+        "envoy.xds",
+        "a new service would get requests before its limits; let Envoy balance the ports",
+      );
+    const paths = log?.denials?.file === "stdout" ? OWN_PATHS : [...OWN_PATHS, "log.denials.file"];
+    for (const path of paths.filter((one) => loading.isSet(one) && !loading.variables.has(one)))
+      refuse(path, "each service needs a path of its own; set it by its environment variable");
+  },
+};

@@ -1,0 +1,291 @@
+import assert from "node:assert/strict";
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { hashToken } from "../../../src/access/token.ts";
+import { ADMIN_ROUTES } from "../../../src/frontends/admin/admin-routes.ts";
+import { ChangeLog } from "../../../src/node/control/change-log.ts";
+import { findChange } from "../../../src/node/control/edits.ts";
+import { accepted, load } from "../../config/support.ts";
+import { POLICIES } from "../../service-support.ts";
+import { adminOf, assertValid, bucket, OPENAPI, startNode } from "./support.ts";
+
+const callsOf = (paths: Record<string, object>) =>
+  Object.entries(paths).flatMap(([path, methods]) =>
+    Object.keys(methods).map((method) => [method.toUpperCase(), path] as const),
+  );
+
+test("the OpenAPI document has exactly the routes of the admin API", () => {
+  assert.deepEqual(callsOf(OPENAPI.paths), callsOf(ADMIN_ROUTES));
+});
+
+test("an override keeps the count, is recorded, and is undone step by step", async (context) => {
+  const node = await startNode(context);
+  await node.check("a", 100);
+  const raised = await node.override({ key: "a", limits: bucket(150), author: "ada" });
+  assert.equal((await node.check("a")).remaining, 49);
+  const blocked = await node.override({ key: "a", blocked: true, revision: 1 });
+  assert.equal((await node.check("a")).limitName, "blocked");
+  assert.deepEqual([raised.author, raised.caller, raised.reason], ["ada", "local", "a test"]);
+  assert.deepEqual([blocked.before, blocked.after], [{ limits: bucket(150) }, { blocked: true }]);
+  await assert.rejects(node.undo(raised), /409 .* in #2: .* Undo that change first/);
+  await node.undo(blocked);
+  assert.equal((await node.check("a")).remaining, 48);
+  await node.undo(raised);
+  assert.partialDeepStrictEqual(await node.check("a"), { allowed: false, limit: 100 });
+  const listed = (await node.changes()).map(({ revision, undoes, conflict }) => [
+    revision,
+    undoes,
+    conflict,
+  ]);
+  assert.deepEqual(listed, [
+    [4, raised.id, false],
+    [3, blocked.id, false],
+    [2, undefined, false],
+    [1, undefined, false],
+  ]);
+});
+
+test("a change never replaces one that its author has not seen", async (context) => {
+  const node = await startNode(context);
+  await node.override({ key: "a", blocked: true, author: "ada" });
+  for (const seen of [{}, { revision: 0 }]) {
+    await assert.rejects(
+      node.override({ key: "a", unlimited: true, ...seen }),
+      /409 .* by ada .* revision 1 /,
+    );
+  }
+  await assert.rejects(
+    node.override({ key: "a", unlimited: true, revision: 9 }),
+    /409 revision must/,
+  );
+  await node.override({ key: "b", unlimited: true, revision: 0 });
+});
+
+test("a policy can be added, replaced and reverted, and keeps its overrides", async (context) => {
+  const node = await startNode(context);
+  await node.override({ key: "bad-*", blocked: true });
+  for (const policy of ["api", "constructor"]) {
+    await node.call("PUT", `/policies/${policy}`, { definition: { limits: bucket(7) } });
+    await node.status();
+    assert.equal((await node.check("a", 1, policy)).remaining, 6);
+    assert.equal((await node.check("bad-1")).allowed, false);
+    assert.equal((await node.status()).traffic.find((one) => one.policy === policy)?.allowed, 1);
+    await node.call("DELETE", `/policies/${policy}`, {});
+  }
+  assert.equal((await node.check("a")).remaining, 98);
+  assert.equal((await node.check("a", 1, "constructor")).status, 404);
+  await assert.rejects(node.call("DELETE", "/policies/api", {}), /404 .* edit the file/);
+});
+
+test("when an override ends, that of the file applies again", async (context) => {
+  const policies = { api: { ...POLICIES.api!, overrides: [{ key: "a", blocked: true }] } };
+  const node = await startNode(context, { policies });
+  assert.deepEqual((await node.override({ key: "a", unlimited: true, for: "300ms" })).before, {
+    blocked: true,
+  });
+  await eventually(async () => assert.equal((await node.check("a")).limitName, "blocked"));
+});
+
+test("a long key is blocked and reset by the hash that lists show", async (context) => {
+  const node = await startNode(context);
+  const long = "k".repeat(2_000);
+  const { key } = await node.check(long, 30);
+  const reset = await node.call("POST", "/policies/api/reset", { key });
+  assert.partialDeepStrictEqual(reset.before, [{ remaining: 70 }]);
+  await assert.rejects(node.undo(reset), /409 A reset cannot be undone/);
+  assert.equal((await node.check(long)).remaining, 99);
+  await node.override({ key, blocked: true });
+  assert.equal((await node.check(long)).allowed, false);
+});
+
+test("a wrong change names its field, and is not recorded", async (context) => {
+  const node = await startNode(context);
+  const overrides: [object, RegExp][] = [
+    [{ limits: bucket(-5) }, /400 limits\[0\].capacity must be .* got -5/],
+    [{ plan: "pro" }, /400 plan must be left out: the policy has no plans/],
+    [{ unlimited: true, only: true }, /400 only must be left out/],
+    [{}, /400 The body must be .* exactly one of/],
+    [{ blocked: true, key: "*a*" }, /400 key must be/],
+    [{ blocked: true, for: "soon" }, /400 for must be/],
+    [{ blocked: true, until: "2020-01-01T00:00:00Z" }, /400 until must be in the future/],
+    [{ blocked: true, reason: " " }, /400 reason must be/],
+    [{ blockd: true }, /400 unknown key .*blocked/],
+  ];
+  for (const [fields, error] of overrides)
+    await assert.rejects(node.override({ key: "a", ...fields }), error);
+  const policies: [object, RegExp][] = [
+    [{ coordination: "hybrid" }, /400 .*coordination .*restart it with a Redis/],
+    [{ plans: { pro: bucket(0) } }, /400 definition.plans.pro\[0\].capacity must be/],
+    [{ overrides: [] }, /400 definition.overrides must be left out/],
+    [{ overridesFile: "/etc/passwd" }, /400 unknown key "overridesFile"/],
+    [{ partition: "share" }, /400 .*partition must be left out/],
+  ];
+  for (const [fields, error] of policies) {
+    await assert.rejects(
+      node.call("PUT", "/policies/api", { definition: { limits: bucket(1), ...fields } }),
+      error,
+    );
+  }
+  await assert.rejects(node.override({ key: "a", blocked: true }, "apo"), /404 .*api/);
+  assert.deepEqual(await node.changes(), []);
+});
+
+test("the export is a valid file with the same policies", async (context) => {
+  const node = await startNode(context);
+  const limits = [
+    { algorithm: "burst", rate: "10/s", upTo: "20/s", for: "5s" },
+    {
+      algorithm: "calendar-window",
+      limit: 9,
+      per: "year",
+      startsOn: "04-01",
+      name: "007",
+      soft: true,
+    },
+  ];
+  await node.call("PUT", "/policies/api", {
+    definition: { limits, candidate: bucket(3), blockFor: "1m" },
+  });
+  for (const key of ["0123", "*: #", "null"])
+    await node.override({ key, limits: bucket(2), for: "1d" });
+  const text = await node.call<string>("GET", "/policies?format=yaml");
+  const { policies } = accepted(await load(text));
+  const other = await startNode(context, { policies });
+  const plain = (value: object) =>
+    JSON.stringify(value, (name, one) => (name === "origin" ? undefined : one));
+  assert.equal(plain(await other.policies()), plain(await node.policies()));
+});
+
+test("changes survive a restart, and a damaged file stops the start", async (context) => {
+  const changesFile = join(temporaryFolder("admin"), "changes.jsonl");
+  const first = await startNode(context, { changes: { file: changesFile } });
+  assert.equal(existsSync(changesFile), false);
+  await first.override({ key: "a", blocked: true });
+  assert.equal(
+    (await (await startNode(context, { changes: { file: changesFile } })).check("a")).allowed,
+    false,
+  );
+  writeFileSync(changesFile, "{");
+  await assert.rejects(
+    startNode(context, { changes: { file: changesFile } }),
+    /changes.file .* damaged.* Restore it/,
+  );
+});
+
+test("a change that cannot be saved is refused", async (context) => {
+  const node = await startNode(context, {
+    changes: { file: join(temporaryFolder("admin"), "missing", "changes.jsonl") },
+  });
+  await assert.rejects(
+    node.override({ key: "a", blocked: true }),
+    /503 Nothing was changed.* set changes.file/,
+  );
+  assert.equal((await node.check("a")).allowed, true);
+});
+
+test("a number that both sides of a partition have used names no change, and the ids do", async (context) => {
+  const [node, other] = [await startNode(context), await startNode(context)];
+  const own = await node.override({ key: "a", blocked: true });
+  const theirs = await other.override({ key: "b", blocked: true });
+  const merged = new ChangeLog("");
+  for (const one of [own, theirs]) merged.add({ ...one, wasSet: false, isSet: true });
+  const find = (name: string) => findChange(merged, name, () => true);
+  assert.throws(() => find("1"), RegExp(`${own.id} .*"a".* or ${theirs.id} .*"b"`));
+  assert.equal(find(theirs.id).key, "b");
+  assert.partialDeepStrictEqual(await other.undo({ id: "%231" }), { key: "b", undoesRevision: 1 });
+  merged.compactedAt = own.at;
+  assert.throws(() => find("2"), /Changes that ended before .* are deleted/);
+});
+
+test("trap 20: each admin call needs the right read or admin for its policy", async (context) => {
+  const grants = {
+    check: ["check", "api"],
+    hold: ["hold", "api"],
+    other: ["admin", "login"],
+    own: ["admin", "api"],
+    reader: ["read", "api"],
+    otherReader: ["read", "login"],
+  } as const;
+  const callers = Object.entries(grants).map(([name, [right, policy]]) => {
+    return [name, { rights: [right], policies: [policy], tokenHash: [hashToken(name)] }];
+  });
+  const node = await startNode(context, {
+    access: { anonymous: { rights: ["check"] }, callers: Object.fromEntries(callers) },
+  });
+  const as = (token?: string) => adminOf(node.service.addresses.admin.port, token);
+  const { id } = await as("own").override({ key: "secret", blocked: true });
+  const { instance } = (await node.check("secret")).problem;
+  await assert.rejects(as("other").explain({ id: instance }), /403/);
+  for (const [method, template] of callsOf(ADMIN_ROUTES)) {
+    const path = template
+      .replace("{policy}", "api")
+      .replace("{id}", id)
+      .replace("explain", "explain?policy=api&key=a");
+    const hasKey = /overrides|reset/.test(path) && method !== "PATCH";
+    const value = hasKey ? { blocked: true } : { definition: { limits: bucket(1) } };
+    const body =
+      method === "GET"
+        ? undefined
+        : { ...(hasKey && { key: "a" }), ...(method === "PUT" && value) };
+    for (const token of [undefined, "unknown"])
+      await assert.rejects(as(token).call(method, path, body), /401/);
+    for (const token of ["check", "hold"])
+      await assert.rejects(as(token).call(method, path, body), /403/);
+    for (const token of ["other", "otherReader"]) {
+      const ofOther = as(token).call(method, path, body);
+      if (path === template) assert.doesNotMatch(JSON.stringify(await ofOther), /"api"|secret/);
+      else await assert.rejects(ofOther, /403/);
+    }
+    const ofReader = as("reader").call(method, path, body);
+    if (method === "GET") await ofReader;
+    else await assert.rejects(ofReader, /403 reader lacks the right "admin"/);
+    await as("own").call(method, path, body);
+  }
+  assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
+  const [reader, own] = [await as("reader").status(), await as("own").status()];
+  assert.deepEqual([reader.mayChange, own.mayChange, own.mayChangeAll], [[], ["api"], false]);
+  assert.deepEqual(
+    reader.traffic.map(({ policy }) => policy),
+    ["api"],
+  );
+  await assert.rejects(as("other").undo({ id: "1" }), /404 No change that you may see/);
+});
+
+test("the overrides of the file are not searched again for each change in force", async (context) => {
+  let reads = 0;
+  const written = {
+    blocked: true,
+    get key() {
+      reads += 1;
+      return "written";
+    },
+  };
+  const node = await startNode(context, {
+    policies: { api: { ...POLICIES.api!, overrides: [written] } },
+  });
+  const counts: number[] = [];
+  for (const key of "abcd") {
+    reads = 0;
+    await node.override({ key, blocked: true });
+    counts.push(reads);
+  }
+  assert.equal(counts[3], counts[1]);
+});
+
+test("the document refuses an empty author or key, as the service does", async (context) => {
+  const node = await startNode(context);
+  const { requestBody } = OPENAPI.paths["/policies/{policy}/reset"]!.post!;
+  for (const fields of [{ key: "" }, { key: "a", author: "" }]) {
+    assert.throws(
+      () => assertValid(requestBody!, { reason: "a test", ...fields }),
+      /fewer than 1|pattern/,
+    );
+    await assert.rejects(
+      node.call("POST", "/policies/api/reset", fields),
+      /400 (key|author) must be/,
+    );
+  }
+});

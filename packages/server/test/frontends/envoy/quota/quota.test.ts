@@ -1,0 +1,347 @@
+// The quota service, with a gRPC client in the place of Envoy.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { type TestContext, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
+import { eventually } from "../../../../../../test/support/eventually.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../../../test/support/temporary-folder.ts";
+import { hashToken } from "../../../../src/access/token.ts";
+import type { Configuration } from "../../../../src/configuration.ts";
+import { loadDescriptors } from "../../../../src/frontends/grpc/descriptors.ts";
+import type { History } from "../../../../src/node/history-resources.ts";
+import type { Service } from "../../../../src/service.ts";
+import { runHere } from "../../../cli/support.ts";
+import { accepted, inDirectory, load, problemsOf } from "../../../config/support.ts";
+import { gossipOf } from "../../../node/peers/support.ts";
+import { createHttpClient, protobuf, startTestService } from "../../../service-support.ts";
+import { startNode } from "../../admin/support.ts";
+
+const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
+const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
+const PORTS = { ports: { http: 0, grpc: 0, admin: 0 } };
+const root = protobuf.loadSync(fileURLToPath(PROTO));
+const Reports = root.lookupType("RateLimitQuotaUsageReports");
+const Actions = root.lookupType("RateLimitQuotaResponse");
+
+const limits = (rate: number) =>
+  `limits: [{ algorithm: token-bucket, capacity: ${rate}, refill: ${rate}/s }]`;
+const fileOf = (
+  policy = limits(100),
+  rule = "domain: edge, bucket: { name: api }, policy: api, key: user",
+) => `policies: { api: { ${policy} }, other: { ${limits(1)} } }\nenvoy: { quotas: [{ ${rule} }] }`;
+
+async function configure(
+  policy?: string,
+  more: Partial<Configuration> = {},
+): Promise<Configuration> {
+  return {
+    ...accepted(await load(fileOf(policy))),
+    ...PORTS,
+    ...more,
+  };
+}
+
+function connect(context: TestContext, service: Service, token = "") {
+  const options = { "grpc.use_local_subchannel_pool": 1 };
+  const client = new Client(
+    `127.0.0.1:${service.addresses.grpc.port}`,
+    credentials.createInsecure(),
+    options,
+  );
+  const metadata = Metadata.fromHttp2Headers({ authorization: `Bearer ${token}` });
+  const stream = client.makeBidiStreamRequest(
+    PATH,
+    (bytes: Uint8Array) => Buffer.from(bytes),
+    (bytes) => bytes,
+    metadata,
+  );
+  const actions = new Map<string, string>();
+  stream.on("data", (bytes) => {
+    const { bucketAction } = Actions.toObject(Actions.decode(bytes), {
+      enums: String,
+      longs: Number,
+    });
+    for (const { bucketId, quotaAssignmentAction } of bucketAction) {
+      const { blanketRule = "abandon", tokenBucket: one } =
+        quotaAssignmentAction?.rateLimitStrategy ?? {};
+      const bucket =
+        one && `${one.maxTokens}, ${one.tokensPerFill.value / one.fillInterval.seconds}/s`;
+      actions.set(bucketId.bucket.user, bucket ?? blanketRule);
+    }
+  });
+  context.after(() => client.close());
+  const report = (bucket: object, numRequestsAllowed = 1) => {
+    const bucketQuotaUsages = [{ bucketId: { bucket }, numRequestsAllowed }];
+    stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+  };
+  return {
+    stream,
+    report,
+    actions,
+    ended: new Promise((resolve) =>
+      stream.on("error", ({ code }: Error & { code: number }) => resolve(code)),
+    ),
+    /** Reports a user until the action is the expected one. */
+    gets: (user: string, expected: string, name = "api") =>
+      eventually(() => {
+        report({ user, name });
+        assert.equal(actions.get(user), expected);
+      }),
+  };
+}
+
+test("reported requests are in the traffic, the history and the denials of a key", async (context) => {
+  const node = await startNode(context, await configure());
+  const bucketId = { bucket: { name: "api", user: "ann" } };
+  const bucketQuotaUsages = [{ bucketId, numRequestsAllowed: 70, numRequestsDenied: 30 }];
+  const { stream } = connect(context, node.service);
+  for (const _ of [0, 1])
+    stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+  const totals = { allowed: 140, denied: 60, distinctKeys: 1 };
+  await eventually(async () =>
+    assert.partialDeepStrictEqual((await node.status()).traffic, [totals]),
+  );
+  const { policies } = await node.call<History>("GET", "/history");
+  assert.partialDeepStrictEqual(policies, [{ ...totals, deniedBy: { "(quota)": 60 } }]);
+  const { key } = policies[0]!.mostDenied[0]!;
+  const { recent } = await node.explain({ policy: "api", key, from: "2020-01-01T00:00Z" });
+  assert.match(
+    recent!.summary,
+    /^60 of 200 requests were denied because an Envoy had no quota left/,
+  );
+});
+
+for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
+  test(`${kind}: Envoys on two nodes get half the limit each`, {
+    skip: kind !== "gossip" && withoutRedis,
+  }, async (context) => {
+    const redis =
+      kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
+    const envoys = [];
+    for (const peers of await gossipOf(2)) {
+      const shared = redis ? { store: redis.url } : peers;
+      const { service } = await startTestService(context, await configure(undefined, shared));
+      await service.ready();
+      envoys.push(connect(context, service));
+    }
+    context.after(() => redis?.stop());
+    await envoys[0]!.gets("ann", "100, 100/s");
+    await Promise.all(envoys.map((envoy) => envoy.gets("ann", "50, 50/s")));
+    await envoys[1]!.gets("bob", "100, 100/s");
+  });
+}
+
+test("the log of denials has the counts that Envoy reports", async (context) => {
+  const denials = { file: `${temporaryFolder("admin")}/denials.jsonl`, perSecond: 9 };
+  const log = { level: "info", denials } as const;
+  const { service } = await startTestService(context, await configure(undefined, { log }));
+  const usage = { bucketId: { bucket: { name: "api", user: "ann" } }, numRequestsDenied: 7 };
+  const report = Reports.encode({ domain: "edge", bucketQuotaUsages: [usage] }).finish();
+  connect(context, service).stream.write(report);
+  await eventually(() => {
+    const line = JSON.parse(readFileSync(denials.file, "utf8"));
+    assert.partialDeepStrictEqual(line, { policy: "api", key: "ann", source: "quota", count: 7 });
+  });
+});
+
+test("each bucket of a large report gets its answer", async (context) => {
+  const { service } = await startTestService(context, await configure());
+  const envoy = connect(context, service);
+  const bucketQuotaUsages = Array.from({ length: 1_050 }, (_, user) => {
+    return { bucketId: { bucket: { name: "api", user: `${user}` } }, numRequestsAllowed: 1 };
+  });
+  envoy.stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+  await eventually(() =>
+    assert.deepEqual([...envoy.actions.values()], Array(1_050).fill("100, 100/s")),
+  );
+});
+
+test("peers go on sharing after the node with their log has stopped", async (context) => {
+  const nodes = new Map<string, Service>();
+  for (const peers of await gossipOf(3)) {
+    const { service } = await startTestService(context, await configure(undefined, peers));
+    nodes.set(`127.0.0.1:${service.addresses.peers?.port}`, service);
+  }
+  for (const service of nodes.values()) await service.ready();
+  const [primary, ...others] = [...nodes.keys()].sort().map((address) => nodes.get(address)!);
+  const envoys = others.map((service) => connect(context, service));
+  await Promise.all(envoys.map((envoy) => envoy.gets("ann", "50, 50/s")));
+  await primary!.drain();
+  await envoys[0]!.gets("bob", "100, 100/s");
+  await Promise.all(envoys.map((envoy) => envoy.gets("bob", "50, 50/s")));
+});
+
+for (const [option, ...expected] of [
+  ["coordination: local", "100, 100/s", "100, 100/s"],
+  ["regions: { eu: 4, us: 1 }", "80, 80/s", "20, 20/s"],
+]) {
+  test(`${option}: nodes on one Redis have limits of their own`, {
+    skip: withoutRedis,
+  }, async (context) => {
+    const redis = await startRedis();
+    for (const [index, region] of ["eu", "us"].entries()) {
+      const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
+      const { service } = await startTestService(context, {
+        ...accepted(await load(file)),
+        ...PORTS,
+      });
+      const envoy = connect(context, service);
+      envoy.report({ name: "api", user: "ann" });
+      await eventually(() => assert.equal(envoy.actions.get("ann"), expected[index]));
+    }
+    context.after(() => redis.stop());
+  });
+}
+
+test("reflection describes the service", () => {
+  assert.ok(
+    loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]).symbols.has(
+      PATH.slice(1).replace("/", "."),
+    ),
+  );
+});
+
+test("assignments follow overrides, a reload and shadow mode", async (context) => {
+  const overrides = `[{ key: a*, blocked: true }, { key: bob, unlimited: true }, { key: zoë, ${limits(1e6)} }]`;
+  const { service } = await startTestService(
+    context,
+    await configure(`${limits(100)}, overrides: ${overrides}`),
+  );
+  const envoy = connect(context, service);
+  await envoy.gets("ann", "DENY_ALL");
+  await envoy.gets("bob", "ALLOW_ALL");
+  await envoy.gets("zoë", "1000000, 1000000/s");
+  await envoy.gets("long".repeat(10_000), "100, 100/s");
+  await service.reload({ configuration: await configure(limits(7)) });
+  await envoy.gets("ann", "7, 7/s");
+  await service.reload({ configuration: await configure(`${limits(7)}, shadow: true`) });
+  await envoy.gets("ann", "ALLOW_ALL");
+});
+
+test("assignments follow the call block, and its end", async (context) => {
+  const access = {
+    callers: { envoy: { rights: ["check"], tokenHash: [hashToken("secret")] } },
+    anonymous: { rights: ["block", "reset"] },
+  } as const;
+  const { service, http } = await startTestService(context, await configure(undefined, { access }));
+  const envoy = connect(context, service, "secret");
+  await envoy.gets("ann", "100, 100/s");
+  const ann = { policy: "api", key: "ann" };
+  assert.equal((await http("POST", "/v1/block", { ...ann, duration: "1h" })).status, 200);
+  await envoy.gets("ann", "DENY_ALL");
+  await envoy.gets("bob", "100, 100/s");
+  await http("POST", "/v1/reset", ann);
+  await envoy.gets("ann", "100, 100/s");
+});
+
+test("the order of its entries does not change a bucket; metrics count its requests", async (context) => {
+  const { service } = await startTestService(context, await configure());
+  const envoy = connect(context, service);
+  envoy.report({ name: "api", user: "ann" }, 3);
+  envoy.report({ user: "ann", name: "api" }, 4);
+  await eventually(async () => {
+    const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+    assert.match(text, /^rate_limiter_quota_requests_total\{policy="api",allowed="true"\} 7$/m);
+    assert.match(text, /^rate_limiter_quota_buckets 1$/m);
+  });
+});
+
+test("a bucket without a rule or an id is logged once, and does not end the stream", async (context) => {
+  const { service, log } = await startTestService(context, await configure());
+  const envoy = connect(context, service);
+  envoy.report({});
+  await envoy.gets("ann", "ALLOW_ALL", "other");
+  envoy.report({ user: "ann", name: "other" }, 0);
+  await eventually(() => {
+    assert.equal(envoy.actions.get("ann"), "abandon");
+    assert.deepEqual(
+      log.lines.map(({ message }) => message).filter((line) => line.includes("bucket")),
+      [
+        "a quota bucket gets no limit, because its id is empty or not UTF-8",
+        'a bucket of domain "edge" with the entries "name, user" is not limited: no rule of envoy.quotas matches',
+      ],
+    );
+  });
+});
+
+test("a stream needs the right check for its policies, and ends if its token is revoked", async (context) => {
+  const caller = (name: string) => ({
+    rights: ["check" as const],
+    policies: [name],
+    tokenHash: [hashToken(name)],
+  });
+  const access = { callers: { api: caller("api"), other: caller("other") } };
+  const { service } = await startTestService(context, await configure(undefined, { access }));
+  assert.equal(await connect(context, service, "wrong").ended, status.UNAUTHENTICATED);
+  const [envoy, other] = [connect(context, service, "api"), connect(context, service, "other")];
+  other.report({ name: "api", user: "ann" });
+  assert.equal(await other.ended, status.PERMISSION_DENIED);
+  await envoy.gets("ann", "100, 100/s");
+  await service.reload({ configuration: await configure(undefined, { access: { callers: {} } }) });
+  envoy.report({ name: "api", user: "ann" });
+  assert.equal(await envoy.ended, status.UNAUTHENTICATED);
+});
+
+test("an invalid message ends its stream, and a drain ends all", async (context) => {
+  const { service } = await startTestService(context, await configure());
+  const [envoy, broken] = [connect(context, service), connect(context, service)];
+  broken.stream.write(Buffer.from([0x12, 0x05]));
+  assert.equal(await broken.ended, status.INVALID_ARGUMENT);
+  await envoy.gets("ann", "100, 100/s");
+  await service.drain();
+  assert.equal(await envoy.ended, status.UNAVAILABLE);
+});
+
+test("wrong rules are refused with their place", async () => {
+  const window = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
+  for (const [file, problem] of [
+    [fileOf(undefined, "policy: api"), /quotas\[0\]\.domain is missing/],
+    [
+      fileOf(undefined, "domain: a, policy: apy"),
+      /must be the name of a policy, got "apy"; did you mean api/,
+    ],
+    [
+      fileOf(undefined, "domain: a, policy: api, bucket: { name: [] }"),
+      /bucket\.name must be a text/,
+    ],
+    [fileOf(window), /must be a policy with one token bucket/],
+    [fileOf(`${limits(9)}, overrides: [{ key: a, ${window} }]`), /also in each override/],
+    [
+      fileOf(
+        `${limits(9)}, plans: { pro: ${window.slice("limits: ".length)} }, overrides: [{ key: a, plan: pro }]`,
+      ),
+      /also in each override/,
+    ],
+    [
+      fileOf(`${limits(9)}, overrides: [{ key: a, ${limits(5).replace("{", "{ name: second,")} }]`),
+      /also in each override/,
+    ],
+    [fileOf(limits(9).replace("{", "{ unit: tokens,")), /has no unit/],
+  ] as const) {
+    assert.match((await problemsOf(file)).join(), new RegExp(`^f.yaml:2:.*${problem.source}`));
+  }
+});
+
+test("config check states when a call per request fits better", async () => {
+  const check = (policy?: string) =>
+    inDirectory({ "a.yaml": fileOf(policy) }, (directory) =>
+      runHere(["config", "check", "a.yaml"], {}, directory),
+    );
+  const { stdout, stderr } = await check();
+  assert.match(
+    stdout,
+    /Quotas +api: for up to 50 Envoys; below 2\/s per Envoy, a call per request fits better/,
+  );
+  assert.equal(stderr, "");
+  assert.match(
+    (await check(`${limits(3)}, blockFor: 1m`)).stderr,
+    /too low to share.*\n.*blockFor applies to checks/,
+  );
+});

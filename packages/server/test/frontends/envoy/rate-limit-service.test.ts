@@ -1,0 +1,246 @@
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { status } from "@grpc/grpc-js";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import { freePort } from "../../../../../test/support/free-port.ts";
+import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { onlyLong, sized } from "../../../../../test/support/size.ts";
+import { hashToken } from "../../../src/access/token.ts";
+import { keyOf, toBytes } from "../../../src/frontends/envoy/descriptor-key.ts";
+import { createRuleTree, findRule } from "../../../src/frontends/envoy/rule-tree.ts";
+import { createHttpClient } from "../../service-support.ts";
+import { descriptor, requestOf, serveFiles } from "./support.ts";
+
+const limits = (limit: number) =>
+  `limits: [{ algorithm: fixed-window, limit: ${limit}, window: 36500d }]`;
+const YAML = `
+policies:
+  user: { ${limits(3)}, overrides: [{ key: bot, blocked: true }, { key: vip, unlimited: true }] }
+  team: { ${limits(10)}, onStoreFailure: deny }
+  plans: { ${limits(1)} }
+  monthly: { limits: [{ algorithm: calendar-window, limit: 5000000000, per: month, name: quota }] }
+envoy:
+  domains:
+    edge:
+      descriptors:
+        - { key: user, policy: user }
+        - { key: team, policy: team }
+        - { key: month, policy: monthly }
+        - { key: address, policy: user, ipv6Prefix: 64 }
+        - { key: path, value: /login, descriptors: [{ key: user, policy: user }] }
+`;
+
+const serve = (context: TestContext, more = "") =>
+  serveFiles(context, { "tidegate.yaml": YAML + more });
+const costing = (entries: string, value: number | string) =>
+  descriptor(entries, { hitsAddend: { value } });
+const refund = (entries: string) => descriptor(entries, { isNegativeHits: true });
+const override = (requestsPerUnit: number, value = 100) =>
+  descriptor("user=ann", { limit: { requestsPerUnit, unit: "YEAR", unitMultiplier: { value } } });
+
+test("statuses are in the order asked, and a denied request takes nothing", async (context) => {
+  const { ask } = await serve(context);
+  assert.equal(await ask("user=ann", "other=1", "team=a", "user=ann"), "OK 1, OK, OK 9, OK 1");
+  assert.equal(await ask("team=a", costing("user=ann", 2)), "OK 9, OVER_LIMIT 1");
+  assert.equal(await ask("team=a", "user=bot"), "OK, OVER_LIMIT 0");
+  assert.equal(await ask("team=a", "user=vip", `user=${"x".repeat(70_000)}`), "OK 8, OK, OK 2");
+});
+
+test("the key has the values that no rule fixes, and other frontends share its count", async (context) => {
+  const { ask, http } = await serve(context);
+  await http("POST", "/v1/check", { policy: "user", key: "zoë" });
+  assert.equal(await ask("path=/login user=zoë"), "OK 1");
+  assert.equal(await ask("address=2001:db8::1"), "OK 2");
+  assert.equal(await ask("address=2001:db8::2", "user="), "OK 1, OK 2");
+});
+
+test("the cost is that of the descriptor, or else that of the request", async (context) => {
+  const { ask, call } = await serve(context);
+  const { statuses } = await call({ ...requestOf("team=a", costing("team=b", 2)), hitsAddend: 5 });
+  assert.deepEqual(
+    statuses.map((one) => one.limitRemaining),
+    [5, 8],
+  );
+  const huge = costing("user=ann", "18446744073709551615");
+  assert.equal(await ask(huge, huge), "OVER_LIMIT 3, OVER_LIMIT 3");
+});
+
+test("a cost of 0 is denied if nothing is left, until a refund", async (context) => {
+  const { ask } = await serve(context);
+  assert.equal(await ask(costing("user=ann", 0), "team=a"), "OK 3, OK 9");
+  await ask(costing("user=ann", 3));
+  assert.equal(await ask(costing("user=ann", 0), "team=a"), "OVER_LIMIT 0, OK 9");
+  assert.equal(await ask(costing("user=ann", 0), "team=a", refund("user=ann")), "OK 1, OK 8, OK 1");
+});
+
+test("chargeDenied takes the named costs of a denied request", async (context) => {
+  const { ask } = await serve(context, "      chargeDenied: true");
+  assert.equal(
+    await ask(costing("user=ann", 4), costing("team=a", 4), "team=b"),
+    "OVER_LIMIT 0, OK 6, OK 10",
+  );
+  await ask("user=bot", costing("team=a", 2));
+  assert.equal(await ask("user=ann", "team=a"), "OVER_LIMIT 0, OK 4");
+});
+
+const SHARED = {
+  memory: "",
+  central: "store: REDIS",
+  hybrid: "store: REDIS\ncoordination: hybrid",
+  gossip:
+    "coordination: gossip\npeers: { members: [127.0.0.1:PORT], port: PORT, secret: a-secret-for-this-test }",
+  "an outage": "store: redis://127.0.0.1:1",
+};
+for (const [name, settings] of Object.entries(SHARED)) {
+  const skip = settings.includes("REDIS") && withoutRedis;
+  test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
+    context.after(extendDeadlines());
+    const redis = settings.includes("REDIS") ? await startRedis() : undefined;
+    const failure = settings.includes("store") ? ", deadline: 1s, onStoreFailure: local" : "";
+    const yaml = `
+policies: { user: { ${limits(10_000)}${failure} } }
+envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
+${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
+    const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
+    context.after(() => redis?.stop());
+    for (let user = 0; user < 20; user += 1) {
+      await ask(costing(`user=${user}`, 9_000));
+      await Promise.all([ask(costing(`user=${user}`, 5_000)), ask(`user=${user}`)]);
+      assert.equal(await ask(`user=${user}`), "OVER_LIMIT 0");
+    }
+  });
+}
+
+test("an override keeps its count if its number changes, and has one for each window", async (context) => {
+  const { ask } = await serve(context, "      overridePolicy: plans");
+  assert.equal(await ask(override(5), override(7, 99), "user=ann"), "OK 4, OK 6, OK 2");
+  assert.equal(await ask(override(50)), "OK 48");
+  assert.equal(await ask(override(2)), "OVER_LIMIT 0");
+  assert.equal(await ask(override(0), "user=ann"), "OVER_LIMIT 0, OK 2");
+  assert.equal(await ask(override(50, 1_000)), "OK 1", "the rule decides an invalid override");
+});
+
+test("trap 40: a denial that no wait helps has no short reset, and tells the client not to retry", async (context) => {
+  const { call } = await serve(context, "      overridePolicy: plans\n      headers: false");
+  for (const denied of ["user=bot", override(0), costing("user=ann", 4)]) {
+    const { statuses, responseHeadersToAdd } = await call(requestOf(denied));
+    assert.deepEqual(statuses[0]!.durationUntilReset, { seconds: 20 * 86_400 });
+    assert.deepEqual(responseHeadersToAdd, [{ key: "X-Should-Retry", value: "false" }]);
+  }
+});
+
+test("with gossip, the rule of an imported file decides instead of an override", async (context) => {
+  const peers = "peers: { members: [127.0.0.1:1], port: 0, secret: a-secret-for-this-test }";
+  const { ask, log } = await serveFiles(context, {
+    "tidegate.yaml": `coordination: gossip\nenvoy: { files: edge.yaml }\n${peers}`,
+    "edge.yaml":
+      "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 3 } }] }",
+  });
+  assert.equal(await ask(override(5)), "OK 2");
+  assert.match(JSON.stringify(log.lines), /ignored a limit override/);
+});
+
+test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
+  const { call } = await serve(context);
+  const [first] = (await call(requestOf("month=a"))).statuses;
+  assert.deepEqual(first!.currentLimit, {
+    requestsPerUnit: 2 ** 32 - 1,
+    unit: "MONTH",
+    name: "quota",
+  });
+  assert.equal(first!.limitRemaining, 2 ** 32 - 1);
+});
+
+test("misses are answered, counted and logged", async (context) => {
+  const { ask, call, log, service } = await serve(context);
+  assert.equal(await ask(override(50), "other=1"), "OK 2, OK");
+  assert.equal((await call({ ...requestOf("user=bot"), domain: "egde" })).overallCode, "OK");
+  assert.equal((await call(Buffer.from([0x12, 0x05]))).overallCode, "OVER_LIMIT");
+  const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.equal(text.match(/^rate_limiter_envoy_misses_total.* 1$/gm)?.length, 4);
+  assert.match(text, /duration_seconds_count.*ShouldRateLimit.* 3$/m);
+  assert.match(JSON.stringify(log.lines), /overridePolicy must be set.*egde.*cut off/);
+  assert.equal((await call(requestOf(...Array(5_000).fill("other=1")))).overallCode, "OVER_LIMIT");
+});
+
+test("the policy answers if the store is down", async (context) => {
+  const { ask } = await serve(context, "store: redis://127.0.0.1:1");
+  assert.equal(await ask("user=ann", refund("team=a")), "OK 3, OK");
+  assert.equal(await ask("user=ann", "team=a"), "OK 3, OVER_LIMIT 0");
+});
+
+test("256 descriptors are decided as one, and a request with more is denied", async (context) => {
+  const { ask, log } = await serve(context);
+  const users = Array.from({ length: 255 }, (_, index) => `user=${index}`);
+  assert.match(await ask(...users, "user=bot"), /^(OK, ){255}OVER_LIMIT 0$/);
+  assert.match(await ask(...users, "user=ann"), /^(OK 2, ){255}OK 2$/);
+  assert.equal(await ask(...users, "user=ann", "user=bob"), "OVER_LIMIT");
+  assert.match(JSON.stringify(log.lines), /descriptors must be at most 256 with a limit, got 257/);
+});
+
+test("a message that is too large is denied, because Envoy would admit after an error", {
+  skip: onlyLong,
+}, async (context) => {
+  const { ask, log } = await serve(context);
+  assert.equal(await ask(...Array(80).fill(`user=${"x".repeat(58_000)}`)), "OVER_LIMIT");
+  assert.match(JSON.stringify(log.lines), /a message must have at most 4194304 bytes/);
+  assert.equal(await ask("user=ann"), "OK 2");
+});
+
+test("a wrong token or right is a gRPC error, and the dashboard shows it", async (context) => {
+  const caller = (token: string, grant: string) => `{ tokenHash: "${hashToken(token)}", ${grant} }`;
+  const envoy = caller("secret", "rights: [check], policies: [user]");
+  const access = `access: { callers: { envoy: ${envoy}, ops: ${caller("ops", "rights: [admin]")} } }`;
+  const { call, log, service } = await serve(context, access);
+  await assert.rejects(call(requestOf("user=bot"), "wrong"), { code: status.UNAUTHENTICATED });
+  await assert.rejects(call(requestOf("other=1")), { code: status.UNAUTHENTICATED });
+  await assert.rejects(call(requestOf("user=ann", "team=a"), "secret"), {
+    code: status.PERMISSION_DENIED,
+  });
+  const headers = { authorization: "Bearer ops" };
+  const admin = createHttpClient(service.addresses.admin.port);
+  const shown = /Envoy admits the request unless it has failure_mode_deny: The token is unknown/;
+  assert.match((await admin("GET", "/admin/v1/status", undefined, { headers })).text, shown);
+  assert.match(JSON.stringify(log.lines), shown);
+  // A refund without the right `hold` is left out, and the check beside it is decided.
+  await call(requestOf("user=ann"), "secret");
+  const { statuses } = await call(requestOf(refund("user=ann"), "user=ann"), "secret");
+  assert.equal(statuses[1]!.limitRemaining, 1);
+});
+
+test("a wrong token is reported also if its message is too large to be read first", async (context) => {
+  const { call, log } = await serve(context, "access: { callers: {} }");
+  await assert.rejects(call(requestOf(`user=${"a".repeat(100_000)}`), "wrong"), {
+    code: status.UNAUTHENTICATED,
+  });
+  assert.match(JSON.stringify(log.lines), /a call of Envoy was rejected.*The token is unknown/);
+});
+
+test("trap 1: different values of descriptors never share a key", () => {
+  const values = [
+    "",
+    "*",
+    "%2A",
+    "%empty",
+    "|",
+    "%7C",
+    "a",
+    "a|a",
+    "\xff",
+    "\xfe",
+    "%FF",
+    toBytes("ÿ"),
+  ];
+  const lists = [[], ...values.flatMap((one) => [[one], ...values.map((other) => [one, other])])];
+  assert.equal(new Set(lists.map(keyOf)).size, lists.length);
+});
+
+test("a pattern matches the same values as a regular expression", () => {
+  const text = (letters: string) => fc.string({ unit: fc.constantFrom(...letters), maxLength: 5 });
+  const property = fc.property(text("ab*"), text("ab"), (pattern, value) => {
+    const found = findRule(createRuleTree([{ key: "k", value: pattern }]), [{ key: "k", value }]);
+    return (found !== undefined) === new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(value);
+  });
+  fc.assert(property, { numRuns: sized(3_000) });
+});

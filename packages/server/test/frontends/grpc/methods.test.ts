@@ -1,0 +1,289 @@
+// Each gRPC method calls the limiter, and converts its result. The limiter is a fake.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { status } from "@grpc/grpc-js";
+import { TidegateError } from "tidegate";
+import { requestError } from "tidegate/validation";
+import { ALL_RIGHTS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
+import { decisionWith } from "../../service-support.ts";
+
+/** The fake limiter's decision in protobuf. Fields with default values are left out. */
+const DECISION = {
+  allowed: true,
+  policy: "api",
+  key: "user:42",
+  limit_name: "api",
+  limit: 100,
+  remaining: 99,
+  retry_after_ms: 0,
+  reset_after_ms: 100,
+  source: "local",
+};
+const LIMITS = [{ name: "api", limit: 100, remaining: 99, reset_after_ms: 100 }];
+const A = { policy: "api", key: "user:42" };
+const OWN = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
+const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }] };
+const reservation = { ...HELD, ttl_ms: 30_000 };
+const RESERVED = { decision: DECISION, reservation, permit_ttl_ms: 10_000 };
+const SETTLED = { decision: DECISION, settled: true };
+
+const CALLS: readonly (readonly [
+  method: string,
+  request: object,
+  asked: readonly [Asked, ...unknown[]],
+  answer: object,
+])[] = [
+  ["CheckLimit", { ...A, id: "i" }, ["check", A, { id: "i" }], DECISION],
+  ["CheckLimit", { key: "a" }, ["check", { key: "a" }], DECISION],
+  [
+    "GetStatus",
+    { key: "a", cost: 0 },
+    ["peek", { key: "a", cost: 0 }],
+    { ...DECISION, limits: LIMITS },
+  ],
+  [
+    "CheckLimits",
+    { requests: [A, { key: "b", id: "i" }] },
+    ["checkAll", [A, { key: "b", id: "i" }]],
+    { decisions: [DECISION, DECISION] },
+  ],
+  [
+    "CheckLimit",
+    {
+      requests: [
+        { ...A, plan: "pro" },
+        { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN) },
+      ],
+    },
+    [
+      "check",
+      [
+        { ...A, plan: "pro" },
+        { key: "o", cost: { tokens: 2 }, limits: OWN },
+      ],
+    ],
+    DECISION,
+  ],
+  ["CheckLimit", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], DECISION],
+  [
+    "Reserve",
+    { ...A, cost: 5, ttl_ms: 30_000, id: "mine" },
+    ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }, {}],
+    RESERVED,
+  ],
+  ["Reserve", { requests: [A] }, ["reserve", [A], {}, {}], RESERVED],
+  [
+    "Reserve",
+    {
+      requests: [A, A],
+      waiter: { id: "p", waited_ms: 300, keep_ms: 20, request_index: 1, denied_ms: 9 },
+    },
+    ["reserve", [A, A], {}, { waiter: { id: "p", waitedMs: 300, keepMs: [0, 20], deniedMs: 9 } }],
+    RESERVED,
+  ],
+  [
+    "Settle",
+    { reservation, used: [{ cost: 0 }] },
+    ["settle", { ...HELD, ttlMs: 30_000 }, 0, {}],
+    SETTLED,
+  ],
+  [
+    "Settle",
+    { reservation: HELD, used: [{}, { cost_by_unit: { tokens: 0 } }] },
+    ["settle", HELD, [undefined, { tokens: 0 }], {}],
+    SETTLED,
+  ],
+  ["Settle", { reservation: HELD }, ["settle", HELD, {}], SETTLED],
+  [
+    "Settle",
+    { reservation: HELD, outcome: "overload", latency_us: 1_500 },
+    ["settle", HELD, { outcome: "overload", latencyMs: 1.5 }],
+    SETTLED,
+  ],
+  [
+    "Reserve",
+    { ...A, priority: "high" },
+    ["reserve", { ...A, priority: "high" }, {}, {}],
+    RESERVED,
+  ],
+  ["Extend", { reservation: HELD }, ["extend", HELD], { extended: true }],
+  [
+    "Refund",
+    { ...A, cost: 2, id: "i" },
+    ["refund", { ...A, cost: 2 }, { id: "i" }],
+    { decision: DECISION },
+  ],
+  ["Block", { ...A, duration_ms: 4_000 }, ["block", A, 4_000], {}],
+  ["Block", { ...A, duration_ms: 0 }, ["block", A, 0], {}],
+  ["Block", { ...A, retry_after: "2.007" }, ["block", A, "2.007"], {}],
+  ["Reset", A, ["reset", A], {}],
+];
+
+for (const [method, request, asked, answer] of CALLS) {
+  test(`${method} ${JSON.stringify(request)} calls ${asked[0]}`, async (context) => {
+    const { grpc, limiter, access } = await startFrontends(context);
+    access.update(ALL_RIGHTS);
+    assert.deepEqual(await grpc.call(method, request), answer);
+    assert.deepEqual(limiter.calls, [asked]);
+  });
+}
+
+test("a denial is a normal response, with a reservation that holds nothing", async (context) => {
+  const { grpc, limiter } = await startFrontends(context);
+  const denied = decisionWith({ allowed: false, remaining: 0, retryAfterMs: null });
+  limiter.answers.set("reserve", { ...denied, ...HELD, ttlMs: 0, permitTtlMs: 0 });
+  const decision = {
+    policy: "api",
+    key: "user:42",
+    limit_name: "api",
+    limit: 100,
+    reset_after_ms: 100,
+    source: "local",
+  };
+  assert.deepEqual(await grpc.call("Reserve", A), {
+    decision,
+    reservation: { ...HELD, ttl_ms: 0 },
+  });
+});
+
+test("a pending settlement and an expired reservation are normal responses", async (context) => {
+  const { grpc, limiter } = await startFrontends(context);
+  limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
+  limiter.answers.set("extend", false);
+  assert.deepEqual(await grpc.call("Settle", { reservation }), {
+    decision: DECISION,
+    pending: true,
+  });
+  assert.deepEqual(await grpc.call("Extend", { reservation }), {});
+});
+
+test("delay, soft, near limit and shadow are in every decision", async (context) => {
+  const { grpc, limiter } = await startFrontends(context);
+  const flags = { delayMs: 250, soft: true, nearLimit: true, shadow: true };
+  const wire = { ...DECISION, delay_ms: 250, soft: true, near_limit: true, shadow: true };
+  const decision = decisionWith(flags);
+  for (const method of ["check", "peek", "refund"] as const) {
+    limiter.answers.set(method, decision);
+  }
+  limiter.answers.set("checkAll", [decision]);
+  assert.deepEqual(await grpc.call("CheckLimit", A), wire);
+  assert.deepEqual(await grpc.call("GetStatus", A), { ...wire, limits: LIMITS });
+  assert.deepEqual(await grpc.call("CheckLimits", { requests: [A] }), { decisions: [wire] });
+  assert.deepEqual(await grpc.call("Refund", A), { decision: wire });
+});
+
+const METHODS: readonly (readonly [string, Asked, object])[] = [
+  ["Reserve", "reserve", A],
+  ["Settle", "settle", { reservation }],
+  ["Extend", "extend", { reservation }],
+  ["Refund", "refund", A],
+  ["Reset", "reset", A],
+  ["Block", "block", A],
+];
+
+test("errors have the same status for every method", async (context) => {
+  const { grpc, limiter, unexpected, access } = await startFrontends(context);
+  access.update(ALL_RIGHTS);
+  const errors: readonly (readonly [Error, status, string])[] = [
+    [
+      new TidegateError("INVALID_REQUEST", 'id must be a string, got ""', { field: "id" }),
+      status.INVALID_ARGUMENT,
+      'id must be a string, got ""',
+    ],
+    [
+      requestError("ttl", "a duration", -1),
+      status.INVALID_ARGUMENT,
+      "ttl_ms must be a duration, got -1",
+    ],
+    [
+      new TidegateError("UNKNOWN_POLICY", 'unknown policy "x"', { field: "policy" }),
+      status.NOT_FOUND,
+      'unknown policy "x"',
+    ],
+    [
+      new TidegateError("STORE_UNAVAILABLE", "secret refused"),
+      status.UNAVAILABLE,
+      "The store could not decide; try again.",
+    ],
+    [
+      new TidegateError("LIMITER_CLOSED", "closed"),
+      status.UNAVAILABLE,
+      "The service is stopping; try another node.",
+    ],
+    [new Error("secret"), status.INTERNAL, "Internal error; the log of the service has the cause."],
+  ];
+  for (const [method, asked, request] of METHODS) {
+    for (const [error, code, details] of errors) {
+      limiter.answers.set(asked, error);
+      await assert.rejects(grpc.call(method, request), { code, details }, `${method}: ${error}`);
+    }
+  }
+  assert.equal(unexpected.length, METHODS.length * 2);
+});
+
+test("an unreadable message gets a reason and does not reach the limiter", async (context) => {
+  const { grpc, limiter } = await startFrontends(context);
+  const more = Array.from({ length: 257 }, () => A);
+  const code = status.INVALID_ARGUMENT;
+  const cases: readonly (readonly [string, object, string])[] = [
+    ["CheckLimit", { requests: more }, "requests must be at most 256, got more"],
+    ["Settle", { used: more }, "used must be at most 256, got more"],
+    [
+      "Settle",
+      { reservation: { ttl_ms: -1 } },
+      "ttl_ms must be a number from 0 to 86400000, got -1",
+    ],
+    [
+      "CheckLimit",
+      { cost_by_unit: { ...Array(65).fill(1) } },
+      "cost_by_unit must be at most 64, got more",
+    ],
+    [
+      "CheckLimit",
+      { cost: 1, cost_by_unit: { tokens: 1 } },
+      "cost must be left out beside cost_by_unit",
+    ],
+    [
+      "CheckLimit",
+      { key: "a", requests: [A] },
+      'key must be left out beside requests: each request has its own, got "a"',
+    ],
+    [
+      "CheckLimits",
+      { requests: [{ requests: [A] }] },
+      "requests[0].requests must be left out: a list has no lists",
+    ],
+    [
+      "CheckLimit",
+      { requests: [{ limits_json: "[" }] },
+      'requests[0].limits must be a list of at most 8 limits, got "["',
+    ],
+    [
+      "CheckLimit",
+      { limits_json: "[".repeat(600_000) },
+      "a message with limits_json may have 524288 bytes at most",
+    ],
+  ];
+  for (const [method, request, details] of cases) {
+    await assert.rejects(grpc.call(method, request), { code, details });
+  }
+  for (const [method] of METHODS) {
+    const details = "the message is cut off";
+    await assert.rejects(grpc.callBytes(method, Buffer.from([0x0a, 9, 1])), { code, details });
+  }
+  assert.deepEqual(limiter.calls, []);
+});
+
+test("durations are recorded for each method", async (context) => {
+  const { grpc, metrics, access } = await startFrontends(context);
+  access.update(ALL_RIGHTS);
+  for (const [method, , request] of METHODS) await grpc.call(method, request);
+  assert.deepEqual(await countTimed(metrics, "grpc"), [
+    ["CheckLimit", 0],
+    ["GetStatus", 0],
+    ["GetUsage", 0],
+    ["CheckLimits", 0],
+    ...METHODS.map(([method]) => [method, 1]),
+  ]);
+});

@@ -1,0 +1,350 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { TidegateError } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import { sized } from "../../../../../test/support/size.ts";
+import * as decoders from "../../../src/frontends/grpc/read-requests.ts";
+import { WireError } from "../../../src/net/protobuf/wire-reader.ts";
+import { decode, decodeCanonical, encode, isMessage, text } from "./proto-oracle.ts";
+import { withoutUndefined } from "./without-undefined.ts";
+
+type Decoded<T> = { readonly value: T } | { readonly wrong: string };
+
+/** Makes a decoder return its error about the message. Any other error fails the test. */
+function caught<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Decoded<T> {
+  return (bytes) => {
+    try {
+      return { value: withoutUndefined(read(bytes)) };
+    } catch (error) {
+      if (error instanceof WireError || error instanceof TidegateError)
+        return { wrong: error.message };
+      throw error;
+    }
+  };
+}
+
+const decodeBatchRequest = caught(decoders.decodeBatchRequest);
+const decodeCheckRequest = caught(decoders.decodeCheckRequest);
+const decodeHeldRequest = caught(decoders.decodeHeldRequest);
+const decodeReserveRequest = caught(decoders.decodeReserveRequest);
+const decodeStatusRequest = caught(decoders.decodeStatusRequest);
+
+const int64 = fc.oneof(
+  fc.maxSafeInteger(),
+  fc.constantFrom(0, -1, 1, 2 ** 31, 2 ** 32, -(2 ** 32), 2 ** 62, -(2 ** 63)),
+);
+const record = (fields: Record<string, fc.Arbitrary<unknown>>) =>
+  fc.record(fields, { requiredKeys: [], noNullPrototype: true });
+const both = (a: fc.Arbitrary<Message>, b: fc.Arbitrary<Message>) =>
+  fc.tuple(a, b).map(([one, other]) => ({ ...one, ...other }));
+const LIMITS = JSON.stringify([{ algorithm: "fixed-window", limit: 5, window: "1s" }]);
+const units = fc.dictionary(fc.stringMatching(/^[a-z]{0,9}$/), int64, {
+  minKeys: 1,
+  maxKeys: 3,
+  noNullPrototype: true,
+});
+const cost = fc.oneof(record({ cost: int64 }), record({ cost_by_unit: units }));
+const keyed = record({
+  policy: text(70),
+  key: text(1_100),
+  plan: text(9),
+  limits_json: fc.constantFrom("", LIMITS),
+});
+const unnamed = both(keyed, cost);
+const named = both(unnamed, record({ id: text(130) }));
+const requests = fc.array(unnamed, { minLength: 1, maxLength: 9 });
+const check = fc.oneof(named, record({ id: text(130), requests }));
+const reservation = record({ id: text(130), ttl_ms: fc.nat(86_400_000), requests });
+
+type Message = Readonly<Record<string, unknown>>;
+
+interface Codec {
+  readonly messages: readonly string[];
+  readonly decode: (bytes: Buffer) => Decoded<unknown>;
+  readonly given: fc.Arbitrary<Message>;
+  /** The limiter's expected argument for a message with any subset of its fields. Throws if it may be refused. */
+  readonly expected: (message: Message) => unknown;
+}
+
+/** An empty policy, plan or list of limits is absent. A key that is absent is empty, except beside a list. */
+function asked({
+  policy,
+  key,
+  plan,
+  limits_json,
+  cost_by_unit,
+  requests,
+  ...rest
+}: Message): Message {
+  const isWrong = (cost_by_unit && "cost" in rest) || (limits_json && limits_json !== LIMITS);
+  if (isWrong) throw new RangeError("the message may be rejected");
+  return withoutUndefined({
+    policy: policy || undefined,
+    key: key || (requests ? undefined : ""),
+    plan: plan || undefined,
+    limits: limits_json ? JSON.parse(LIMITS) : undefined,
+    cost: cost_by_unit,
+    requests: requests && askedAll(requests),
+    ...rest,
+  });
+}
+
+const askedAll = (requests: unknown = []) => (requests as Message[]).map(asked);
+
+function askedHeld({ reservation = {}, used = [], outcome, latency_us }: Message): Message {
+  const { id = "", ttl_ms = undefined, requests = [] } = reservation as Message;
+  if (Number(ttl_ms) < 0 || Number(ttl_ms) > 86_400_000)
+    throw new RangeError("the message is rejected");
+  const costs = askedAll(used).map(({ cost }) => cost ?? null);
+  return withoutUndefined({
+    id,
+    ttlMs: ttl_ms,
+    requests: askedAll(requests),
+    used: costs.length > 1 ? costs : (costs[0] ?? undefined),
+    outcome: outcome || undefined,
+    latencyMs: latency_us === undefined ? undefined : Number(latency_us) / 1_000,
+  });
+}
+
+const CODECS: readonly Codec[] = [
+  { messages: ["CheckLimitRequest"], decode: decodeCheckRequest, given: check, expected: asked },
+  { messages: ["GetStatusRequest"], decode: decodeStatusRequest, given: unnamed, expected: asked },
+  { messages: ["ResetRequest"], decode: decodeStatusRequest, given: keyed, expected: asked },
+  {
+    messages: ["RefundRequest"],
+    decode: caught(decoders.decodeRefundRequest),
+    given: named,
+    expected: asked,
+  },
+  {
+    messages: ["BlockRequest"],
+    decode: caught(decoders.decodeBlockRequest),
+    given: both(keyed, fc.oneof(record({ duration_ms: int64 }), record({ retry_after: text(30) }))),
+    expected({ duration_ms, retry_after = "", ...message }) {
+      if (retry_after && duration_ms !== undefined) throw new RangeError("the message is rejected");
+      return asked({ ...message, duration: duration_ms ?? retry_after });
+    },
+  },
+  {
+    messages: ["ReserveRequest"],
+    decode: decodeReserveRequest,
+    given: both(check, record({ ttl_ms: int64 })),
+    expected: ({ ttl_ms, ...message }) => asked({ ...message, ttl: ttl_ms }),
+  },
+  {
+    messages: ["ExtendRequest"],
+    decode: decodeHeldRequest,
+    given: record({ reservation }),
+    expected: askedHeld,
+  },
+  {
+    messages: ["SettleRequest"],
+    decode: decodeHeldRequest,
+    given: record({ reservation, used: fc.array(cost, { maxLength: 3 }) }),
+    expected: askedHeld,
+  },
+  {
+    messages: ["CheckLimitsRequest"],
+    decode: decodeBatchRequest,
+    given: fc.record({ requests: fc.array(named, { maxLength: 20 }) }),
+    expected: ({ requests }) => ({ requests: askedAll(requests) }),
+  },
+];
+
+for (const codec of CODECS) {
+  const { messages, given, expected } = codec;
+
+  test(`${messages.join(", ")}: reads the output of protobufjs`, () => {
+    fc.assert(
+      fc.property(given, (message) => {
+        for (const name of messages) {
+          assert.deepEqual(codec.decode(encode(name, message)), { value: expected(message) });
+        }
+      }),
+      { numRuns: sized(400) },
+    );
+  });
+
+  test(`${messages.join(", ")}: corrupted bytes are read like protobufjs, or rejected`, () => {
+    const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }), fc.constantFrom("set", "cut", "more"));
+    let messagesRead = 0;
+    fc.assert(
+      fc.property(given, fc.array(change, { minLength: 1, maxLength: 3 }), (message, changes) => {
+        for (const name of messages) {
+          const bytes = changes.reduce(mutate, encode(name, message));
+          const answer = codec.decode(bytes);
+          if ("wrong" in answer) assert.ok(answer.wrong.length > 0);
+          const oracle = decodeCanonical(name, bytes);
+          if (oracle === undefined) continue;
+          const value = orUndefined(() => expected(oracle));
+          if (value === undefined) continue;
+          messagesRead += 1;
+          assert.deepEqual(answer, { value });
+        }
+      }),
+      { numRuns: 2_000 },
+    );
+    assert.ok(messagesRead > 20, `only ${messagesRead} were messages`);
+  });
+}
+
+function orUndefined(get: () => unknown): unknown {
+  try {
+    return get();
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    throw error;
+  }
+}
+
+function mutate(bytes: Buffer, [where, value, how]: readonly [number, number, string]): Buffer {
+  const at = bytes.length === 0 ? 0 : where % bytes.length;
+  if (how === "cut") return bytes.subarray(0, at);
+  if (how === "more")
+    return Buffer.concat([bytes.subarray(0, at), Buffer.from([value]), bytes.subarray(at)]);
+  const copy = Buffer.from(bytes);
+  if (copy.length > 0) copy[at] = value;
+  return copy;
+}
+
+test("reading random bytes throws nothing but errors about the message", () => {
+  fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
+      for (const codec of CODECS) {
+        const answer = codec.decode(Buffer.from(bytes));
+        assert.ok("value" in answer || answer.wrong.length > 0);
+      }
+    }),
+    { numRuns: sized(3_000) },
+  );
+});
+
+test("an empty policy equals a missing one", () => {
+  for (const message of [{ key: "a" }, { policy: "", key: "a" }]) {
+    assert.deepEqual(decodeCheckRequest(encode("CheckLimitRequest", message)), {
+      value: { key: "a" },
+    });
+    assert.deepEqual(decodeReserveRequest(encode("ReserveRequest", { ...message, ttl_ms: 5 })), {
+      value: { key: "a", ttl: 5 },
+    });
+  }
+  const requests = [
+    { policy: "api", key: "a" },
+    { key: "b", cost: 0 },
+    { key: "c", id: "" },
+  ];
+  assert.deepEqual(decodeBatchRequest(encode("CheckLimitsRequest", { requests })), {
+    value: { requests },
+  });
+});
+
+test("the outcome and the latency of a settlement are read like protobufjs", () => {
+  fc.assert(
+    fc.property(record({ outcome: text(9), latency_us: int64 }), (message) => {
+      const answer = decodeHeldRequest(encode("SettleRequest", message));
+      assert.deepEqual(answer, { value: askedHeld(message) });
+    }),
+  );
+});
+
+test("GetStatus ignores the id", () => {
+  const bytes = encode("CheckLimitRequest", { policy: "api", key: "a", cost: 2, id: "i" });
+  assert.deepEqual(decodeStatusRequest(bytes), { value: { policy: "api", key: "a", cost: 2 } });
+});
+
+test("unknown fields of every type are skipped", () => {
+  const known = encode("CheckLimitRequest", { policy: "api", key: "a", cost: 3 });
+  const unknown = [
+    ["varint", [0x50, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]],
+    ["64 bits", [0x51, 1, 2, 3, 4, 5, 6, 7, 8]],
+    ["bytes", [0x5a, 2, 0xff, 0xfe]],
+    ["a group in a group", [0x3b, 0x43, 0x08, 1, 0x44, 0x3c]],
+    ["32 bits", [0x45, 1, 2, 3, 4]],
+    ["a cost of another type", [0x1d, 1, 2, 3, 4]],
+    ["an id of another type", [0x20, 7]],
+    ["what only other requests have", [0x28, 7, 0x30, 7]],
+  ] as const;
+  for (const [what, bytes] of unknown) {
+    const value = { policy: "api", key: "a", cost: 3 };
+    assert.deepEqual(decodeCheckRequest(Buffer.from([...bytes, ...known])), { value }, what);
+    assert.deepEqual(decodeCheckRequest(Buffer.from([...known, ...bytes])), { value }, what);
+  }
+});
+
+test("if a field appears twice, the last value counts, as in protobuf", () => {
+  const first = encode("CheckLimitRequest", { policy: "api", key: "a", cost: 1, id: "first" });
+  const second = encode("CheckLimitRequest", { key: "b", cost: 2, id: "second" });
+  const value = { policy: "api", key: "b", cost: 2, id: "second" };
+  assert.deepEqual(decodeCheckRequest(Buffer.concat([first, second])), { value });
+});
+
+test("a truncated message is read like protobufjs, or rejected", () => {
+  // protobufjs reads a string at the very end though it is cut off, if it is not in a message of its own.
+  const requests = [{ policy: "api", key: "user:42", cost: 300 }, { key: "é€😀" }];
+  const bytes = encode("CheckLimitRequest", { requests });
+  let refused = 0;
+  for (let length = 0; length < bytes.length; length += 1) {
+    const cut = bytes.subarray(0, length);
+    const answer = decodeCheckRequest(cut);
+    assert.equal("value" in answer, isMessage("CheckLimitRequest", cut), `cut at ${length}`);
+    if ("wrong" in answer) refused += 1;
+  }
+  assert.ok(refused > 20);
+});
+
+const WRONG: readonly (readonly [string, readonly number[], RegExp])[] = [
+  ["a key that is not UTF-8", [0x12, 2, 0xc3, 0x28], /^key must be a string in UTF-8$/],
+  ["a policy that is not UTF-8", [0x0a, 1, 0xff], /^policy must be a string in UTF-8$/],
+  ["an id that is not UTF-8", [0x22, 1, 0xff], /^id must be a string in UTF-8$/],
+  ["a field of number 0", [0x00, 1], /field of number 0/],
+  ["a wire type that does not exist", [0x27], /wire type 7/],
+  ["the end of a group that was not begun", [0x24], /wire type 4/],
+  ["a number of eleven bytes", [0x18, ...Array(11).fill(0xff)], /more than ten bytes/],
+  ["a long number of eleven bytes", [0x28, ...Array(11).fill(0xff)], /more than ten bytes/],
+  ["a long number that is cut off", [0x28, 0xff], /cut off in a number/],
+  ["groups without end", Array(100).fill(0x23), /wire type 3/],
+];
+
+test("errors name the problem", () => {
+  for (const [what, bytes, message] of WRONG) {
+    const answer = decodeCheckRequest(Buffer.from(bytes));
+    assert.match("wrong" in answer ? answer.wrong : "nothing", message, what);
+  }
+  const inBatch = Buffer.from([0x0a, 0, 0x0a, 3, 0x12, 1, 0xff]);
+  const wrong = "requests[1].key must be a string in UTF-8";
+  assert.deepEqual(decodeBatchRequest(inBatch), { wrong });
+  assert.deepEqual(decodeCheckRequest(Buffer.from([0x4a, 0, 0x4a, 3, 0x12, 1, 0xff])), { wrong });
+});
+
+test("the largest batch is read, and one more request is rejected", () => {
+  for (const [name, read, most] of [
+    ["CheckLimitsRequest", decodeBatchRequest, 1_000],
+    ["CheckLimitRequest", decodeCheckRequest, 256],
+  ] as const) {
+    const requests = Array.from({ length: most }, (_, index) => ({ policy: "a", key: `${index}` }));
+    const bytes = encode(name, { requests });
+    const answer: Decoded<unknown> = read(bytes);
+    const value = "value" in answer ? answer.value : answer.wrong;
+    assert.deepEqual(Array.isArray(value) ? value : (value as { requests: object }).requests, [
+      ...requests,
+    ]);
+    const more = Buffer.concat([bytes, encode(name, { requests: [{}] })]);
+    assert.deepEqual(read(more), { wrong: `requests must be at most ${most}, got more` });
+  }
+});
+
+test("ttl_ms is read like protobufjs, also if negative or huge", () => {
+  fc.assert(
+    fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (number) => {
+      const bytes = [0x28];
+      for (let rest = BigInt.asUintN(64, number); ; rest >>= 7n) {
+        bytes.push(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0));
+        if (rest <= 0x7fn) break;
+      }
+      const answer = decodeReserveRequest(Buffer.from(bytes));
+      const { ttl } = (answer as { value: { ttl: number } }).value;
+      assert.equal(ttl, decode("ReserveRequest", Buffer.from(bytes)).ttl_ms);
+      assert.equal(ttl, Number(number));
+    }),
+  );
+});

@@ -1,0 +1,244 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Decision, fixedWindow, type LimitStatus } from "tidegate";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import { sized } from "../../../../../test/support/size.ts";
+import { decodeHeldRequest } from "../../../src/frontends/grpc/read-requests.ts";
+import {
+  writeDecision,
+  writeDecisions,
+  writeDone,
+  writeReservation,
+  writeSettlement,
+  writeStatus,
+} from "../../../src/frontends/grpc/write-responses.ts";
+import { writer } from "../../../src/net/protobuf/wire-writer.ts";
+import { decisionWith } from "../../service-support.ts";
+import { decode, encode, text } from "./proto-oracle.ts";
+import { withoutUndefined } from "./without-undefined.ts";
+
+const bytesOf = <Result>(write: (result: Result) => void, result: Result) =>
+  writer.encode(() => write(result));
+
+const count = fc.oneof(
+  fc.nat({ max: 300 }),
+  fc.maxSafeNat(),
+  fc.constantFrom(0, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 35, 2 ** 53 - 1),
+);
+const decision: fc.Arbitrary<Decision> = fc.record(
+  {
+    allowed: fc.boolean(),
+    policy: text(70),
+    key: text(1_100),
+    limitName: text(70),
+    limit: count,
+    remaining: count,
+    retryAfterMs: fc.option(count),
+    resetAfterMs: count,
+    delayMs: count,
+    soft: fc.boolean(),
+    nearLimit: fc.boolean(),
+    shadow: fc.boolean(),
+    onlyHeld: fc.constantFrom(true, undefined) as fc.Arbitrary<true>,
+    source: fc.constantFrom("local" as const, "store" as const),
+  },
+  { noNullPrototype: true },
+);
+
+/** Returns a decision as the proto file defines it. */
+function onTheWire(given: Decision): object {
+  const { parts = [], limitName, retryAfterMs, resetAfterMs, delayMs, nearLimit, ...same } = given;
+  const { onlyHeld = false, ...rest } = same;
+  const message = {
+    ...rest,
+    only_held: onlyHeld,
+    crossed: [],
+    parts: parts.map((part) =>
+      part ? onTheWire(part) : decode("CheckLimitResponse", Buffer.alloc(0)),
+    ),
+    limit_name: limitName,
+    reset_after_ms: resetAfterMs,
+    delay_ms: delayMs,
+    near_limit: nearLimit,
+  };
+  return retryAfterMs === null ? message : { ...message, retry_after_ms: retryAfterMs };
+}
+
+/** Reads a response, its decision as a plain object. */
+function read(name: string, bytes: Buffer): object {
+  const message = decode(name, bytes);
+  return { ...message, decision: { ...(message.decision as object) } };
+}
+
+test("protobufjs reads a written decision", () => {
+  fc.assert(
+    fc.property(
+      decision,
+      fc.array(fc.option(decision, { nil: undefined }), { maxLength: 3 }),
+      (one, parts) => {
+        const given = { ...one, parts };
+        const bytes = bytesOf(writeDecision, given);
+        assert.deepEqual({ ...decode("CheckLimitResponse", bytes) }, onTheWire(given));
+        assert.deepEqual(read("RefundResponse", bytesOf(writeDecisions, [given])), {
+          decision: onTheWire(given),
+        });
+      },
+    ),
+    { numRuns: sized(500) },
+  );
+});
+
+const limitStatus: fc.Arbitrary<LimitStatus> = fc.record(
+  { name: text(70), unit: text(70), limit: count, remaining: count, resetAfterMs: count },
+  { noNullPrototype: true },
+);
+
+test("protobufjs reads a written status with all its limits", () => {
+  fc.assert(
+    fc.property(
+      decision,
+      fc.array(limitStatus, { maxLength: 8 }),
+      text(70),
+      text(300),
+      (given, limits, plan, override) => {
+        const status = { ...given, limits, plan, override };
+        const { parts: _, crossed, ...own } = onTheWire(given) as Record<string, unknown>;
+        const written = limits.map(({ resetAfterMs, ...same }) => ({
+          ...same,
+          reset_after_ms: resetAfterMs,
+        }));
+        const expected = { ...own, limits: written, plan, override, candidate: null };
+        assert.deepEqual(
+          decode("GetStatusResponse", bytesOf(writeStatus, { ...status, candidate: status })),
+          { ...expected, candidate: expected },
+        );
+      },
+    ),
+    { numRuns: 200 },
+  );
+});
+
+test("protobufjs reads written decisions, and messages share no bytes", () => {
+  fc.assert(
+    fc.property(fc.array(decision, { maxLength: 20 }), decision, (given, next) => {
+      const bytes = bytesOf(writeDecisions, given);
+      const before = Buffer.from(bytes);
+      bytesOf(writeDecision, next);
+      assert.deepEqual(bytes, before);
+      const { decisions } = decode("CheckLimitsResponse", bytes) as { decisions: object[] };
+      assert.deepEqual(
+        decisions.map((one) => ({ ...one })),
+        given.map(onTheWire),
+      );
+    }),
+    { numRuns: 200 },
+  );
+});
+
+const request = fc.record(
+  {
+    key: text(1_100),
+    policy: fc.constant("api"),
+    plan: fc.constant("pro"),
+    priority: fc.constant("high" as const),
+    cost: fc.oneof(count, fc.record({ tokens: count, images: count }, { noNullPrototype: true })),
+    limits: fc.constant([fixedWindow({ limit: 5, window: "1s" })]),
+  },
+  { requiredKeys: ["key"], noNullPrototype: true },
+);
+const held = fc.record({
+  id: text(130),
+  ttlMs: fc.nat(86_400_000),
+  requests: fc.array(request, { maxLength: 9 }),
+});
+
+test("a written reservation can be sent back to settle it", () => {
+  fc.assert(
+    fc.property(decision, held, count, (given, own, permitTtlMs) => {
+      const { reservation, ...rest } = decode(
+        "ReserveResponse",
+        bytesOf(writeReservation, { ...given, ...own, permitTtlMs }),
+      );
+      assert.deepEqual(rest, { decision: onTheWire(given), permit_ttl_ms: permitTtlMs });
+      assert.deepEqual(
+        withoutUndefined(decodeHeldRequest(encode("SettleRequest", { reservation }))),
+        { ...own },
+      );
+    }),
+    { numRuns: sized(500) },
+  );
+});
+
+test("protobufjs reads written settlements and extensions", () => {
+  fc.assert(
+    fc.property(decision, fc.boolean(), fc.boolean(), (given, settled, pending) => {
+      const expected = { decision: onTheWire(given), settled, pending };
+      assert.deepEqual(
+        read("SettleResponse", bytesOf(writeSettlement, { ...given, settled, pending })),
+        expected,
+      );
+      assert.deepEqual(
+        { ...decode("ExtendResponse", bytesOf(writeDone, settled)) },
+        { extended: settled },
+      );
+    }),
+  );
+});
+
+const MOST = 2 ** 53 - 1;
+const LARGEST = decisionWith({
+  policy: "p".repeat(64),
+  key: "\u{ffff}".repeat(1_024),
+  limitName: "l".repeat(64),
+  limit: MOST,
+  remaining: MOST,
+  retryAfterMs: MOST,
+  resetAfterMs: MOST,
+  delayMs: MOST,
+  soft: true,
+  nearLimit: true,
+  shadow: true,
+});
+
+test("a batch of 1,000 decisions with the longest keys is complete", () => {
+  const bytes = bytesOf(
+    writeDecisions,
+    Array.from({ length: 1_000 }, () => LARGEST),
+  );
+  const { decisions } = decode("CheckLimitsResponse", bytes) as { decisions: object[] };
+  assert.equal(decisions.length, 1_000);
+  assert.deepEqual({ ...decisions[999] }, onTheWire(LARGEST));
+});
+
+test("the buffer has room for the longest decision after any message", () => {
+  const id = "\u{ffff}".repeat(128);
+  const requests = [{ key: LARGEST.key, cost: { [id]: MOST } }];
+  for (let parts = 0; parts < 20; parts += 1) {
+    const given = { ...LARGEST, parts: Array(parts).fill(LARGEST) };
+    const bytes = bytesOf(writeReservation, {
+      ...given,
+      id,
+      requests,
+      ttlMs: MOST,
+      permitTtlMs: MOST,
+    });
+    assert.deepEqual(decode("ReserveResponse", bytes), {
+      decision: onTheWire(given),
+      reservation: {
+        id,
+        ttl_ms: MOST,
+        requests: [
+          {
+            key: LARGEST.key,
+            cost_by_unit: { [id]: MOST },
+            policy: "",
+            plan: "",
+            limits_json: "",
+            priority: "",
+          },
+        ],
+      },
+      permit_ttl_ms: MOST,
+    });
+  }
+});

@@ -1,0 +1,249 @@
+// Each HTTP route calls the limiter, and converts its result. The limiter is a fake.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { denialProblem, TidegateError } from "tidegate";
+import { ALL_RIGHTS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
+import { decisionWith } from "../../service-support.ts";
+
+const A = { policy: "api", key: "user:42" };
+const FIELDS =
+  '"allowed":true,"policy":"api","key":"user:42","limitName":"api","limit":100,"remaining":99,' +
+  '"retryAfterMs":0,"resetAfterMs":100,"delayMs":0,"soft":false,"nearLimit":false,"shadow":false,"source":"local"';
+const CHOSEN = {
+  key: "a",
+  cost: { tokens: 5 },
+  limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }],
+};
+const WAITER = { id: "p", waitedMs: 300, keepMs: [20] };
+const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000 };
+const RESERVED = `{${FIELDS},${JSON.stringify({ ...HELD, permitTtlMs: 10_000 }).slice(1)}`;
+const SETTLED = `{${FIELDS},"settled":true,"pending":false}`;
+
+const CALLS: readonly (readonly [
+  path: string,
+  body: object,
+  asked: readonly [Asked, ...unknown[]],
+  text: string,
+])[] = [
+  ["check", { ...A, id: "i", cost: 0 }, ["check", { ...A, cost: 0 }, { id: "i" }], `{${FIELDS}}`],
+  ["check", CHOSEN, ["check", CHOSEN], `{${FIELDS}}`],
+  ["check", { key: "a" }, ["check", { key: "a" }], `{${FIELDS}}`],
+  [
+    "check-all",
+    { requests: [{ key: "a", id: "i" }, A] },
+    ["checkAll", [{ key: "a", id: "i" }, A]],
+    `{"decisions":[{${FIELDS}},{${FIELDS}}]}`,
+  ],
+  ["check", { requests: [A, CHOSEN] }, ["check", [A, CHOSEN]], `{${FIELDS}}`],
+  ["check", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], `{${FIELDS}}`],
+  [
+    "reserve",
+    { ...A, cost: 5, ttl: "30s", id: "mine" },
+    ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }, {}],
+    RESERVED,
+  ],
+  [
+    "reserve",
+    { requests: [{ ...A, plan: "pro" }], waiter: WAITER, newId: "n" },
+    ["reserve", [{ ...A, plan: "pro" }], {}, { waiter: WAITER, newId: "n" }],
+    RESERVED,
+  ],
+  [
+    "settle",
+    { ...JSON.parse(RESERVED), used: { tokens: 3 } },
+    ["settle", HELD, { tokens: 3 }, {}],
+    SETTLED,
+  ],
+  ["settle", { ...HELD, used: [0, null] }, ["settle", HELD, [0, undefined], {}], SETTLED],
+  ["settle", { key: "a", id: "r-1" }, ["settle", { key: "a", id: "r-1" }, {}], SETTLED],
+  [
+    "settle",
+    { ...HELD, used: 1, outcome: "other", latencyMs: 1.5 },
+    ["settle", HELD, 1, { outcome: "other", latencyMs: 1.5 }],
+    SETTLED,
+  ],
+  ["extend", JSON.parse(RESERVED), ["extend", HELD], '{"extended":true}'],
+  ["refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2 }, { id: "i" }], `{${FIELDS}}`],
+  ["reset", A, ["reset", A], "{}"],
+  ["block", { ...A, duration: "4s" }, ["block", A, "4s"], "{}"],
+];
+
+const DECISIONS = ["check", "reserve", "settle", "refund"];
+
+for (const [path, body, asked, text] of CALLS) {
+  test(`POST /v1/${path} ${JSON.stringify(body)} calls ${asked[0]}`, async (context) => {
+    const { http, limiter, access } = await startFrontends(context);
+    access.update(ALL_RIGHTS);
+    const answer = await http("POST", `/v1/${path}`, body);
+    assert.deepEqual([answer.status, answer.text], [200, text]);
+    assert.deepEqual(limiter.calls, [asked]);
+    const expected = DECISIONS.includes(path) ? '"api";q=100;w=10' : undefined;
+    assert.equal(answer.headers["ratelimit-policy"], expected);
+    assert.equal("ratelimit" in answer.headers, DECISIONS.includes(path));
+  });
+}
+
+test("GET /v1/status uses the default policy if none is named", async (context) => {
+  const { http, limiter } = await startFrontends(context);
+  const answer = await http("GET", "/v1/status?key=a&cost=2");
+  const limits = '[{"name":"api","limit":100,"remaining":99,"resetAfterMs":100}]';
+  assert.equal(answer.text, `{${FIELDS},"limits":${limits}}`);
+  assert.deepEqual(limiter.calls, [["peek", { key: "a", cost: 2 }]]);
+});
+
+test("a denial is a 200 with Retry-After and problem details", async (context) => {
+  const { http, limiter } = await startFrontends(context);
+  const denied = decisionWith({ allowed: false, remaining: 0, retryAfterMs: 2_000 });
+  const answers = {
+    reserve: { ...denied, ...HELD, ttlMs: 0, permitTtlMs: 0 },
+    check: { ...denied, parts: [denied, null] },
+  };
+  limiter.answers.set("reserve", answers.reserve);
+  limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
+  for (const [path, expected] of Object.entries(answers)) {
+    const answer = await http("POST", `/v1/${path}`, { requests: [A, { key: "b" }] });
+    assert.equal(answer.status, 200);
+    const problem = { ...denialProblem(denied), instance: "urn:tidegate:denial:tgd_1" };
+    assert.deepEqual(answer.json, { ...expected, problem }, path);
+    assert.equal(answer.headers["retry-after"], "2", path);
+  }
+});
+
+test("a pending settlement and an expired reservation are a 200", async (context) => {
+  const { http, limiter } = await startFrontends(context);
+  limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
+  limiter.answers.set("extend", false);
+  const held = { ...A, id: "gone" };
+  const post = async (path: string, body: object) => (await http("POST", path, body)).text;
+  assert.equal(
+    await post("/v1/settle", { ...held, used: 1 }),
+    `{${FIELDS},"settled":false,"pending":true}`,
+  );
+  assert.equal(await post("/v1/extend", held), '{"extended":false}');
+});
+
+test("every field of a decision is written, and ids are returned unchanged", async (context) => {
+  const { http, limiter } = await startFrontends(context);
+  const flags = { delayMs: 250, soft: true, nearLimit: true, shadow: true };
+  const id = 'a"b\\c\u0000é😀';
+  const reservation = { ...decisionWith(flags), id, requests: [A], ttlMs: 1, permitTtlMs: 0 };
+  limiter.answers.set("reserve", reservation);
+  const answer = await http("POST", "/v1/reserve", { ...A, id });
+  assert.deepEqual(answer.json, reservation);
+  assert.match(
+    answer.text,
+    /"resetAfterMs":100,"delayMs":250,"soft":true,"nearLimit":true,"shadow":true,"source":"local","id":/,
+  );
+  assert.deepEqual(limiter.calls, [["reserve", A, { id }, {}]]);
+});
+
+const many = (count: number) => Array.from({ length: count }, () => A);
+
+const WRONG: readonly (readonly [string, unknown, string | undefined, RegExp])[] = [
+  ["check", { policy: null, key: "a" }, "policy", /a policy's name, got null/],
+  ["check", { ...A, id: 5 }, "id", /a string, got 5/],
+  [
+    "check",
+    { ...A, ttl: "1s" },
+    "ttl",
+    /unknown field "ttl"; known are policy, key, plan, limits, cost, priority, id, requests$/,
+  ],
+  ["check-all", { requests: [A], id: "i" }, "id", /unknown field/],
+  ["check", { ...A, requests: [A] }, "policy", /left out beside requests/],
+  ["check", { requests: many(257) }, "requests", /at most 256, got 257/],
+  ["check", { requests: [A, 1] }, "requests[1]", /an object with policy, key, .* got 1/],
+  ["check", { requests: [A], id: {} }, "id", /a string, got \{\}/],
+  ["check", { requests: [{ ...A, id: "i" }] }, "requests[0].id", /unknown field/],
+  ["check", { ...A, cost: [1] }, "cost", /a whole number, or one for each unit/],
+  ["check", { ...A, cost: { tokens: "5" } }, "cost", /a whole number, or one for each unit/],
+  [
+    "check",
+    { ...A, cost: { ...Array(65).fill(1) } },
+    "cost",
+    /a whole number, or one for each unit/,
+  ],
+  ["check", { ...A, plan: 1 }, "plan", /a plan's name, got 1/],
+  ["check", { ...A, limits: Array(9).fill({}) }, "limits", /at most 8, got 9/],
+  ["check", { ...A, limits: [{ limit: [[]] }] }, "limits[0]", /a limit such as/],
+  ["reserve", { ...A, ttl: 30 }, "ttl", /a duration such as "30s", got 30/],
+  ["reserve", { ...A, cost: "5" }, "cost", /a whole number, .* got "5"/],
+  ["reserve", { ...A, used: 5 }, "used", /unknown field/],
+  ["settle", { ...A, used: 1 }, "id", /a string, got nothing/],
+  ["settle", { ...HELD, used: null }, "used", /a whole number, .* got null/],
+  ["settle", { ...HELD, actual: 1 }, "actual", /unknown field/],
+  ["settle", { ...HELD, ttlMs: 1e9 }, "ttlMs", /from 0 to 86400000/],
+  ["refund", { requests: [A] }, "requests", /unknown field/],
+  ["reset", { ...A, cost: 1 }, "cost", /unknown field/],
+  ["block", { ...A, duration: 4 }, "duration", /a duration such as "30s", got 4/],
+  ["extend", { ...A, id: null }, "id", /a string, got null/],
+  ["extend", [], undefined, /must be an object with policy, key, .* got \[\]/],
+];
+
+test("an invalid request gets a problem that names the field and does not reach the limiter", async (context) => {
+  const { http, limiter } = await startFrontends(context);
+  for (const [path, body, field, detail] of WRONG) {
+    const answer = await http("POST", `/v1/${path}`, body);
+    const problem = answer.json as { field?: string; detail: string };
+    const what = `${path} ${JSON.stringify(body).slice(0, 80)}: ${answer.text}`;
+    assert.equal(answer.status, 400, what);
+    assert.equal(problem.field, field, what);
+    assert.match(problem.detail, detail, what);
+  }
+  assert.deepEqual(limiter.calls, []);
+});
+
+const METHODS: readonly (readonly [string, Asked, object])[] = [
+  ["peek", "peek", A],
+  ["reserve", "reserve", A],
+  ["settle", "settle", HELD],
+  ["extend", "extend", HELD],
+  ["refund", "refund", A],
+  ["reset", "reset", A],
+  ["block", "block", { ...A, duration: "1s" }],
+];
+
+test("errors have the same problem document on every route", async (context) => {
+  const { http, limiter, unexpected, access } = await startFrontends(context);
+  access.update(ALL_RIGHTS);
+  const request = (message: string) => new TidegateError("INVALID_REQUEST", message);
+  const errors: readonly (readonly [Error, number, string])[] = [
+    [request("ttl must be a duration, got -1"), 400, "invalid-request"],
+    [new TidegateError("UNKNOWN_POLICY", 'unknown policy "x"'), 404, "unknown-policy"],
+    [new TidegateError("STORE_UNAVAILABLE", "secret"), 503, "store-unavailable"],
+    [new TidegateError("LIMITER_CLOSED", "closed"), 503, "stopping"],
+    [new Error("secret"), 500, "internal-error"],
+  ];
+  for (const [path, asked, body] of METHODS) {
+    for (const [error, status, name] of errors) {
+      limiter.answers.set(asked, error);
+      const answer = await http("POST", `/v1/${path}`, body);
+      assert.equal(answer.status, status, `${path}: ${error}`);
+      const { type } = answer.json as { type: string };
+      assert.equal(type, `urn:problem-type:tidegate:${name}`);
+      assert.ok(!answer.text.includes("secret"));
+    }
+  }
+  assert.equal(unexpected.length, METHODS.length * 2);
+});
+
+test("durations are recorded for each route, and only POST is supported", async (context) => {
+  const { http, metrics } = await startFrontends(context);
+  for (const [path, , body] of METHODS) {
+    await http("POST", `/v1/${path}`, body);
+    const wrong = await http("GET", `/v1/${path}`);
+    assert.deepEqual([wrong.status, wrong.headers.allow], [405, "POST"]);
+  }
+  const counts = new Map(await countTimed(metrics, "http"));
+  assert.deepEqual(
+    counts,
+    new Map([
+      ["check", 0],
+      ["check-all", 0],
+      ["status", 0],
+      ["usage", 0],
+      ["batch", 0],
+      ...METHODS.map(([method]) => [method, 1] as const),
+    ]),
+  );
+});

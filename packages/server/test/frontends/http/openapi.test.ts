@@ -1,0 +1,203 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
+import { MAX_LIST_REQUESTS } from "tidegate/validation";
+import { MAX_BATCH } from "../../../src/calls/requests.ts";
+import { ALL_RIGHTS, startFrontends } from "../../frontend-support.ts";
+import { gossipWith } from "../../node/peers/support.ts";
+import {
+  createManualTimers,
+  decisionWith,
+  type HttpAnswer,
+  startTestService,
+} from "../../service-support.ts";
+
+const document = readFileSync(new URL("../../../openapi.json", import.meta.url), "utf8");
+const openApi: OpenApi = JSON.parse(document);
+const ajv = new Ajv2020({ strict: false, allErrors: true });
+ajv.addSchema(openApi, "document");
+
+function validator(pointer: string): ValidateFunction {
+  return ajv.compile({ $ref: `document#${pointer}` });
+}
+
+function assertValid(validate: ValidateFunction, value: unknown, what: string): void {
+  assert.ok(validate(value), `${what}: ${JSON.stringify(validate.errors)}`);
+}
+
+interface Content {
+  readonly schema: { readonly $ref?: string };
+  readonly example?: unknown;
+  readonly examples?: Record<string, { value: unknown }>;
+}
+type Response = { readonly $ref?: string; readonly content?: Record<string, Content> };
+type Operation = { readonly responses: Record<string, Response>; readonly requestBody?: Response };
+
+interface OpenApi {
+  readonly paths: Record<string, Record<string, Operation>>;
+  readonly components: {
+    readonly responses: Record<string, Response>;
+    readonly schemas: Record<string, { properties: Record<string, { maxItems?: number }> }>;
+  };
+}
+
+const operations = Object.entries(openApi.paths).flatMap(([path, methods]) => {
+  return Object.entries(methods).map(([method, operation]) => {
+    return { path, method, operation };
+  });
+});
+
+test("the service has each route of the document, with its method", async (context) => {
+  const { http } = await startFrontends(context);
+  for (const { path, method } of operations) {
+    const { status, headers } = await http("PUT", path);
+    assert.deepEqual([status, headers.allow], [405, method === "get" ? "GET, HEAD" : "POST"], path);
+  }
+  assert.equal(operations.length, 15);
+});
+
+test("the document has the limits of the service", () => {
+  const most = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
+  assert.deepEqual([most("CheckAllRequest"), most("CheckRequest")], [MAX_BATCH, MAX_LIST_REQUESTS]);
+});
+
+test("every reference resolves, and every example matches its schema", () => {
+  const references = JSON.stringify(openApi).matchAll(/"\$ref":"#([^"]+)"/g);
+  for (const [, pointer] of references) assert.ok(resolve(pointer!), pointer);
+  let examples = 0;
+  const check = (content: Record<string, Content> = {}) => {
+    for (const { schema, example, examples: named = {} } of Object.values(content)) {
+      const values = Object.values(named).map(({ value }) => value);
+      if (example !== undefined) values.push(example);
+      for (const value of values) {
+        examples += 1;
+        assertValid(validator(schema.$ref!.slice(1)), value, JSON.stringify(value));
+      }
+    }
+  };
+  for (const { operation } of operations) {
+    check(operation.requestBody?.content);
+    for (const response of Object.values(operation.responses)) check(response.content);
+  }
+  for (const response of Object.values(openApi.components.responses)) check(response.content);
+  assert.ok(examples > 20);
+});
+
+test("real responses match the schemas", async (context) => {
+  const timers = createManualTimers();
+  const { http } = await startTestService(context, {}, { timers });
+  const json = { policy: "login", key: "a" };
+  const calls: readonly (readonly [string, string, unknown?])[] = [
+    ["POST", "/v1/check", { ...json, cost: 2 }],
+    ["POST", "/v1/check", json],
+    ["POST", "/v1/check", { ...json, cost: 3 }],
+    ["POST", "/v1/check", { ...json, cost: -1 }],
+    ["POST", "/v1/check", { ...json, policy: "nope" }],
+    ["POST", "/v1/check", " ".repeat(70_000)],
+    ["POST", "/v1/check-all", { requests: [json, json] }],
+    ["POST", "/v1/check-all", { requests: [json, {}] }],
+    ["GET", "/v1/status?policy=login&key=a"],
+    ["GET", "/v1/status?policy=login"],
+    ["GET", "/openapi.json"],
+    ["GET", "/healthz"],
+    ["GET", "/readyz"],
+  ];
+  const seen = new Set<number>();
+  for (const [method, path, body] of calls) {
+    const answer = await http(method, path, body);
+    seen.add(answer.status);
+    assertDocumented(method, path, answer);
+  }
+  assert.deepEqual([...seen].sort(), [200, 400, 404, 413]);
+});
+
+test("the readiness of a service with gossip matches its schema", async (context) => {
+  const timers = createManualTimers();
+  const gossip = gossipWith({ members: ["127.0.0.1:1"] });
+  const { http } = await startTestService(
+    context,
+    { ...gossip, coordination: "gossip" },
+    { timers },
+  );
+  assertDocumented("GET", "/readyz", await http("GET", "/readyz"));
+});
+
+test("all calls match the schemas, allowed or denied", async (context) => {
+  const { http, limiter, access } = await startFrontends(context);
+  access.update(ALL_RIGHTS);
+  const held = { key: "user:42", id: "i" };
+  const calls: readonly (readonly [string, object])[] = [
+    ["/v1/check", { ...held, cost: 2 }],
+    ["/v1/check", { requests: [{ key: "user:42", cost: { tokens: 2 }, plan: "pro" }], id: "i" }],
+    ["/v1/peek", { key: "a", limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }] }],
+    ["/v1/reserve", { ...held, ttl: "30s" }],
+    [
+      "/v1/settle",
+      {
+        ...((await http("POST", "/v1/reserve", held)).json as object),
+        used: [{ tokens: 1 }, null],
+      },
+    ],
+    ["/v1/refund", held],
+    ["/v1/reset", { key: "a" }],
+    ["/v1/block", { key: "a", duration: "4s" }],
+    ["/v1/extend", held],
+  ];
+  const answerAll = async () => {
+    for (const [path, body] of calls) {
+      const answer = await http("POST", path, body);
+      assert.equal(answer.status, 200, path);
+      assertDocumented("POST", path, answer);
+      const schema = operations.find((operation) => operation.path === path)!.operation.requestBody!
+        .content!["application/json"]!.schema;
+      assertValid(validator(schema.$ref!.slice(1)), body, path);
+    }
+  };
+  await answerAll();
+  const denied = decisionWith({ allowed: false, retryAfterMs: null });
+  limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
+  limiter.answers.set("refund", denied);
+  limiter.answers.set("reserve", {
+    ...denied,
+    id: "i",
+    requests: [{ key: "a" }],
+    ttlMs: 0,
+    permitTtlMs: 0,
+  });
+  limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
+  limiter.answers.set("extend", false);
+  await answerAll();
+  for (const [path] of calls) {
+    assertDocumented("POST", path, await http("POST", path, { wrong: 1 }));
+  }
+});
+
+test("the service serves this document", async (context) => {
+  const { http } = await startTestService(context);
+  const answer = await http("GET", "/openapi.json");
+  assert.equal(answer.headers["content-type"], "application/json; charset=utf-8");
+  assert.equal(answer.text, document);
+});
+
+function assertDocumented(method: string, path: string, answer: HttpAnswer): void {
+  const what = `${method} ${path} ${answer.status}`;
+  const documented = operations.find((operation) => {
+    return operation.path === path.split("?")[0] && operation.method === method.toLowerCase();
+  });
+  let response: Response | undefined = documented?.operation.responses[answer.status];
+  if (response?.$ref !== undefined) response = resolve(response.$ref.slice(1)) as Response;
+  const type = String(answer.headers["content-type"]).split(";")[0]!;
+  const content = response?.content?.[type];
+  assert.ok(content, what);
+  if (content.schema.$ref !== undefined) {
+    assertValid(validator(content.schema.$ref.slice(1)), answer.json, what);
+  }
+}
+
+function resolve(pointer: string): unknown {
+  return pointer
+    .split("/")
+    .slice(1)
+    .reduce<unknown>((value, name) => (value as Record<string, unknown>)?.[name], openApi);
+}

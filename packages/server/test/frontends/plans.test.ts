@@ -1,0 +1,229 @@
+// Plans and units at the frontends that a configuration or a command line controls.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { runHere } from "../cli/support.ts";
+import { problemsOf } from "../config/support.ts";
+import { adminOf } from "./admin/support.ts";
+import { descriptor, serveFiles } from "./envoy/support.ts";
+import { startResp } from "./resp/support.ts";
+
+const window = (name: string, limit: number, unit?: string) => {
+  return { algorithm: "fixed-window", window: "36500d", name, limit, unit };
+};
+const API = {
+  limits: [window("calls", 2), window("tokens", 100, "tokens")],
+  plans: {
+    free: [window("calls", 3), window("tokens", 200, "tokens")],
+    pro: [window("calls", 10), window("tokens", 1_000, "tokens")],
+  },
+};
+const GATE = { policy: "api", key: "header:user", planHeader: "X-Plan" };
+const rule = (value: string, more: object) => {
+  return { key: "tier", value, descriptors: [{ key: "user", policy: "api", ...more }] };
+};
+const edge = (...descriptors: object[]) => ({ envoy: { domains: { edge: { descriptors } } } });
+const ACCESS = {
+  anonymous: { rights: ["check", "choose", "reset", "block"] },
+  callers: {},
+} as const;
+
+async function serve(context: TestContext, sections: object = {}) {
+  const file = JSON.stringify({ policies: { api: API }, ...sections });
+  const started = await serveFiles(context, { "tidegate.yaml": file });
+  const { port } = started.service.addresses.admin;
+  await started.service.ready();
+  const gate = (name: string, headers: object) =>
+    started.http("GET", `/gate/${name}`, undefined, { headers: { user: "ann", ...headers } });
+  /** Returns the output of an admin command, or its error. */
+  const run = async (line: string) => {
+    const words = [...line.split(" "), "--url", `http://127.0.0.1:${port}`];
+    const { stdout, stderr } = await runHere(words, { USER: "ada" });
+    return stdout + stderr;
+  };
+  return { ...started, gate, run, admin: adminOf(port) };
+}
+
+test("a gate takes the plan from its header, and an upgrade keeps the count", async (context) => {
+  const { gate, run } = await serve(context, { gates: { web: GATE } });
+  const statuses = [];
+  for (let count = 0; count < 4; count += 1)
+    statuses.push((await gate("web", { "x-plan": "free" })).status);
+  assert.deepEqual(statuses, [200, 200, 200, 429]);
+  const { headers } = await gate("web", { "x-plan": "pro" });
+  assert.match(String(headers["ratelimit-policy"]), /^"calls";q=10;.*"tokens";q=1000;/);
+  assert.match(String(headers.ratelimit), /^"calls";r=6;/);
+  assert.match(await run("explain api ann"), /Plan +pro\n.*calls: 6 of 10 left,/s);
+});
+
+test("the id of a denial explains the plan that denied", async (context) => {
+  const { gate, admin } = await serve(context, { gates: { web: GATE } });
+  for (let count = 0; count < 4; count += 1) await gate("web", { "x-plan": "pro" });
+  const { instance } = (await gate("web", { "x-plan": "free" })).json as { instance: string };
+  const { plan, allowed } = await admin.explain({ id: instance });
+  assert.deepEqual([plan, allowed], ["free", false]);
+});
+
+test("a gate still limits if its header is missing or wrong, and reports that", async (context) => {
+  const gates = { web: GATE, app: { ...GATE, plan: "free" } };
+  const { gate, admin } = await serve(context, { gates });
+  const limitOf = async (name: string, plan?: string) => {
+    const { headers } = await gate(name, plan === undefined ? {} : { "x-plan": plan });
+    return /q=(\d+)/.exec(String(headers["ratelimit-policy"]))![1];
+  };
+  assert.deepEqual(
+    [
+      await limitOf("app"),
+      await limitOf("app", "constructor"),
+      await limitOf("web"),
+      await limitOf("web", "free, pro"),
+    ],
+    ["3", "3", "2", "2"],
+  );
+  assert.deepEqual((await admin.status()).nodes[0]!.problems, [
+    '/gate/app received "constructor" in X-Plan, which is no plan of api; the plan free applies',
+    "/gate/web received no X-Plan; the limits of the policy apply",
+    '/gate/web received "free, pro" in X-Plan, which is no plan of api; the limits of the policy apply',
+  ]);
+});
+
+test("a rule of Envoy chooses a plan, and the unit of its hits", async (context) => {
+  const rules = edge(rule("free", { plan: "free" }), rule("pro", { plan: "pro", unit: "tokens" }));
+  const { ask, call } = await serve(context, rules);
+  const hits = (value: number) => descriptor("tier=pro user=ann", { hitsAddend: { value } });
+  assert.equal(await ask("tier=free user=ann", "tier=free user=bob"), "OK 2, OK 2");
+  assert.equal(await ask(hits(900)), "OK 99");
+  assert.match(await ask(hits(100), "tier=free user=bob"), /^OVER_LIMIT 99, OK/);
+  assert.equal(await ask("tier=free user=bob"), "OK 1", "the denied list took nothing");
+  const { responseHeadersToAdd } = await call({ domain: "edge", descriptors: [hits(1)] });
+  assert.match(responseHeadersToAdd![0]!.value, /^"calls";q=10;/);
+});
+
+test("the Redis protocol takes plans and units, and resets and blocks", async (context) => {
+  const { configuration } = await serve(context);
+  const call = (
+    await startResp(context, { policies: configuration.policies, access: ACCESS })
+  ).open();
+  for (const [line, reply] of [
+    ["CHECK api a UNIT tokens 150", /^0,100,100,-1,.*tokens$/],
+    ["CHECK api a UNIT tokens 150 PLAN free AND api b UNIT tokens 1", /^1,/],
+    ["PEEK api a UNIT tokens 51", /^0,200,50,/],
+    ["CHECK api a PLAN por", /ERR plan must be/],
+    ["RESET api a", /^OK$/],
+    ["PEEK api a UNIT tokens 100", /^1,/],
+    ["BLOCK api a 1h", /^OK$/],
+    ["CHECK api a PLAN pro", /^0,0,0,.*blocked$/],
+  ] as const)
+    assert.match(await call(`TIDEGATE.${line}`), reply, line);
+});
+
+test("tidegate check takes a plan and a cost by unit", async (context) => {
+  const { service } = await serve(context, { access: ACCESS });
+  const url = `http://127.0.0.1:${service.addresses.http.port}`;
+  const check = (plan: string) =>
+    runHere(["check", "api", "a", "--cost", "tokens=900", "--plan", plan, "--url", url]);
+  assert.match((await check("free")).stdout, /900 tokens is above the limit of 200/);
+  assert.match((await check("pro")).stdout, /^allowed, 100 of 1,000 remaining/);
+});
+
+test("the admin commands set and show plans, and the limits that an override leaves", async (context) => {
+  const { run } = await serve(context);
+  const limit = "--limit fixed-window,limit=50,window=1h,name=calls --reason r";
+  for (const [line, output] of [
+    ["policy list", /100 per 36500d \(tokens\).*plan free: 3 per.*plan pro: 10 per/s],
+    ["override set api a --plan pro --reason r", /"a" in api: plan pro\n/],
+    ["explain api a --cost tokens=1001", /costs 1,001 tokens.*Plan +pro/s],
+    ["override set api b --plan por --reason r", /plan must be .*did you mean pro/],
+    [`override set api b ${limit}`, /: 50 per 1h \(the other limits stay\)\n/],
+    [
+      "explain api b --plan free",
+      /calls: 50 of 50 left \(50 per 1h\)\n +tokens: 200 of 200 left \(200 per/,
+    ],
+    [`override set api c --only ${limit}`, /: only 50 per 1h\n/],
+    ["explain api c", /calls: 50 of 50 left \(50 per 1h\)\n +Override/],
+    [`override set api d --plan pro ${limit}`, /: plan pro with 50 per 1h\n/],
+    ["policy export", /plans:\n +free:.*key: a, plan: pro.*key: c.*only: true/s],
+    [
+      "policy set api --limit fixed-window,limit=1,window=1h --reason r",
+      /1 per 1h \(plan free: 3 per/,
+    ],
+  ] as const)
+    assert.match(await run(line), output, line);
+});
+
+test("a change cannot remove a plan that an override, a gate or a rule uses", async (context) => {
+  const { free, pro } = API.plans;
+  for (const [sections, problem] of [
+    [
+      { gates: { web: { ...GATE, plan: "pro" } } },
+      /gates.web.plan must be a plan of the policy api/,
+    ],
+    [edge(rule("a", { plan: "pro" })), /descriptors\[0\].plan must be a plan of the policy api/],
+    [
+      { policies: { api: { ...API, overrides: [{ key: "a", plan: "pro" }] } } },
+      /overrides.a.plan must be/,
+    ],
+  ] as const) {
+    const { admin } = await serve(context, sections);
+    const change = (plans: object) =>
+      admin.call(
+        "PUT",
+        "/policies/api",
+        JSON.parse(JSON.stringify({ definition: { ...API, plans } })),
+      );
+    await assert.rejects(change({ free }), problem);
+    await change({ pro });
+  }
+});
+
+test("a reload that removes the plan of an override made at run time reports it", async (context) => {
+  const { admin, service, configuration } = await serve(context);
+  const { revision } = await admin.override({ key: "a", plan: "pro" });
+  const api = { limits: configuration.policies.api!.limits };
+  await service.reload({ configuration: { ...configuration, policies: { api } } });
+  assert.match(
+    (await admin.status()).nodes[0]!.problems.join(),
+    RegExp(`change #${revision} is not in force.*plan`),
+  );
+});
+
+const GOSSIP = {
+  coordination: "gossip",
+  peers: { members: ["127.0.0.1:1"], secret: "a-secret-for-this-test" },
+};
+
+for (const [sections, problem] of [
+  [
+    { gates: { web: { ...GATE, plan: "por" } } },
+    /gates.web.plan must be a plan .*did you mean pro/,
+  ],
+  [
+    { gates: { web: GATE }, policies: { api: { limits: API.limits } } },
+    /planHeader must be left out, because/,
+  ],
+  [{ gates: { web: GATE }, ...GOSSIP }, /planHeader must be left out for a policy with gossip/],
+  [
+    { ...edge(rule("a", { plan: "pro" })), ...GOSSIP },
+    /plan must be left out for a policy with gossip/,
+  ],
+  [
+    { envoy: { domains: { edge: { overridePolicy: "api" } } }, ...GOSSIP },
+    /overridePolicy must be a policy without gossip/,
+  ],
+  [edge(rule("a", { unit: "token" })), /unit must be the unit of a limit .*did you mean tokens/],
+  [edge({ key: "a", plan: "pro" }), /plan has no effect on a rule without a policy/],
+  [
+    { policies: { api: { ...API, overrides: [{ key: "a", plan: "x" }] } } },
+    /:\d+: policies.api.overrides\[0\].plan must be/,
+  ],
+  [
+    { policies: { api: { ...API, plans: { pro: [] } } } },
+    /policies.api.plans.pro must be a list of 1 to 8/,
+  ],
+] as const) {
+  test(`the file is refused: ${problem.source}`, async () => {
+    const problems = await problemsOf(JSON.stringify({ policies: { api: API }, ...sections }));
+    assert.equal(problems.length, 1, problems.join("\n"));
+    assert.match(problems[0]!, problem);
+  });
+}

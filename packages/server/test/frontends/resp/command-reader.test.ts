@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import { CommandReader, ProtocolError } from "../../../src/frontends/resp/command-reader.ts";
+import { bulk } from "../../../src/frontends/resp/replies.ts";
+
+function read(bytes: Buffer, packetBytes = bytes.length): string[][] {
+  const reader = new CommandReader();
+  const commands = [];
+  for (let at = 0; at < bytes.length; at += packetBytes) {
+    reader.add(bytes.subarray(at, at + packetBytes));
+    for (let parts = reader.next(); parts; parts = reader.next()) commands.push(parts);
+  }
+  return commands;
+}
+
+test("commands are the same in packets of any size", () => {
+  const part = fc.oneof(
+    fc.string({ unit: "binary-ascii", size: "medium" }),
+    fc.string({ unit: "binary" }),
+  );
+  fc.assert(
+    fc.property(
+      fc.array(fc.array(part, { minLength: 1 })),
+      fc.integer({ min: 1, max: 200 }),
+      (commands, size) => {
+        const encoded = commands.map((parts) => `*${parts.length}\r\n${parts.map(bulk).join("")}`);
+        assert.deepEqual(read(Buffer.from(encoded.join("")), size), commands);
+      },
+    ),
+  );
+});
+
+test("binary keys stay different", () => {
+  const [parts] = read(
+    Buffer.from("*3\r\n$1\r\n\xe4\r\n$1\r\n\xe5\r\n$2\r\n\xc3\xa4\r\n", "latin1"),
+  );
+  assert.equal(new Set(parts).size, 3);
+  assert.equal(parts![2], "ä");
+});
+
+for (const input of [
+  "POST / HTTP/1.1",
+  "*0\r\n",
+  "*-1\r\n",
+  "*999\r\n",
+  "*1\r\n$\r\n",
+  "*1\r\n$1\r\nab\r\n",
+  "*1\r\n$20000\r\n",
+  "*00000000",
+]) {
+  test(`${JSON.stringify(input)} is a protocol error`, () => {
+    assert.throws(() => read(Buffer.from(input)), ProtocolError);
+  });
+}
+
+test("the parts of a command are decoded once, however slowly its end arrives", (context) => {
+  const decode = context.mock.method(String, "fromCharCode");
+  const bytes = Buffer.from(`*2\r\n$1\r\n\xff\r\n${bulk("x".repeat(100))}`, "latin1");
+  assert.equal(read(bytes, 1).length, 1);
+  assert.equal(decode.mock.callCount(), 1);
+});
+
+test("the size of a command counts over all of its packets", () => {
+  const bytes = Buffer.from(`*3\r\n${bulk("x".repeat(6_000)).repeat(3)}`);
+  assert.throws(() => read(bytes, 1_000), /16384 bytes at most/);
+});

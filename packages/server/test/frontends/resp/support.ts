@@ -1,0 +1,51 @@
+// A service with the Redis protocol, and clients for it.
+
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import type { TestContext } from "node:test";
+import { Redis, type RedisOptions } from "ioredis";
+import type { Configuration } from "../../../src/configuration.ts";
+import { bulk } from "../../../src/frontends/resp/replies.ts";
+import type { ServicePorts } from "../../../src/service.ts";
+import { startTestService } from "../../service-support.ts";
+
+/** Encodes commands whose parts are separated by spaces. */
+export function encode(...commands: string[]): string {
+  return commands
+    .map((line) => line.split(" "))
+    .map((parts) => `*${parts.length}\r\n${parts.map(bulk).join("")}`)
+    .join("");
+}
+
+export async function startResp(
+  context: TestContext,
+  settings: Partial<Configuration> = {},
+  ports: ServicePorts = {},
+) {
+  const started = await startTestService(
+    context,
+    { ...settings, resp: { port: 0, ...settings.resp } },
+    ports,
+  );
+  const address = started.service.addresses.resp!;
+  return {
+    ...started,
+    address,
+    /** Sends bytes on a new connection. Resolves with all replies when the service closes it. */
+    exchange(input: string): Promise<string> {
+      const socket = connect(address);
+      socket.write(input);
+      return text(socket);
+    },
+    /** Connects ioredis. The function sends a command, and returns its reply or its error as a text. */
+    open(options: Pick<RedisOptions, "password"> = {}) {
+      const redis = new Redis({ ...address, ...options, retryStrategy: () => null });
+      return (line: string) => {
+        const [name, ...args] = line.split(" ").map((part) => (part === '""' ? "" : part));
+        return redis
+          .call(name!, ...args)
+          .then(String, (error: Error) => `ERROR,"${error.message}"`);
+      };
+    },
+  };
+}
