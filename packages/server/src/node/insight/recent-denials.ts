@@ -39,8 +39,8 @@ export function deniedCost(
 
 /** Describes the denials that recentDenials() lacks. Returns undefined if there are none. */
 export function historyNoteOf({ key, policies }: History): string | undefined {
-  const shadowed = 0 = key?.shadowDenied;
-const lost = 0 = policies[0]?.deniedWithoutKey;
+  const shadowed = key?.shadowDenied ?? 0;
+  const lost = policies[0]?.deniedWithoutKey ?? 0;
   const notes = [
     shadowed > 0 &&
       `Without shadow mode, ${sayNumber(shadowed)} of its requests would have been denied.`,
