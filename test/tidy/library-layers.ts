@@ -93,7 +93,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["stores/guarded/"], may: DOWN, packages: [] },
   { files: ["stores/leasing/"], may: [...DOWN, "stores/guarded/"], packages: [] },
   {
-    files: ["stores/gossip/index.ts", "stores/gossip/counting-store.ts"],
+    files: ["stores/gossip/index.ts", "stores/gossip/counts/counting-store.ts"],
     may: [
       ...DOWN,
       "stores/gossip/",
@@ -104,13 +104,13 @@ export const LAYERS: readonly Layer[] = [
     packages: [],
   },
   {
-    files: ["stores/gossip/state-page.ts", "stores/gossip/saved-gossip.ts"],
+    files: ["stores/gossip/wire/state-page.ts", "stores/gossip/state-transfer/saved-gossip.ts"],
     may: [...DOWN, "stores/gossip/", "stores/rows/"],
     packages: [],
   },
   { files: ["stores/gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
   {
-    files: ["stores/gossip/signed-transport.ts"],
+    files: ["stores/gossip/wire/signed-transport.ts"],
     may: [...DOWN, "stores/gossip/"],
     packages: ["node:"],
   },
@@ -118,10 +118,10 @@ export const LAYERS: readonly Layer[] = [
     files: ["stores/gossip/"],
     may: [
       ...DOWN,
-      "stores/gossip/counting-store.ts",
-      "stores/gossip/saved-gossip.ts",
-      "stores/gossip/signed-transport.ts",
-      "stores/gossip/state-page.ts",
+      "stores/gossip/counts/counting-store.ts",
+      "stores/gossip/state-transfer/saved-gossip.ts",
+      "stores/gossip/wire/signed-transport.ts",
+      "stores/gossip/wire/state-page.ts",
     ],
     packages: [],
   },

@@ -5,7 +5,7 @@ import type { TestContext } from "node:test";
 import { createLimiter, manualClock, type Store, type Telemetry } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import { shareStore } from "tidegate/redis";
-import { readMessage } from "../../../packages/tidegate/src/stores/gossip/read-message.ts";
+import { readMessage } from "../../../packages/tidegate/src/stores/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/sql/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
 import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/sql/sqlite-statements.ts";

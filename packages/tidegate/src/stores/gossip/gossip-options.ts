@@ -8,7 +8,7 @@ import {
   validateOptions,
 } from "../../options/options.ts";
 import type { Transport } from "../../ports/transport.ts";
-import { MAX_ADDRESS } from "./message.ts";
+import { MAX_ADDRESS } from "./wire/message.ts";
 
 /** Options of the coordination "gossip". */
 export interface GossipOptions {

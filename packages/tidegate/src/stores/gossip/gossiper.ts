@@ -1,17 +1,17 @@
 // Runs the gossip rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and leaves it.
 
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
-import { ByteWriter } from "./bytes.ts";
-import type { Copier } from "./copier.ts";
+import type { NodeContext } from "./counts/node-context.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
-import { type Header, type MessageKind, MessageWriter } from "./message.ts";
-import type { NodeContext } from "./node-context.ts";
-import type { Peers } from "./peers.ts";
-import type { Publisher } from "./publisher.ts";
-import { readMessage } from "./read-message.ts";
-import type { ReceivedMessage, Replica } from "./replica.ts";
-import { RequestQueue } from "./request-queue.ts";
-import type { SignedTransport } from "./signed-transport.ts";
+import type { Peers } from "./membership/peers.ts";
+import type { Publisher } from "./replication/publisher.ts";
+import type { ReceivedMessage, Replica } from "./replication/replica.ts";
+import { RequestQueue } from "./replication/request-queue.ts";
+import type { Copier } from "./state-transfer/state-transfer.ts";
+import { ByteWriter } from "./wire/bytes.ts";
+import { type Header, type MessageKind, MessageWriter } from "./wire/message.ts";
+import { readMessage } from "./wire/read-message.ts";
+import type { SignedTransport } from "./wire/signed-transport.ts";
 
 export interface GossiperOptions {
   readonly gossip: CheckedGossip;

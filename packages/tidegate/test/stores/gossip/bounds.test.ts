@@ -6,8 +6,8 @@ import { createSeededRandom } from "../../../../simulator/src/world/seeded-rando
 import { fixedWindow, type GossipStatus } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { withSteady } from "../../../src/runtime/steady-clock.ts";
-import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
-import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
+import { CountedKeys } from "../../../src/stores/gossip/counts/counted-keys.ts";
+import { countingStore } from "../../../src/stores/gossip/counts/counting-store.ts";
 import { type GossipOptions, validateGossip } from "../../../src/stores/gossip/gossip-options.ts";
 import { GossipingStore } from "../../../src/stores/gossip/gossiping-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

@@ -7,10 +7,10 @@ import { SEED } from "../../../../../test/support/seed.ts";
 import { onlyLong, sized } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
-import { MAX_SENT_UNITS } from "../../../src/stores/gossip/bytes.ts";
-import { type Header, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
-import { readMessage } from "../../../src/stores/gossip/read-message.ts";
-import { CountedKey } from "../../../src/stores/gossip/register.ts";
+import { CountedKey } from "../../../src/stores/gossip/counts/register.ts";
+import { MAX_SENT_UNITS } from "../../../src/stores/gossip/wire/bytes.ts";
+import { type Header, MAX_VERSION } from "../../../src/stores/gossip/wire/message.ts";
+import { readMessage } from "../../../src/stores/gossip/wire/read-message.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { headerOf, messageOf, nodeStateOf, writeRegister } from "./messages.ts";
 

@@ -1,10 +1,14 @@
 // Writes messages like a node, and merges them.
 
-import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
-import { type Header, MessageWriter } from "../../../src/stores/gossip/message.ts";
-import { readMessage } from "../../../src/stores/gossip/read-message.ts";
-import { CountedKey, NodeState, type Register } from "../../../src/stores/gossip/register.ts";
-import type { Replica } from "../../../src/stores/gossip/replica.ts";
+import {
+  CountedKey,
+  NodeState,
+  type Register,
+} from "../../../src/stores/gossip/counts/register.ts";
+import type { Replica } from "../../../src/stores/gossip/replication/replica.ts";
+import { ByteWriter } from "../../../src/stores/gossip/wire/bytes.ts";
+import { type Header, MessageWriter } from "../../../src/stores/gossip/wire/message.ts";
+import { readMessage } from "../../../src/stores/gossip/wire/read-message.ts";
 
 /** Returns a header with default values for the other fields. */
 export function headerOf(fields: Partial<Header> = {}): Header {

@@ -4,11 +4,14 @@ import { createSeededRandom } from "../../../../simulator/src/world/seeded-rando
 import type { Limit } from "../../../src/index.ts";
 import { createPolicy, type Policy } from "../../../src/policy/policy.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
-import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
-import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
-import { encodeDemand } from "../../../src/stores/gossip/demand.ts";
-import { createClusterView, type NodeContext } from "../../../src/stores/gossip/node-context.ts";
-import type { NodeState, Register } from "../../../src/stores/gossip/register.ts";
+import { CountedKeys } from "../../../src/stores/gossip/counts/counted-keys.ts";
+import { countingStore } from "../../../src/stores/gossip/counts/counting-store.ts";
+import { encodeDemand } from "../../../src/stores/gossip/counts/demand.ts";
+import {
+  createClusterView,
+  type NodeContext,
+} from "../../../src/stores/gossip/counts/node-context.ts";
+import type { NodeState, Register } from "../../../src/stores/gossip/counts/register.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
 

@@ -1,0 +1,90 @@
+// The limits of each counted key. Peers send only counts, so each node finds the limits by itself, and caches them.
+
+import { isHash } from "../../../policy/counted-key.ts";
+import { CANDIDATE, type Policy } from "../../../policy/policy.ts";
+import type { PolicyLookup } from "../../../ports/gossip-context.ts";
+import { withoutUnit } from "../../../ports/parts.ts";
+import type { Store } from "../../../ports/store.ts";
+import type { CountedKey } from "../counts/register.ts";
+import type { RemoteUsage } from "../replication/remote-usage.ts";
+import type { Shares } from "./shares.ts";
+
+/** Each `policy` is a Policy.name. */
+export interface LimitLookup {
+  /**
+   * Returns the limits of a key; undefined if gossip does not decide it, or no limit does. Without a key, returns the
+   * policy's own limits.
+   */
+  readonly policyOf: (policy: string, key?: string) => Policy | undefined;
+  /** A number that changes with the answers of `policyOf`, except for overrides that end. */
+  readonly generation: () => number;
+  readonly hasOverrides: (policy: string) => boolean;
+}
+
+/** @param isOwn whether a store is the one that gossips. */
+export function lookUpIn(policies: PolicyLookup, isOwn: (store: Store) => boolean): LimitLookup {
+  return {
+    policyOf(count, key) {
+      const name = withoutUnit(count);
+      const suffix = count.slice(name.length);
+      const entry = name.endsWith(CANDIDATE)
+        ? policies.named(name.slice(0, -CANDIDATE.length))?.candidate
+        : policies.named(name);
+      if (!entry || !isOwn(entry.store) || entry.units.get(suffix)?.isAdaptive) return undefined;
+      if (key === undefined) return entry.units.get(suffix);
+      const { fixed, limits } = policies.target(entry, { key });
+      return fixed === undefined ? limits.policies.find((one) => one.suffix === suffix) : undefined;
+    },
+    generation: () => policies.generation,
+    hasOverrides: (count) => Boolean(policies.named(withoutUnit(count))?.overrides?.size),
+  };
+}
+
+export class KeyPolicies {
+  readonly #options: LimitLookup;
+  readonly #usage: RemoteUsage;
+  readonly #shares: Shares;
+
+  constructor(options: LimitLookup, usage: RemoteUsage, shares: Shares) {
+    this.#shares = shares;
+    this.#options = options;
+    this.#usage = usage;
+  }
+
+  /** Applies new limits to a key. */
+  set(key: CountedKey, policy: Policy): void {
+    const { active, policy: before } = key;
+    key.policy = policy;
+    key.generation = this.#generationOf(key);
+    if (active === undefined) return;
+    if (before?.rules !== policy.rules) {
+      if (before !== undefined) this.#shares.endDivision(active, before);
+      // Windows of other limits begin at other times.
+      active.windows = [];
+    }
+    active.round = -1;
+    active.allowance = 0;
+    active.granted = 0;
+    this.#usage.restoreForgiven(active, policy);
+  }
+
+  /** Returns the present policy of a key; undefined if gossip does not decide its policy on this node. */
+  of(key: CountedKey): Policy | undefined {
+    if (key.generation === this.#options.generation()) return key.policy;
+    // Patterns of overrides match the whole key, which is unknown here. So the limits of its last check apply.
+    if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
+      return key.policy;
+    const base = this.#options.policyOf(key.policyName);
+    // A blocked or unlimited key has no limits. The units that were admitted just before still count, and so do resets.
+    const policy = base && (this.#options.policyOf(key.policyName, key.name) ?? key.policy ?? base);
+    if (policy !== undefined && policy !== key.policy) this.set(key, policy);
+    key.policy = policy;
+    key.generation = this.#generationOf(key);
+    return policy;
+  }
+
+  /** Returns the generation for which a key's policy is valid: -1, for none, if an override may end at any time. */
+  #generationOf({ policyName }: CountedKey): number {
+    return this.#options.hasOverrides(policyName) ? -1 : this.#options.generation();
+  }
+}

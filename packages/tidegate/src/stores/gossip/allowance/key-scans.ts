@@ -1,0 +1,99 @@
+// Work over all keys, a few at a time: releases the memory of idle keys, evicts active ones, and sums the debts.
+
+import { isHash } from "../../../policy/counted-key.ts";
+import { withoutUnit } from "../../../ports/parts.ts";
+import type { GossipDebts, Telemetry } from "../../../ports/telemetry.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { ActiveKey } from "../counts/register.ts";
+import { createAvailability, measureAvailability } from "../counts/remote-units.ts";
+import { type Shares, smallestLimit } from "./shares.ts";
+
+/** Each key is checked for expiry within this time, in microseconds. */
+const SWEEP_US = 60_000_000;
+
+/** Recent spending has decayed after this many times the age of the other nodes' counts. */
+const DECAY_LAGS = 8;
+
+/** Keys in each step of `sumDebts()`. */
+const KEYS_PER_STEP = 1_000;
+
+/** Random keys compared for an eviction. */
+const EVICTION_SAMPLES = 16;
+/** The search ends at a key whose units are published, and that loses less than this part of its limit. */
+const SMALL_LOSS = 0.01;
+
+/** Removes expired keys from the store, and the numbers of active keys that have become idle. */
+export function sweepKeys(context: NodeContext, shares: Shares): void {
+  const { store, keys, cluster, intervalUs, policyOf, basePolicyOf } = context;
+  const rounds = Math.ceil(SWEEP_US / intervalUs);
+  for (const { table } of store.keys.tables())
+    table.sweep(Math.ceil(table.keys.length / rounds), store.now());
+  keys.filterActive((key, index) => {
+    if (key.activeSince !== Number.POSITIVE_INFINITY) return true;
+    if (cluster.reachableAsOf - key.demandAt <= DECAY_LAGS * cluster.lagUs) return true;
+    const { name, policyName } = key.counted;
+    const policy = policyOf(key.counted);
+    if (policy === undefined) return false;
+    // The override of a hashed key cannot be found again before its next request.
+    const isOverridden = isHash(name) && policy !== basePolicyOf(policyName);
+    if (!shares.isDivided(key, policy) && key.forgiven === 0 && !isOverridden) return false;
+    const isDue = (cluster.round + index) % rounds === 0;
+    return !isDue || store.countOf(policyName, name, store.now()) !== undefined;
+  });
+}
+
+/**
+ * Evicts active keys until there is room: of a few random ones, the one that loses least. Its count stays in the store,
+ * but the peers never get its unpublished units.
+ */
+export function evictKeys(context: NodeContext, shares: Shares, telemetry?: Telemetry): void {
+  const { keys, random, policyOf } = context;
+  while (keys.isFull) {
+    let victim = 0;
+    let least = Number.POSITIVE_INFINITY;
+    for (let sample = 0; sample < EVICTION_SAMPLES; sample += 1) {
+      const index = Math.floor(random.next() * keys.active.length);
+      const loss = lossOf(keys.active[index]!, context);
+      if (loss < least) {
+        victim = index;
+        least = loss;
+      }
+      if (least < SMALL_LOSS && keys.active[victim]!.unpublished === 0) break;
+    }
+    const key = keys.active[victim]!;
+    const policy = policyOf(key.counted);
+    if (policy !== undefined) shares.endDivision(key, policy);
+    if (key.unpublished !== 0)
+      telemetry?.count?.("memory_evictions", withoutUnit(key.counted.policyName));
+    keys.evict(victim);
+  }
+}
+
+/** Returns the recent demand for a key, plus its count if the peers lack some of it, as a part of its limit. */
+function lossOf(key: ActiveKey, { store, policyOf, horizonUs }: NodeContext): number {
+  const policy = policyOf(key.counted);
+  if (policy === undefined) return 0;
+  const limit = smallestLimit(policy);
+  const recent = (key.demand * horizonUs) / 1_000_000 / limit;
+  if (key.unpublished === 0) return recent;
+  const availability = createAvailability();
+  store.measureAvailability(policy, key.counted, 0, availability);
+  return recent + 1 - availability.remaining / limit;
+}
+
+/** Sums the debts of all keys. Yields the running sums in steps, and the totals at the end. */
+export function* sumDebts({ store }: NodeContext): Generator<GossipDebts> {
+  const availability = createAvailability();
+  const debts = { keys: 0, units: 0 };
+  for (const { table } of store.keys.tables()) {
+    for (let slot = 1; slot < table.keys.length; slot += 1) {
+      if (slot % KEYS_PER_STEP === 0) yield debts;
+      if (table.keys[slot] === undefined) continue;
+      measureAvailability(table.limitsOf(slot), table.stateOf(slot, store.now()), 0, availability);
+      if (availability.remaining >= 0) continue;
+      debts.keys += 1;
+      debts.units -= availability.remaining;
+    }
+  }
+  yield debts;
+}

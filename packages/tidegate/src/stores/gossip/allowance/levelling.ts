@@ -1,0 +1,126 @@
+// Brings the level of a bucket closer to its level on the other nodes of the region. All nodes count the same units,
+// but their levels may differ: a debt has a floor, and units were presumed for unreachable nodes. Without levelling, a
+// node with a deeper debt than the others would admit nothing while they use up the refill. A step towards the mean
+// leaves the sum of all levels as it is.
+//
+// Only buckets that are used up are levelled. Published levels also differ by the units admitted between two
+// publications, and a step towards their mean would make correct counts wrong until the bucket is full.
+
+import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
+import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { stateOfLimit } from "../../../algorithms/state.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { ActiveKey, Register } from "../counts/register.ts";
+import { createRemoteUnits, isWindow } from "../counts/remote-units.ts";
+
+/** Part of the distance to the mean that each round covers. */
+const STEP = 0.1;
+
+/**
+ * The part of a bucket that a run of steps gives back at most, in sum. Published levels are noisy and each node rounds
+ * at random, so without a bound the levels of all nodes could drift down together.
+ */
+const MOST_GIVEN = 1 / 3;
+
+/** A bucket counts as used up if it contains no more than the refill of this many rounds. */
+const REFILL_ROUNDS = 2;
+
+export class Levelling {
+  readonly #context: NodeContext;
+  readonly #units = createRemoteUnits(MAX_LIMITS);
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Moves a key one step towards the mean, and returns whether anything changed.
+   * @param now steady clock, in microseconds.
+   */
+  level(key: ActiveKey, policy: Policy, now: number): boolean {
+    const { own } = key;
+    if (own === undefined || !this.#isRecent(own, now)) return false;
+    return this.#charge(key, policy, (limit, index) => {
+      const mean = this.#meanLevel(own, index, now, this.#usedUpLevel(limit));
+      const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
+      const step = Math.floor(STEP * distance + this.#context.random.next());
+      return step === 0 ? 0 : boundStep(key, limit, index, step);
+    });
+  }
+
+  /**
+   * Cancels a debt that has lasted for longer than the bucket takes to fill. A real debt is repaid by then; this one
+   * consists of units that the other nodes have forgiven. Returns whether anything changed.
+   * @param lagUs age of the other nodes' counts, in microseconds. No debt is cancelled before ten times this age.
+   */
+  forgive(key: ActiveKey, policy: Policy, remaining: number, lagUs: number, now: number): boolean {
+    if (remaining >= 0) {
+      key.inDebtSince = Number.POSITIVE_INFINITY;
+      return false;
+    }
+    key.inDebtSince = Math.min(key.inDebtSince, now);
+    const state = this.#context.store.stateOf(policy, key.counted);
+    if (state === undefined) return false;
+    return this.#charge(key, policy, (limit, index) => {
+      if (now - key.inDebtSince <= Math.max(limit.windowUs, 10 * lagUs)) return 0;
+      return Math.min(limit.limit - consumed(limit, stateOfLimit(policy.limits, state, index)), 0);
+    });
+  }
+
+  /** Charges units to each bucket of a key, or gives them back if they are below 0. Returns whether there were any. */
+  #charge(
+    key: ActiveKey,
+    policy: Policy,
+    unitsOf: (limit: CompiledLimit, index: number) => number,
+  ) {
+    let isChanged = false;
+    for (let index = 0; index < policy.limits.length; index += 1) {
+      const limit = policy.limits[index]!;
+      const units = isWindow(limit) ? 0 : unitsOf(limit, index);
+      this.#units.present[index] = units;
+      key.expectedRemaining -= units;
+      isChanged ||= units !== 0;
+    }
+    if (isChanged) this.#context.store.addRemoteUnits(policy, key.counted, this.#units);
+    return isChanged;
+  }
+
+  /**
+   * Returns the mean level of a limit over all nodes of this region that published the key lately, this one included.
+   * Levels from other regions are too old to use. Returns this node's level if none is above `usedUp`.
+   */
+  #meanLevel(own: Register, index: number, now: number, usedUp: number): number {
+    const { region } = this.#context;
+    let sum = own.levelOf(index);
+    let highest = sum;
+    let count = 1;
+    for (const register of own.key.registers) {
+      const { node } = register;
+      if (node.isStale || node.region !== region || !this.#isRecent(register, now)) continue;
+      sum += register.levelOf(index);
+      highest = Math.max(highest, register.levelOf(index));
+      count += 1;
+    }
+    return highest > usedUp ? sum / count : own.levelOf(index);
+  }
+
+  /** Returns the level above which a bucket is used up, in percent. Rounded up, as published levels are. */
+  #usedUpLevel({ windowUs }: CompiledLimit): number {
+    return Math.ceil(100 * (1 - (REFILL_ROUNDS * this.#context.intervalUs) / windowUs));
+  }
+
+  #isRecent({ updatedAt }: Register, now: number): boolean {
+    return now - updatedAt <= 4 * this.#context.intervalUs;
+  }
+}
+
+/** Returns the part of a step that may be taken, and records it. */
+function boundStep(key: ActiveKey, { limit }: CompiledLimit, index: number, step: number): number {
+  key.givenBack ??= [];
+  const given = key.givenBack[index] ?? 0;
+  const units = Math.max(step, Math.min(given - Math.floor(MOST_GIVEN * limit), 0));
+  // A charge earns no credit, because it is lost if the bucket fills or its debt reaches the floor.
+  key.givenBack[index] = Math.max(given - units, 0);
+  return units;
+}

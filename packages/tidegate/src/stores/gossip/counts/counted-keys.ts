@@ -1,0 +1,169 @@
+// The keys that have registers or get requests, by policy, and the memory that they take beside the store.
+
+import { ownCopy } from "../../../policy/counted-key.ts";
+import {
+  ActiveKey,
+  CountedKey,
+  type NodeState,
+  type Register,
+  type WindowCount,
+} from "./register.ts";
+
+/** Sizes in memory, in bytes, as measured. That of a key is without its text. */
+const KEY_BYTES = 220;
+const REGISTER_BYTES = 200;
+const ACTIVE_BYTES = 600;
+/** For each window of a register, also while it shares it: when the window ends, all registers need their own. */
+const WINDOW_BYTES = 72;
+
+/** The keys here may fill the memory up to MAX_FILL, or take OWN_FILL of it. ACTIVE_FILL is kept for active ones. */
+const MAX_FILL = 0.95;
+const OWN_FILL = 0.5;
+const ACTIVE_FILL = 0.1;
+
+export class CountedKeys {
+  size = 0;
+  bytes = 0;
+  /** The keys that get requests on this node, or did lately. */
+  active: ActiveKey[] = [];
+  readonly byPolicy = new Map<string, Map<string, CountedKey>>();
+  readonly #maxBytes: number;
+  readonly #usage: { bytes: number };
+
+  /** @param usage the bytes of the store, to which those of the keys are added. */
+  constructor(maxBytes = Number.POSITIVE_INFINITY, usage = { bytes: 0 }) {
+    this.#maxBytes = maxBytes;
+    this.#usage = usage;
+  }
+
+  /** The part of the store's memory that is in use, with the keys here. */
+  get totalFill(): number {
+    return this.#usage.bytes / this.#maxBytes;
+  }
+
+  /** The part of the store's memory that the keys here take. */
+  get fill(): number {
+    return this.bytes / this.#maxBytes;
+  }
+
+  /** Whether an active key must be evicted before another one is added. */
+  get isFull(): boolean {
+    return this.#freeFill <= 0 && this.#activeFill > ACTIVE_FILL;
+  }
+
+  /** The number of further keys with a register that fit, if active keys are evicted for them. */
+  get room(): number {
+    const free = this.#freeFill + this.#activeFill - ACTIVE_FILL;
+    return (free * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES);
+  }
+
+  get #freeFill(): number {
+    return Math.max(MAX_FILL - this.totalFill, OWN_FILL - this.fill);
+  }
+
+  get #activeFill(): number {
+    return (this.active.length * ACTIVE_BYTES) / this.#maxBytes;
+  }
+
+  find(policy: string, key: string): CountedKey | undefined {
+    return this.byPolicy.get(policy)?.get(key);
+  }
+
+  /** Finds a key or adds it. Give a new one a register, or activate it. */
+  findOrAdd(policy: string, key: string): CountedKey {
+    const found = this.find(policy, key);
+    if (found !== undefined) return found;
+    const keys = this.byPolicy.get(policy) ?? new Map<string, CountedKey>();
+    const added = new CountedKey(policy, ownCopy(key));
+    this.byPolicy.set(policy, keys.set(added.name, added));
+    this.size += 1;
+    this.#count(KEY_BYTES + 2 * key.length);
+    return added;
+  }
+
+  /** Returns a key as an active one, even if the memory is full. */
+  activate(policy: string, name: string): ActiveKey {
+    const key = this.findOrAdd(policy, name);
+    if (key.active !== undefined) return key.active;
+    key.active = new ActiveKey(key);
+    this.active.push(key.active);
+    this.#count(ACTIVE_BYTES);
+    return key.active;
+  }
+
+  /** Keeps only the active keys for which `isNeeded` returns true. */
+  filterActive(isNeeded: (key: ActiveKey, index: number) => boolean): void {
+    this.active = this.active.filter((key, index) => isNeeded(key, index) || this.#release(key));
+  }
+
+  /** Removes the active key at an index. The last one takes its place. */
+  evict(index: number): void {
+    this.#release(this.active[index]!);
+    this.active[index] = this.active.at(-1)!;
+    this.active.pop();
+  }
+
+  #release({ counted }: ActiveKey): void {
+    counted.active = undefined;
+    this.#count(-ACTIVE_BYTES);
+    this.#removeIfUnused(counted);
+  }
+
+  /** Adds a register of another node. */
+  addRegister(node: NodeState, id: number, key: CountedKey, limits: number): Register {
+    const register = this.#createRegister(node, id, key, limits);
+    // An array that grows by push() takes three times the memory.
+    key.registers = key.registers.concat(register);
+    return register;
+  }
+
+  /** Adds the next register of this node. An earlier one stays until it is closed, without its demand. */
+  addOwn(node: NodeState, key: CountedKey, limits: number): Register {
+    if (key.own !== undefined)
+      key.registers = key.registers.concat(Object.assign(key.own, { demand: 0 }));
+    key.own = this.#createRegister(node, node.version + 1, key, limits);
+    return key.own;
+  }
+
+  setWindows(register: Register, windows: readonly WindowCount[]): void {
+    this.#count(WINDOW_BYTES * (windows.length - register.windowCount));
+    register.windows = windows;
+  }
+
+  /** Removes the registers of a node whose last write is not after a version. All writes up to it must be here. */
+  fold(node: NodeState, floor: number): void {
+    if (floor <= node.floor) return;
+    node.removeBetween(node.floor, floor, (register) => this.remove(register));
+    node.floor = floor;
+    node.loggedAfter = Math.max(floor, node.loggedAfter);
+  }
+
+  /** Removes a register from its key. Its node must remove it too. */
+  remove(register: Register): true {
+    const { key } = register;
+    if (key.own === register) key.own = undefined;
+    else key.registers = key.registers.toSpliced(key.registers.indexOf(register), 1);
+    this.#count(-REGISTER_BYTES - WINDOW_BYTES * register.windowCount);
+    this.#removeIfUnused(key);
+    return true;
+  }
+
+  #createRegister(node: NodeState, id: number, key: CountedKey, limits: number): Register {
+    this.#count(REGISTER_BYTES);
+    return node.addRegister(id, key, limits);
+  }
+
+  #removeIfUnused({ policyName, name, own, registers, active }: CountedKey): void {
+    if (own !== undefined || active !== undefined || registers.length > 0) return;
+    const keys = this.byPolicy.get(policyName)!;
+    keys.delete(name);
+    if (keys.size === 0) this.byPolicy.delete(policyName);
+    this.size -= 1;
+    this.#count(-KEY_BYTES - 2 * name.length);
+  }
+
+  #count(bytes: number): void {
+    this.bytes += bytes;
+    this.#usage.bytes += bytes;
+  }
+}

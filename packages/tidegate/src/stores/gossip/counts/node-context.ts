@@ -1,0 +1,85 @@
+// The values that all parts of a node use: its store and clocks, its intervals, and the state of the cluster.
+
+import type { Policy } from "../../../policy/policy.ts";
+import type { Random } from "../../../ports/random.ts";
+import type { CountedKeys } from "./counted-keys.ts";
+import type { CountingStore } from "./counting-store.ts";
+import type { CountedKey } from "./register.ts";
+
+export interface NodeContext {
+  readonly store: CountingStore;
+  readonly keys: CountedKeys;
+  readonly random: Random;
+  readonly region: string;
+  readonly cluster: ClusterView;
+  /** Returns the policy of a key; undefined if gossip does not decide its policy on this node. */
+  readonly policyOf: (key: CountedKey) => Policy | undefined;
+  /** Like `policyOf`, but ignores overrides. */
+  readonly basePolicyOf: (policy: string) => Policy | undefined;
+  /** The store's clock, in microseconds. */
+  readonly wall: () => number;
+  /** The steady clock, in microseconds. */
+  readonly steady: () => number;
+  /** Time between two rounds. */
+  readonly intervalUs: number;
+  /** Time over which demand is averaged. */
+  readonly horizonUs: number;
+  /** An idle register is kept for this time if there are few. */
+  readonly retentionUs: number;
+}
+
+/** The state of a group of nodes, as far as decisions depend on it. Updated once per round, by `Peers`. */
+export interface GroupView {
+  /** Number of reachable nodes, including this one. */
+  reachable: number;
+  /** Number of all nodes, including this one and those that are away. */
+  nodes: number;
+  /** Number of nodes with recent counts, including this one. */
+  fresh: number;
+  /** Sorted addresses of the other nodes with recent counts, and when this list last changed. */
+  freshAddresses: string;
+  freshChangedAt: number;
+  /** Mean age of the counts of reachable nodes. */
+  lagUs: number;
+  /** The counts of all reachable nodes are complete up to this time, by the steady clock. */
+  reachableAsOf: number;
+  /** The same for the nodes with recent counts, and for all nodes. */
+  freshAsOf: number;
+  allAsOf: number;
+}
+
+/** The state of all nodes, and the present round. */
+export interface ClusterView extends GroupView {
+  /** Number of the present round. */
+  round: number;
+  /** When the next round begins, by the steady clock. */
+  nextRoundAt: number;
+  /** Whether this node has received the existing counts, or given up waiting for them. */
+  hasJoined: boolean;
+  /** All peers have the counts that were published by this time. */
+  stableAsOf: number;
+  /** The nodes of this region. */
+  readonly near: GroupView;
+}
+
+/** Creates the state of a node that has no peers yet. */
+export function createClusterView(): ClusterView {
+  const alone = {
+    reachable: 1,
+    nodes: 1,
+    fresh: 1,
+    freshAddresses: "",
+    freshChangedAt: 0,
+    lagUs: 0,
+  };
+  const never = Number.POSITIVE_INFINITY;
+  const group = { ...alone, reachableAsOf: never, freshAsOf: never, allAsOf: never };
+  return {
+    ...group,
+    round: 0,
+    nextRoundAt: 0,
+    hasJoined: false,
+    stableAsOf: -never,
+    near: { ...group },
+  };
+}

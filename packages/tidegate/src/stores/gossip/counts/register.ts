@@ -1,0 +1,365 @@
+// The data that nodes replicate. A register has the recent units of one node for one key. Only that node writes it,
+// each time with a higher version. Once all nodes have counted an idle register, it is closed and removed: its units
+// then stand only in the stores. See replication/compactor.ts.
+//
+// Source: R. van Renesse, D. Dumitriu, V. Gough, C. Thomas, "Efficient Reconciliation and Flow Control for Anti-Entropy
+// Protocols" (LADIS 2008), "scuttlebutt".
+
+import type { Policy } from "../../../policy/policy.ts";
+
+/** The count of one node for one key. */
+export class Register {
+  readonly node: NodeState;
+  /** The version of its first write. Messages have the names of policy and key only at this version. */
+  readonly id: number;
+  readonly key: CountedKey;
+  version = 0;
+  /** Units admitted since the register was created, less refunds. */
+  units = 0;
+  /** Demand in units per second, encoded by demand.ts. */
+  demand = 0;
+  /** How often that node has reset the key. */
+  resets = 0;
+  /** Its units matter for at most 2 to the power of this many seconds after its last write. It is then closed. */
+  life = 0;
+  /** Number of limits of the policy on that node. */
+  readonly limits: number;
+  /** Levels of the first four limits, one byte each. `#moreLevels` has the other four. */
+  #levels = 0;
+  #moreLevels = 0;
+  /** The three numbers of each window. As objects, they would double the size of a register. */
+  #windows: readonly number[] = NONE;
+  /** When it was last written or received, by this node's steady clock, in microseconds. */
+  updatedAt = 0;
+  /** The version of its last entry in the log of its node. Below `version` until that entry arrives; 0 once removed. */
+  loggedAt = 0;
+
+  constructor(node: NodeState, id: number, key: CountedKey, limits: number) {
+    this.node = node;
+    this.id = id;
+    this.key = key;
+    this.limits = limits;
+  }
+
+  /** One entry for each limit that counts in windows. */
+  get windows(): readonly WindowCount[] {
+    const numbers = this.#windows;
+    if (numbers.length === 0) return NONE;
+    const windows = new Array<WindowCount>(numbers.length / 3);
+    for (let at = 0; at < numbers.length; at += 3)
+      windows[at / 3] = {
+        startedAt: numbers[at]!,
+        present: numbers[at + 1]!,
+        before: numbers[at + 2]!,
+      };
+    return windows;
+  }
+
+  /** Use `CountedKeys.setWindows()`, which counts their memory. */
+  set windows(windows: readonly WindowCount[]) {
+    this.#windows = windows.length === 0 ? NONE : this.node.packWindows(windows);
+  }
+
+  get windowCount(): number {
+    return this.#windows.length / 3;
+  }
+
+  /** The time after which its writer does not continue it, if it is at least `leastUs` after the last write. */
+  expiresAt(leastUs: number): number {
+    return this.updatedAt + Math.max(1_000_000 * 2 ** this.life, leastUs);
+  }
+
+  /** Returns how much of a limit all nodes together had used, as that node counted it: in percent, 255 at most. */
+  levelOf(limit: number): number {
+    const levels = limit < 4 ? this.#levels : this.#moreLevels;
+    return (levels >>> (8 * (limit % 4))) & 0xff;
+  }
+
+  setLevel(limit: number, level: number): void {
+    const shift = 8 * (limit % 4);
+    const others = ~(0xff << shift);
+    if (limit < 4) this.#levels = (this.#levels & others) | (level << shift);
+    else this.#moreLevels = (this.#moreLevels & others) | (level << shift);
+  }
+}
+
+/** Units that one node admitted in the present window of a limit, and in the window before. */
+export interface WindowCount {
+  /** Start of the present window by this node's steady clock. Messages contain its age, so clocks need not agree. */
+  readonly startedAt: number;
+  /** Infinity if all units of the register belong to the present window. */
+  readonly present: number;
+  readonly before: number;
+}
+
+const NONE: readonly never[] = [];
+
+/** Lists of windows that a node keeps for registers to share, and the difference of starts that counts as none. */
+const SHARED_WINDOWS = 8;
+const SAME_START_US = 2_000;
+
+/**
+ * One run of a node, from start to stop, with its registers. A version stands for all writes up to it, so one number
+ * shows which writes a peer lacks. All times are by this node's steady clock, in microseconds.
+ */
+export class NodeState {
+  /** Identifies this run in 16 hexadecimal digits. A restarted node has a new one. */
+  readonly instance: string;
+  address = "";
+  region = "";
+  /** Whether the node announced that it stops. */
+  hasLeft = false;
+  /** All writes up to this version have arrived, or a later write has replaced them. */
+  version = 0;
+  /**
+   * No such later write is after this version. Until it has arrived, as after a message that was full, a register in
+   * use may look idle, so the floor of a peer must not close it.
+   */
+  wholeAt = 0;
+  /** Registers whose last write is not after this version are closed: they are never written again. */
+  floor = 0;
+  /** Writes up to this version may be missing from the log. At least `floor`. */
+  loggedAfter = 0;
+  /** That node had all counts that any of its peers had published by this time. */
+  knownAsOf = Number.NEGATIVE_INFINITY;
+  /** The registers were complete at this time: later writes may be missing. */
+  asOf = Number.NEGATIVE_INFINITY;
+  /** Whether its counts are too old for it to be reachable. Set by `Peers`, like the next two. */
+  isAway = true;
+  /** Whether its counts are older than usual; always true if it is away. */
+  isStale = true;
+  /** Whether the node has left, or has restarted as another instance. */
+  isObsolete = false;
+  /** Whether it ended so long ago that it was removed here before. Its registers do not count again. */
+  isForgotten = false;
+  /** Number of registers. */
+  size = 0;
+  #removed = 0;
+  #sharedWindows: (readonly number[])[] = [];
+  /** The log of writes, in the order of their versions. See isCurrent(). */
+  #written: Register[] = [];
+  #versions: number[] = [];
+
+  constructor(instance: string) {
+    this.instance = instance;
+  }
+
+  /** Adds a register. Record its first write next. */
+  addRegister(id: number, key: CountedKey, limits: number): Register {
+    this.size += 1;
+    return new Register(this, id, key, limits);
+  }
+
+  findRegister(id: number): Register | undefined {
+    const register = this.#written[this.#indexAfter(id) - 1];
+    return register?.id === id ? register : undefined;
+  }
+
+  /** Records an entry of the log. Its version must be the highest so far. */
+  recordWrite(register: Register, version: number): void {
+    register.version = Math.max(version, register.version);
+    register.loggedAt = version;
+    register.key.savedIn = 0;
+    this.version = version;
+    this.#written.push(register);
+    this.#versions.push(version);
+    if (this.#versions.length > 3 * this.size) this.#compactLog();
+  }
+
+  /**
+   * Passes each register whose last write is between two versions to `removes`, and removes it if that returns true.
+   * @param after the highest version that is left out.
+   */
+  removeBetween(after: number, upTo: number, removes: (register: Register) => boolean): void {
+    for (let index = this.#indexAfter(after); this.#versions[index]! <= upTo; index += 1) {
+      const register = this.#written[index]!;
+      if (
+        register.loggedAt !== this.#versions[index] ||
+        register.version > upTo ||
+        !removes(register)
+      )
+        continue;
+      register.loggedAt = 0;
+      this.size -= 1;
+      this.#removed += 1;
+    }
+    // The log keeps removed registers in memory.
+    if (this.#removed > this.size / 8) this.#compactLog();
+  }
+
+  /** Returns the numbers of windows, in a list that other registers have already if there is an equal one. */
+  packWindows(windows: readonly WindowCount[]): readonly number[] {
+    const numbers = new Array<number>(3 * windows.length);
+    let at = 0;
+    for (const { startedAt, present, before } of windows) {
+      numbers[at++] = startedAt;
+      numbers[at++] = present;
+      numbers[at++] = before;
+    }
+    if (windows.some(({ present }) => present !== Number.POSITIVE_INFINITY)) return numbers;
+    for (const shared of this.#sharedWindows) {
+      const isSame = ({ startedAt }: WindowCount, index: number) =>
+        Math.abs(startedAt - shared[3 * index]!) < SAME_START_US;
+      if (shared.length === numbers.length && windows.every(isSame)) return shared;
+    }
+    this.#sharedWindows = [numbers, ...this.#sharedWindows.slice(0, SHARED_WINDOWS - 1)];
+    return numbers;
+  }
+
+  /**
+   * Passes the registers written after a version to `visit`, in order, until it returns false.
+   * @returns the version up to which all registers were passed.
+   */
+  visitAfter(version: number, visit: (register: Register, at: number) => boolean): number {
+    let last = version;
+    for (let index = this.#indexAfter(version); index < this.#versions.length; index += 1) {
+      const register = this.#written[index]!;
+      const at = this.#versions[index]!;
+      if (!isCurrent(register, at)) continue;
+      if (!visit(register, at)) return last;
+      last = at;
+    }
+    return this.version;
+  }
+
+  /** Returns the index of the first entry after a version. */
+  #indexAfter(version: number): number {
+    let low = 0;
+    for (let high = this.#versions.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.#versions[middle]! <= version) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Removes the outdated entries of the log. */
+  #compactLog(): void {
+    let length = 0;
+    for (let index = 0; index < this.#versions.length; index += 1) {
+      if (!isCurrent(this.#written[index]!, this.#versions[index]!)) continue;
+      this.#written[length] = this.#written[index]!;
+      this.#versions[length] = this.#versions[index]!;
+      length += 1;
+    }
+    this.#removed = 0;
+    this.#written.length = length;
+    this.#versions.length = length;
+  }
+}
+
+/**
+ * Whether a write must still be sent: the last one of its register, or the first. A message may end between the two,
+ * and must not lose the names.
+ */
+function isCurrent({ loggedAt, id }: Register, version: number): boolean {
+  return loggedAt !== 0 && (version === loggedAt || version === id);
+}
+
+/** A key of one policy that has registers, or gets requests on this node. Other keys stand only in the store. */
+export class CountedKey {
+  readonly policyName: string;
+  name: string;
+  /** The last slot of the key in the store. Set by the store. */
+  slot = 0;
+  /** The policy with the limits of this key; undefined if gossip does not decide its policy on this node. */
+  policy: Policy | undefined;
+  /** Generation of the policies when `policy` was looked up; -1 if it must be looked up each time. */
+  generation = -1;
+  /** Counts of the other nodes, and earlier registers of this one. */
+  registers: readonly Register[] = NONE;
+  /** Counts of this node, as last published; undefined before that. */
+  own: Register | undefined;
+  active: ActiveKey | undefined;
+  /** The number of the file that has a state with all its registers; 0 if there is none. */
+  savedIn = 0;
+
+  constructor(policyName: string, name: string) {
+    this.policyName = policyName;
+    this.name = name;
+  }
+}
+
+/**
+ * The numbers that a node needs only while it gets requests for a key: the units that it admitted, and those that it
+ * may spend. Times are in microseconds of the steady clock unless stated otherwise.
+ */
+export class ActiveKey {
+  readonly counted: CountedKey;
+  /** The register that `units` and `resets` continue. Unlike `counted.own`, it stays here when it is closed. */
+  own: Register | undefined;
+  /** Units that this node admitted since its register was created, less refunds. */
+  units = 0;
+  /** One entry for each limit that counts in windows. */
+  windows: readonly OwnWindow[] = NONE;
+  resets = 0;
+  /** Units requested since `demand` was updated. */
+  requested = 0;
+  /** Rounds in which the key had changed but was not published, for lack of room. */
+  roundsWaited = 0;
+  /** Average demand on this node in units per second. */
+  demand = 0;
+  /** The last update of `demand` that found new requests. */
+  demandAt = 0;
+  /** Since when the key is in use; Infinity if it is idle. */
+  activeSince = Number.POSITIVE_INFINITY;
+  /** Units that this node may still spend in `round`. */
+  allowance = 0;
+  round = -1;
+  /** When the allowance expires because a window ends, by the store's clock. */
+  validUntil = 0;
+  /** The allowance before spending: `granted - allowance` units are spent. */
+  granted = 0;
+  /** This node's share of the refill, in units per microsecond. */
+  unitsPerUs = 0;
+  /** The allowance includes the refill up to this time. */
+  refilledAt = 0;
+  /** Units spent here lately. They serve to estimate the spending that near nodes have not reported yet. */
+  recentUnits = 0;
+  /** The counts of all near nodes were complete up to this time when `recentUnits` was updated. */
+  recentAsOf = Number.NEGATIVE_INFINITY;
+  /** The same for nodes whose counts arrive late: stale ones and those of other regions. */
+  recentUnitsLate = 0;
+  recentLateAsOf = Number.NEGATIVE_INFINITY;
+  /** Units of other nodes beyond the largest debt, since one last fitted. They count again if the limits change. */
+  forgiven = 0;
+  /** The register with the last of these units. */
+  forgivenOf: Register | undefined;
+  /** By limit: the units that levelling has given back, less those that it has charged since. */
+  givenBack: number[] | undefined;
+  /** Since when the key is in debt; Infinity if it is not. */
+  inDebtSince = Number.POSITIVE_INFINITY;
+  /** Part of the demand that is reserved for unreachable nodes, with `partition: share`. */
+  unreachableShare = 0;
+  /** `freshChangedAt` of the cluster when `unreachableShare` was set; 0 if all nodes are reachable. */
+  unreachableSince = 0;
+  /** Units charged because unreachable nodes have presumably spent them. */
+  presumed = 0;
+  /** Fraction of a unit that is still to be charged. */
+  presumedFraction = 0;
+  /** Units divided with the unreachable nodes so far. */
+  divided = 0;
+  /** Units that the key would have left if none came back. Any surplus is divided with the unreachable nodes. */
+  expectedRemaining = 0;
+
+  constructor(counted: CountedKey) {
+    this.counted = counted;
+    this.own = counted.own;
+    this.units = counted.own?.units ?? 0;
+    this.resets = counted.own?.resets ?? 0;
+  }
+
+  /** Units that the store has counted, but that are in no register. */
+  get unpublished(): number {
+    return this.units - (this.own?.units ?? 0) + this.presumed;
+  }
+}
+
+/** A window of a limit, with the key's `units` at its start and at the start of the window before. */
+export interface OwnWindow {
+  start: number;
+  base: number;
+  baseBefore: number;
+  /** The key's `presumed` at its start. These units were charged in earlier windows. */
+  presumedBefore?: number;
+}

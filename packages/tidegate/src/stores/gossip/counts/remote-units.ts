@@ -1,0 +1,170 @@
+// Counts units that other nodes admitted and reported later. They count even if they are not available: in the window
+// in which they were taken, or in a bucket down to a debt of its capacity. Callers reuse the objects and arrays that
+// they pass: with new ones, a node with 20,000 keys took a quarter more time.
+
+import {
+  advance,
+  type CompiledLimit,
+  charge,
+  consumed,
+  give,
+  windowEnd,
+} from "../../../algorithms/dispatch.ts";
+import { type State, stateOfLimit } from "../../../algorithms/state.ts";
+import { MAX_COUNT } from "../../../algorithms/window-count.ts";
+import type { WindowCount } from "./register.ts";
+
+/** The units of a key that a node may spend a share of. */
+export interface Availability {
+  /** Units that all limits have left; below 0 in debt. */
+  remaining: number;
+  /** Units that all limits regain within the requested span, whatever is taken meanwhile. */
+  refill: number;
+  /** Time at which the first window of a limit ends; Infinity if none does. */
+  windowsEndAt: number;
+}
+
+export function createAvailability(): Availability {
+  return { remaining: 0, refill: 0, windowsEndAt: 0 };
+}
+
+/**
+ * Brings plain limits to `now` and writes their availability to `into`. `refill` covers the next `spanUs` microseconds.
+ */
+export function measureAvailability(
+  limits: readonly CompiledLimit[],
+  key: State,
+  spanUs: number,
+  into: Availability,
+): void {
+  into.remaining = Number.POSITIVE_INFINITY;
+  into.refill = Number.POSITIVE_INFINITY;
+  into.windowsEndAt = Number.POSITIVE_INFINITY;
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    // A window counts any excess, but a debt is one limit at most.
+    const least = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
+    const remaining = Math.max(limit.limit - consumed(limit, state), least);
+    const refill = refillOf(limit, state, spanUs);
+    into.remaining = Math.min(into.remaining, remaining);
+    into.refill = Math.min(into.refill, refill);
+    into.windowsEndAt = Math.min(into.windowsEndAt, windowEnd(limit, state));
+  }
+}
+
+/** Returns the units that a limit regains within a span in which no window ends. */
+function refillOf(limit: CompiledLimit, { numbers, at }: State, spanUs: number): number {
+  if (limit.algorithm === "token-bucket") return (spanUs * limit.units) / limit.periodUs;
+  // The previous window counts for less and less while the current one goes on.
+  if (limit.algorithm === "sliding-window") return (spanUs * numbers[at + 2]!) / limit.windowUs;
+  return 0;
+}
+
+/** Whether the limit counts each window by itself. */
+export function isWindow(limit: CompiledLimit): boolean {
+  return limit.algorithm !== "token-bucket";
+}
+
+/** Returns the start of the window that contains `now`. */
+export function windowStart(limit: CompiledLimit, now: number): number {
+  return limit.algorithm === "calendar-window"
+    ? limit.calendar.boundariesAround(now)[1]!
+    : now - (now % limit.windowUs);
+}
+
+/** Units that other nodes admitted, by limit. */
+export interface RemoteUnits {
+  /** For a bucket: all of them. For a window: those of the current one. Below 0 if units were given back. */
+  readonly present: Float64Array;
+  /** For a sliding window: those of the previous window. */
+  readonly before: Float64Array;
+}
+
+export function createRemoteUnits(limits: number): RemoteUnits {
+  return { present: new Float64Array(limits), before: new Float64Array(limits) };
+}
+
+/** One moment by the store's clock and by the steady clock, in microseconds. */
+export interface Moment {
+  readonly now: number;
+  readonly steadyNow: number;
+}
+
+/** Assigns the units by which a register has grown to the windows in which they were admitted. */
+export function assignToWindows(
+  limits: readonly CompiledLimit[],
+  windows: readonly WindowCount[],
+  units: number,
+  moment: Moment,
+  { present, before }: RemoteUnits,
+): void {
+  let window = 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    present[index] = units;
+    before[index] = 0;
+    const limit = limits[index]!;
+    if (!isWindow(limit)) continue;
+    const remote = windows[window++];
+    if (remote === undefined) continue;
+    const distance = windowDistance(limit, remote, moment);
+    // A refund belongs to the present window.
+    const inPresent = units < 0 ? units : Math.min(units, remote.present);
+    if (distance === 0) {
+      present[index] = inPresent;
+      before[index] = Math.min(Math.max(units - inPresent, 0), remote.before);
+    } else if (distance < 0) {
+      present[index] = 0;
+      before[index] = distance === -1 ? inPresent : 0;
+    }
+  }
+}
+
+/**
+ * Returns the distance from the present window here to another node's window: 0 for the same, -1 for the one before.
+ * Rounded, since the nodes' clocks differ.
+ */
+function windowDistance(
+  limit: CompiledLimit,
+  remote: WindowCount,
+  { now, steadyNow }: Moment,
+): number {
+  const startedAt = now - (steadyNow - remote.startedAt);
+  return Math.round((startedAt - windowStart(limit, now)) / limit.windowUs);
+}
+
+/**
+ * Counts units that other nodes admitted.
+ * @returns how many of them are never repaid.
+ */
+export function addRemoteUnits(
+  limits: readonly CompiledLimit[],
+  key: State,
+  units: RemoteUnits,
+): number {
+  let forgiven = 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    const present = units.present[index]!;
+    if (present < 0) give(limit, state, -present, Number.POSITIVE_INFINITY);
+    if (present > 0) {
+      const beyond = consumed(limit, state) + present - mostRepaid(limit);
+      forgiven = Math.max(forgiven, Math.min(beyond, present));
+      charge(limit, state, present);
+    }
+    const before = units.before[index]!;
+    if (before > 0 && limit.algorithm === "sliding-window") {
+      state.numbers[state.at + 2] = Math.min(state.numbers[state.at + 2]! + before, MAX_COUNT);
+    }
+  }
+  return forgiven;
+}
+
+/** Returns the count up to which a limit repays an overshoot. Fixed and calendar windows start at 0 again. */
+function mostRepaid({ algorithm, limit }: CompiledLimit): number {
+  if (algorithm === "sliding-window") return MAX_COUNT;
+  return algorithm === "token-bucket" ? 2 * limit : limit;
+}

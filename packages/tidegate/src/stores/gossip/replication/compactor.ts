@@ -1,0 +1,113 @@
+// Folding removes registers whose units all nodes have counted, so that an idle key takes no more memory than in a
+// memory store. A node closes its idle registers by raising its floor, and the others follow. A node that comes later
+// sees that writes are missing, and copies the store of a peer: see state-transfer/.
+//
+// Source: C. Baquero, P. S. Almeida, A. Shoker, "Pure Operation-Based Replicated Data Types" (2017), causal stability.
+
+import { IDLE_HORIZONS } from "../counts/demand.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { NodeState } from "../counts/register.ts";
+import type { Replica } from "./replica.ts";
+
+/** With more keys than this, a register is closed as soon as its demand has ended. */
+const FEW_KEYS = 2_000;
+
+/** Registers are closed without waiting for peers if they take most of the memory, or a large part of a full one. */
+const MOST = 0.7;
+const LARGE_PART = 0.25;
+const FULL = 0.9;
+
+/** How long an ended node is remembered, in microseconds. One that is only silent and no member may yet return. */
+const KEEP_ENDED_US = 600_000_000;
+const KEEP_SILENT_US = 3_600_000_000;
+
+/** A version of a node, and a time by which it was here. It becomes the floor once that time is long enough ago. */
+interface NextFloor {
+  readonly version: number;
+  readonly at: number;
+}
+
+/** Most floors that wait for their time. Nothing is folded while a peer is away. */
+const MAX_FLOORS = 64;
+
+export class Folding {
+  readonly #context: NodeContext;
+  readonly #replica: Replica;
+  readonly #next = new WeakMap<NodeState, NextFloor[]>();
+  /** When an ended node was first found without open registers. */
+  readonly #foldedAt = new WeakMap<NodeState, number>();
+
+  constructor(context: NodeContext, replica: Replica) {
+    this.#context = context;
+    this.#replica = replica;
+  }
+
+  /** Call it in each round. `peers` are the addresses of the expected and the reachable nodes. */
+  run(peers: readonly string[], now: number): void {
+    const { keys, cluster, horizonUs, retentionUs } = this.#context;
+    const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MOST);
+    const idleUs =
+      isForced || keys.size > FEW_KEYS ? (IDLE_HORIZONS + 0.5) * horizonUs : retentionUs;
+    const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);
+    // Writers that have more memory than this node would keep their registers.
+    const isOverfull = keys.fill >= 1;
+    for (const node of this.#replica.nodes()) {
+      const isStranger = node !== this.#replica.own && node.isAway && !peers.includes(node.address);
+      const isSilent = isStranger && (isForced || now - node.asOf > KEEP_SILENT_US);
+      // Of two running nodes with the same address, one counts as obsolete.
+      const hasEnded = (node.isObsolete && node.isAway) || isSilent;
+      if (isOverfull) keys.fold(node, node.version);
+      else if (hasEnded || node === this.#replica.own) this.#fold(node, until, now);
+      if (hasEnded && node.floor === node.version) this.#forget(node, now);
+      else this.#foldedAt.delete(node);
+      if (node.size > 0 && (isStranger || now - cluster.stableAsOf > retentionUs))
+        this.#expire(node, hasEnded ? now : node.asOf, isStranger ? now : node.asOf);
+    }
+  }
+
+  /** Closes the registers of a node that were last written before `until`. */
+  #fold(node: NodeState, until: number, now: number): void {
+    const floors = this.#next.get(node) ?? this.#next.set(node, []).get(node)!;
+    const due = floors.splice(0, floors.findLastIndex(({ at }) => at <= until) + 1).at(-1);
+    if (due !== undefined) this.#context.keys.fold(node, due.version);
+    if (node.version <= (floors.at(-1)?.version ?? node.floor)) return;
+    // The last one stands for all that have no room.
+    floors[Math.min(floors.length, MAX_FLOORS - 1)] = { version: node.version, at: now };
+  }
+
+  /**
+   * While a peer is away, nothing is folded. But it will not need the registers whose units have expired.
+   * @param asOf the registers have no later writes up to this time.
+   * @param unusedAsOf the same for the registers of policies that this node does not have.
+   */
+  #expire(node: NodeState, asOf: number, unusedAsOf: number): void {
+    const { keys, cluster, intervalUs, retentionUs, basePolicyOf } = this.#context;
+    const rounds = Math.ceil(retentionUs / intervalUs);
+    const step = Math.ceil((node.version - node.floor) / rounds);
+    const after = node.floor + step * (cluster.round % rounds);
+    node.removeBetween(after, after + step, (register) => {
+      const until =
+        basePolicyOf(register.key.policyName) === undefined ? Math.max(asOf, unusedAsOf) : asOf;
+      return register.expiresAt(retentionUs) + retentionUs < until && keys.remove(register);
+    });
+  }
+
+  /** Removes an ended node once the floor of this one shows, in its place, that writes were folded. */
+  #forget(node: NodeState, now: number): void {
+    const { cluster, retentionUs } = this.#context;
+    const replica = this.#replica;
+    if (!this.#foldedAt.has(node)) {
+      this.#foldedAt.set(node, now);
+      if (!node.isForgotten) replica.own.version += 1;
+    }
+    if (
+      cluster.stableAsOf - this.#foldedAt.get(node)! < 3 * retentionUs ||
+      now - node.asOf < KEEP_ENDED_US
+    )
+      return;
+    // Other nodes have the end of the node a little earlier or later.
+    if (!node.isForgotten)
+      replica.forgottenAsOf = Math.max(replica.forgottenAsOf, node.asOf + KEEP_ENDED_US / 2);
+    replica.remove(node);
+  }
+}

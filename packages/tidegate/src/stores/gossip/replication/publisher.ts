@@ -1,0 +1,248 @@
+// Publishes the counts of this node once per round: for each key the units admitted and the demand. It looks only at
+// active keys. If more keys changed than one round may publish, those that changed most go first.
+
+import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
+import { stateOfLimit } from "../../../algorithms/state.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "../counts/demand.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { ActiveKey, NodeState, OwnWindow, Register, WindowCount } from "../counts/register.ts";
+import { isWindow, windowStart } from "../counts/remote-units.ts";
+import { MAX_SENT_UNITS } from "../wire/bytes.ts";
+
+/** A change of demand alone is published only if it is larger than this factor. */
+const DEMAND_FACTOR = 1.5;
+
+/** A register with this total is replaced by a new one, long before the total is too large for a message. */
+const MAX_REGISTER_UNITS = MAX_SENT_UNITS / 2;
+
+export class Publisher {
+  /** Changed keys that the last round had no room for. */
+  waiting = 0;
+  readonly #context: NodeContext;
+  readonly #own: NodeState;
+  readonly #maxKeys: number;
+  #publishedAt: number | undefined;
+
+  /** @param maxKeys largest number of keys that one round publishes. */
+  constructor(context: NodeContext, own: NodeState, maxKeys: number) {
+    this.#context = context;
+    this.#own = own;
+    this.#maxKeys = maxKeys;
+  }
+
+  /** Publishes changed keys. */
+  publish(now: number, maxKeys = this.#maxKeys): void {
+    const elapsedUs = Math.max(now - (this.#publishedAt ?? now - 1), 1);
+    this.#publishedAt = now;
+    const kept = Math.exp(-elapsedUs / this.#context.horizonUs);
+    const changed: ActiveKey[] = [];
+    for (const key of this.#context.keys.active) {
+      if (key.activeSince === Number.POSITIVE_INFINITY) continue;
+      this.#updateDemand(key, kept, elapsedUs, now);
+      if (this.#isChanged(key, now)) changed.push(key);
+      else if (key.demand === 0) key.activeSince = Number.POSITIVE_INFINITY;
+    }
+    // A node that leaves has no later round.
+    const fitting = maxKeys === Number.POSITIVE_INFINITY ? changed : this.#fitMemory(changed);
+    const chosen = fitting.length > maxKeys ? mostChanged(fitting, maxKeys) : fitting;
+    this.waiting = changed.length - chosen.length;
+    if (this.waiting > 0) for (const key of changed) key.roundsWaited += 1;
+    for (const key of chosen) this.#write(key, key.counted.policy!, now);
+  }
+
+  /** Leaves out the keys that need a new register, beyond this node's part of the room for them. */
+  #fitMemory(changed: ActiveKey[]): ActiveKey[] {
+    const { keys, cluster } = this.#context;
+    const room = Math.max(keys.room / cluster.nodes, 1);
+    if (changed.length <= room) return changed;
+    const { added = [], continued = [] } = Object.groupBy(changed, ({ counted }) =>
+      counted.own === undefined ? "added" : "continued",
+    );
+    return continued.concat(mostChanged(added, room));
+  }
+
+  /** Records a reset of a key at once, without waiting for the next round. */
+  reset(key: ActiveKey, policy: Policy, now: number): void {
+    this.startWindows(key, policy);
+    key.units = 0;
+    key.resets += 1;
+    key.presumed = 0;
+    key.allowance = 0;
+    key.granted = 0;
+    key.recentUnits = 0;
+    key.recentUnitsLate = 0;
+    key.round = -1;
+    for (const window of key.windows) {
+      window.base = 0;
+      window.baseBefore = 0;
+    }
+    this.#write(key, policy, now);
+  }
+
+  /** Starts the windows that are due. Call it before a request is counted. */
+  startWindows(key: ActiveKey, policy: Policy): void {
+    const now = this.#context.wall();
+    let index = 0;
+    for (const limit of policy.limits) {
+      if (!isWindow(limit)) continue;
+      const start = windowStart(limit, now);
+      if (index === key.windows.length)
+        key.windows = key.windows.concat(this.#resumeWindow(key, limit, index, start));
+      const window = key.windows[index++]!;
+      if (window.start - start > limit.windowUs) {
+        // The clock was set back. Keep the counts and move the window, as the store does.
+        window.start = start;
+      } else if (start > window.start) {
+        const isNext = start - window.start < 1.5 * limit.windowUs;
+        window.baseBefore = isNext ? window.base : key.units;
+        window.base = key.units;
+        window.start = start;
+        // Spending in the old window does not reduce the new one.
+        if (policy.limits.length === 1) {
+          key.recentUnits = 0;
+          key.recentUnitsLate = 0;
+          key.divided = 0;
+          key.presumed = 0;
+          key.expectedRemaining -= key.granted - key.allowance;
+          key.granted = key.allowance;
+        }
+        window.presumedBefore = key.presumed;
+      }
+    }
+  }
+
+  /** Returns the window that a key's register has published, or else a new one that begins at `start`. */
+  #resumeWindow({ own }: ActiveKey, limit: CompiledLimit, index: number, start: number): OwnWindow {
+    const { wall, steady } = this.#context;
+    // Units that are not published yet are assumed to belong to this window.
+    const published = own?.units ?? 0;
+    const last = own?.windows[index];
+    if (last === undefined) return { start, base: published, baseBefore: published };
+    const base =
+      last.present === Number.POSITIVE_INFINITY ? Math.min(published, 0) : published - last.present;
+    const middle = wall() - (steady() - last.startedAt) + limit.windowUs / 2;
+    return { start: windowStart(limit, Math.floor(middle)), base, baseBefore: base - last.before };
+  }
+
+  /** Keeps the count of each window at 0 or more. A refund of other nodes' units would hide later units of this one. */
+  forgetRefunds({ units, windows }: ActiveKey): void {
+    for (const window of windows) {
+      window.baseBefore -= Math.max(window.base - units, 0);
+      window.base = Math.min(window.base, units);
+    }
+  }
+
+  /** Updates the demand of a key: an average over the horizon, and 0 after two horizons without a request. */
+  #updateDemand(key: ActiveKey, kept: number, elapsedUs: number, now: number): void {
+    if (key.requested > 0) key.demandAt = now;
+    const demand = key.demand * kept + (key.requested * 1_000_000 * (1 - kept)) / elapsedUs;
+    key.demand = Math.min(demand, MAX_DEMAND);
+    key.requested = 0;
+    if (now - key.demandAt > IDLE_HORIZONS * this.#context.horizonUs) key.demand = 0;
+  }
+
+  #isChanged(key: ActiveKey, now: number): boolean {
+    const { own } = key;
+    const { horizonUs, policyOf } = this.#context;
+    if (policyOf(key.counted) === undefined) return false;
+    if (own === undefined) return key.units !== 0 || key.demand > 0;
+    if (own.units !== key.units) return true;
+    // A node that denies all requests still publishes its level now and then.
+    if (key.demandAt === now && now - own.updatedAt > horizonUs / 2) return true;
+    const published = decodeDemand(own.demand, (now - own.updatedAt) / horizonUs);
+    if (key.demand > published) return key.demand > DEMAND_FACTOR * published;
+    return key.demand > 0 && key.demand * DEMAND_FACTOR < published;
+  }
+
+  #write(key: ActiveKey, policy: Policy, now: number): void {
+    // The limits of the key have changed since its last request.
+    if (key.windows.length === 0) this.startWindows(key, policy);
+    const register = this.#prepareRegister(key, policy, now);
+    key.roundsWaited = 0;
+    register.units = key.units;
+    register.demand = encodeDemand(key.demand);
+    register.resets = key.resets;
+    register.updatedAt = now;
+    this.#setLevels(key, register, policy, now);
+    this.#own.recordWrite(register, this.#own.version + 1);
+  }
+
+  /** Returns the register of a key, or a new one if there is none or it cannot be continued. */
+  #prepareRegister(key: ActiveKey, policy: Policy, now: number): Register {
+    const { own } = key;
+    const { length } = policy.limits;
+    const life = lifeOf(policy);
+    const isOpen =
+      own?.limits === length &&
+      own.life === life &&
+      own.version > this.#own.floor &&
+      now <= own.expiresAt(this.#context.retentionUs);
+    if (isOpen && Math.abs(key.units) < MAX_REGISTER_UNITS) return own;
+    if (own !== undefined) this.#leaveRegister(key, own);
+    key.own = this.#context.keys.addOwn(this.#own, key.counted, length);
+    key.own.life = life;
+    return key.own;
+  }
+
+  /** The next register starts with the units that this one did not publish. */
+  #leaveRegister(key: ActiveKey, own: Register): void {
+    if (key.resets > own.resets) {
+      // After a reset that is not published yet, `units` already starts at 0.
+      key.resets = 1;
+      return;
+    }
+    key.resets = 0;
+    key.units -= own.units;
+    for (const window of key.windows) {
+      window.base -= own.units;
+      window.baseBefore -= own.units;
+    }
+  }
+
+  /** Sets the levels and windows of a register. */
+  #setLevels(key: ActiveKey, register: Register, policy: Policy, now: number): void {
+    const { store, wall } = this.#context;
+    const state = store.stateOf(policy, key.counted);
+    const wallNow = wall();
+    const windows: WindowCount[] = [];
+    for (let index = 0; index < policy.limits.length; index += 1) {
+      const limit = policy.limits[index]!;
+      const used =
+        state === undefined ? 0 : consumed(limit, stateOfLimit(policy.limits, state, index));
+      register.setLevel(index, Math.min(Math.ceil((100 * used) / limit.limit), 255));
+      if (!isWindow(limit)) continue;
+      const own = key.windows[windows.length];
+      if (own === undefined) continue;
+      windows.push({
+        startedAt: now - (wallNow - own.start),
+        present:
+          own.base <= 0 && own.base === own.baseBefore
+            ? Number.POSITIVE_INFINITY
+            : key.units - own.base,
+        before: own.base - own.baseBefore,
+      });
+    }
+    this.#context.keys.setWindows(register, windows);
+  }
+}
+
+/** A debt, and the count of a sliding window, last for two windows. A calendar window may be longer than usual. */
+function lifeOf({ limits }: Policy): number {
+  let windowUs = 0;
+  for (const limit of limits) windowUs = Math.max(windowUs, limit.windowUs);
+  return 32 - Math.clz32(Math.min((2.25 * windowUs) / 1_000_000, 2 ** 32 - 1));
+}
+
+/**
+ * Returns the keys that changed most, roughly: by powers of two. Each round of waiting counts as one more unit, so that
+ * every key has its turn.
+ */
+function mostChanged(keys: readonly ActiveKey[], count: number): ActiveKey[] {
+  const bySize: ActiveKey[][] = Array.from({ length: 32 }, () => []);
+  for (const key of keys) {
+    const pending = Math.abs(key.units - (key.own?.units ?? 0)) + key.roundsWaited;
+    bySize[31 - Math.clz32(Math.min(pending, 0x7fff_ffff) + 1)]!.push(key);
+  }
+  return bySize.reverse().flat().slice(0, count);
+}

@@ -1,0 +1,131 @@
+// Counts the units that other nodes admitted: the difference between the new and the old total of a register.
+
+import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
+import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { stateOfLimit } from "../../../algorithms/state.ts";
+import { crossingsOf, type KeyLevels } from "../../../policy/crossings.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import { reportCrossed, type Telemetry } from "../../../ports/telemetry.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { ActiveKey, Register } from "../counts/register.ts";
+import { assignToWindows, createRemoteUnits, isWindow } from "../counts/remote-units.ts";
+import type { PreviousCount } from "./replica.ts";
+
+/** Adds the units of other nodes to the store of this one. */
+export class RemoteUsage {
+  /** Units beyond the largest possible debt, in total. They are never repaid. */
+  forgivenUnits = 0;
+  readonly #context: NodeContext;
+  readonly #telemetry: Telemetry | undefined;
+  readonly #units = createRemoteUnits(MAX_LIMITS);
+  /** When the present message arrived. */
+  readonly #moment = { now: 0, steadyNow: 0 };
+
+  constructor(context: NodeContext, telemetry?: Telemetry) {
+    this.#telemetry = telemetry;
+    this.#context = context;
+  }
+
+  /** Starts a message. Call it before the first register. */
+  startMessage(): void {
+    this.#moment.now = this.#context.wall();
+    this.#moment.steadyNow = this.#context.steady();
+  }
+
+  /** Counts the units by which a register has changed. Returns false if this node does not have its policy. */
+  add(register: Register, previous: PreviousCount): boolean {
+    const { policyOf, store, region } = this.#context;
+    const { key, node, units, resets } = register;
+    const policy = policyOf(key);
+    if (policy === undefined) return false;
+    if (policy.isRegional && node.region !== region) return true;
+    const isReset = resets > previous.resets;
+    if (isReset) store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
+    if (isReset && key.active !== undefined) key.active.presumed = 0;
+    this.#addUnits(register, policy, units - (isReset ? 0 : previous.units), previous.isInitial);
+    return true;
+  }
+
+  /**
+   * Counts forgiven units again after the limits of a key changed. The levels show how many of them are still in use.
+   * Levels may refer to old limits: 100% of 10 is not 100% of 1,000. So no more than the forgiven units are added.
+   */
+  restoreForgiven(key: ActiveKey, policy: Policy): void {
+    const { forgiven: most, forgivenOf: register, counted } = key;
+    if (register === undefined) return;
+    key.forgiven = 0;
+    key.forgivenOf = undefined;
+    this.startMessage();
+    const { store } = this.#context;
+    const state = store.stateOf(policy, counted);
+    this.#units.before.fill(0);
+    policy.limits.forEach((limit, index) => {
+      const used = state ? consumed(limit, stateOfLimit(policy.limits, state, index)) : 0;
+      const units = Math.ceil(this.#inUse(register, limit, index)) - used;
+      this.#units.present[index] = isWindow(limit) ? 0 : Math.min(Math.max(units, 0), most);
+    });
+    store.addRemoteUnits(policy, counted, this.#units);
+  }
+
+  #addUnits(register: Register, policy: Policy, grown: number, isInitial: boolean): void {
+    const { store, keys, retentionUs } = this.#context;
+    const { key, node } = register;
+    let { active } = key;
+    let units = grown;
+    // While the node was unreachable, units were charged for it by presumption. Do not charge them twice.
+    if (active !== undefined && node.isStale && units > 0) {
+      const presumed = Math.min(active.presumed, units);
+      active.presumed -= presumed;
+      units -= presumed;
+    }
+    if (units === 0) return;
+    assignToWindows(policy.limits, register.windows, units, this.#moment, this.#units);
+    const isLate = node.isAway && this.#moment.steadyNow - node.asOf > retentionUs;
+    if (units > 0 && (isInitial || isLate)) this.#leaveOutRefilled(register, policy, isInitial);
+    const before = policy.thresholds && this.#levelsOf(policy, key.name);
+    const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
+    this.forgivenUnits += forgiven;
+    if (before)
+      reportCrossed(this.#telemetry, {
+        crossed: crossingsOf(policy, key.name, before, this.#levelsOf(policy, key.name)),
+      });
+    const isLost = forgiven > 0 && !policy.limits.every(isWindow);
+    if (isLost && !keys.isFull) active = keys.activate(key.policyName, key.name);
+    if (active === undefined) return;
+    active.forgiven = isLost ? active.forgiven + forgiven : 0;
+    active.forgivenOf = isLost ? register : undefined;
+    // The remaining units change by a full limit and a full debt at most, however large the total is.
+    const most = 2 * policy.limits.reduce((largest, { limit }) => Math.max(largest, limit), 0);
+    active.expectedRemaining -= Math.min(Math.max(units, -most), most);
+  }
+
+  #levelsOf(policy: Policy, key: string): KeyLevels {
+    return this.#context.store.commands.keys.levelsOf({ policy, key, cost: 0 }, this.#moment.now);
+  }
+
+  /**
+   * Units that arrive late may have been admitted over hours. Of a bucket, count those that the writer still has in
+   * use, or that the refill since the last contact cannot have returned. A used-up bucket counts in full, as a debt.
+   */
+  #leaveOutRefilled(register: Register, { limits }: Policy, isInitial: boolean): void {
+    const { present } = this.#units;
+    limits.forEach((limit, index) => {
+      if (isWindow(limit)) return;
+      const inUse = this.#inUse(register, limit, index);
+      if (register.levelOf(index) >= 100 && inUse > 0 && !isInitial) return;
+      const unreturned = present[index]! - this.#refillSince(limit, register.node.asOf);
+      present[index] = Math.min(present[index]!, Math.ceil(Math.max(inUse, unreturned, 0)));
+    });
+  }
+
+  /** Returns the units of a bucket that are still in use, by the level in a register. */
+  #inUse(register: Register, limit: CompiledLimit, index: number): number {
+    const used = (register.levelOf(index) * limit.limit) / 100;
+    return used - this.#refillSince(limit, register.updatedAt);
+  }
+
+  #refillSince(limit: CompiledLimit, time: number): number {
+    const us = Math.max(this.#moment.steadyNow - time, 0);
+    return limit.algorithm === "token-bucket" ? (us * limit.units) / limit.periodUs : 0;
+  }
+}

@@ -1,0 +1,169 @@
+// Reads the states of keys for a page, and applies those of a received page. Sender and receiver may have different
+// versions of a key's registers. So the receiver corrects each state by the differences, and then has exactly the
+// units of its own registers, beside those that the sender has folded.
+
+import { type CompiledLimit, followDate, windowEnd } from "../../../algorithms/dispatch.ts";
+import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { mapLimits, type State, widthOf } from "../../../algorithms/state.ts";
+import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import { CountedKey, type Register, type WindowCount } from "../counts/register.ts";
+import {
+  addRemoteUnits,
+  assignToWindows,
+  createRemoteUnits,
+  isWindow,
+  type Moment,
+  windowStart,
+} from "../counts/remote-units.ts";
+import type { ReceivedMessage, Replica } from "../replication/replica.ts";
+import { emptyCount, type KeyState } from "../wire/state-page.ts";
+
+/** The keys of some policies at one moment. */
+export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
+
+interface ApplyOptions {
+  /** Whether the page replaces the states here. Otherwise each key gets the higher of the two counts. */
+  readonly replaces: boolean;
+  /** How far the date here is ahead of the sender's, in microseconds. */
+  readonly offsetUs: number;
+}
+
+export class KeyStates {
+  /** Whether a page that replaced nothing had a higher count than this node, and whether one had a lower count. */
+  readonly differed = { higher: false, lower: false };
+  readonly #context: NodeContext;
+  readonly #replica: Replica;
+  readonly #units = createRemoteUnits(MAX_LIMITS);
+
+  constructor(context: NodeContext, replica: Replica) {
+    this.#context = context;
+    this.#replica = replica;
+  }
+
+  /**
+   * Lists the keys that have a state or registers. After a reset, a key has only registers.
+   * @param isFar whether to leave out the policies that have a count for each region.
+   */
+  list(isFar = false): Listing {
+    const { store, keys, basePolicyOf } = this.#context;
+    const stored = Array.from(store.keys.tables(), ({ name, table }) => {
+      return { policy: name, keys: table.keys.filter((key) => typeof key === "string") };
+    });
+    const others = Array.from(keys.byPolicy, ([policy, own]) => {
+      return { policy, keys: [...own.keys()].filter((key) => !store.placeOf(policy, key)) };
+    });
+    return [...stored, ...others].filter(
+      ({ policy }) => !(isFar && basePolicyOf(policy)?.isRegional),
+    );
+  }
+
+  /** Returns the states of a listing from a place on. Use them at once, in a message with the present digest. */
+  *read(listing: Listing, from = 0): Generator<KeyState> {
+    const stateOf = this.#startPage();
+    let skipped = from;
+    for (const { policy, keys } of listing) {
+      for (let index = skipped; index < keys.length; index += 1) {
+        const key = keys[index]!;
+        yield stateOf(this.#context.keys.find(policy, key) ?? new CountedKey(policy, key));
+      }
+      skipped = Math.max(skipped - keys.length, 0);
+    }
+  }
+
+  /** Like read(), without a search for the keys. */
+  readCounted(keys: readonly CountedKey[]): Iterator<KeyState> {
+    return keys.map(this.#startPage()).values();
+  }
+
+  #startPage(): (key: CountedKey) => KeyState {
+    const { store } = this.#context;
+    const now = store.now();
+    const nodes = this.#replica.listed();
+    const included = ({ node, id, units, resets }: Register) => {
+      return { node: nodes.indexOf(node), id, units, resets };
+    };
+    return (counted) => {
+      const { policyName: policy, name: key, slot, active } = counted;
+      const registers = registersOf(counted).map(included);
+      const count = store.countOf(policy, key, now, slot);
+      return { policy, key, count, unpublished: active?.unpublished ?? 0, registers };
+    };
+  }
+
+  /** Applies the page of a message. */
+  apply(received: ReceivedMessage, { replaces, offsetUs }: ApplyOptions): void {
+    const { store, steady } = this.#context;
+    const { states } = received.page!;
+    const moment = { now: store.now(), steadyNow: steady() };
+    const { now } = moment;
+    for (const state of states) {
+      const { policy, key } = state;
+      if (state.count !== undefined && offsetUs !== 0) moveDate(state.count, offsetUs);
+      const own = store.countOf(policy, key, now);
+      const count = state.count ?? (own && emptyCount(own.limits));
+      if (count === undefined) continue;
+      const corrected = this.#correct(state, count, received, moment);
+      if (replaces || own === undefined) {
+        store.setCount(policy, key, corrected, now);
+        continue;
+      }
+      const difference = raiseTo(own.limits, stateOfCount(own, now), corrected);
+      if (difference !== 0) this.differed[difference > 0 ? "higher" : "lower"] = true;
+    }
+  }
+
+  /** Changes a count from the registers of its sender to those of this node. */
+  #correct(
+    state: KeyState,
+    count: KeyCount,
+    { digest, versions }: ReceivedMessage,
+    moment: Moment,
+  ): KeyCount {
+    const { limits, numbers, at } = count;
+    const counted = this.#context.keys.find(state.policy, state.key);
+    const add = (units: number, windows: readonly WindowCount[] = []) => {
+      if (units === 0) return;
+      assignToWindows(limits, windows, units, moment, this.#units);
+      addRemoteUnits(limits, stateOfCount(count, moment.now), this.#units);
+    };
+    let surplus = state.unpublished;
+    for (const { node, id, units } of state.registers) {
+      if (id > (this.#replica.find(digest[node]?.instance ?? "")?.version ?? 0)) surplus += units;
+    }
+    let isReset = false;
+    for (const { node, id, units, resets, windows } of registersOf(counted)) {
+      const included = state.registers.find(
+        (one) => one.id === id && digest[one.node]?.instance === node.instance,
+      );
+      // The sender has folded it.
+      if (included === undefined && id <= (versions.get(node.instance) ?? 0)) continue;
+      const resetsKey = resets > (included?.resets ?? 0);
+      if (resetsKey) numbers.fill(0, at, at + widthOf(limits));
+      isReset ||= resetsKey;
+      add(units - (resetsKey ? 0 : (included?.units ?? 0)), windows);
+    }
+    add((counted?.active?.unpublished ?? 0) - (isReset ? 0 : surplus));
+    return isReset ? { limits, numbers, at } : count;
+  }
+}
+
+function registersOf(key: CountedKey | undefined): readonly Register[] {
+  return key?.own === undefined ? (key?.registers ?? []) : [...key.registers, key.own];
+}
+
+/** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
+function moveDate(count: KeyCount, us: number): void {
+  mapLimits(count.limits, stateOfCount(count, 0), (limit, state) => {
+    if (!isWindow(limit)) followDate(limit, state, { us, from: 0, undoneTo: 0 });
+    else if (Math.abs(us) > limit.windowUs / 2) moveWindow(limit, state, us);
+  });
+}
+
+function moveWindow(limit: CompiledLimit, state: State, us: number): void {
+  const { numbers, at } = state;
+  const middle = Math.floor((numbers[at]! + windowEnd(limit, state)) / 2) + us;
+  numbers[at] = windowStart(limit, middle);
+  if (limit.algorithm === "calendar-window")
+    numbers[at + 2] = limit.calendar.boundariesAround(middle)[2]!;
+}

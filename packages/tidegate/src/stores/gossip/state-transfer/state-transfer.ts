@@ -1,0 +1,229 @@
+// Copies the store of a peer, page by page, if this node lacks counts that are no longer in registers: it is new, was
+// started from old files, was cut off and no member, or got a policy later than its peers.
+//
+// A peer that has all counts replaces the states here, exactly. If all peers lack some, since both sides of a partition
+// had to fold, each key gets the highest of its counts.
+
+import type { Warning } from "../../../ports/telemetry.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { Peers } from "../membership/peers.ts";
+import type { ReceivedMessage, Replica } from "../replication/replica.ts";
+import type { Header, MessageWriter, PagePlace } from "../wire/message.ts";
+import type { StatePage } from "../wire/state-page.ts";
+import type { KeyStates, Listing } from "./key-states.ts";
+
+export interface CopierOptions {
+  readonly replica: Replica;
+  readonly peers: Peers;
+  readonly states: KeyStates;
+  readonly warn: (warning: Warning) => void;
+}
+
+/** A request for a page is repeated after a horizon without an answer. The copy ends after this many horizons. */
+const PATIENCE = 4;
+
+/** Most peers that may copy from this node at once. A listing takes 8 bytes for each key. */
+const MAX_LISTINGS = 8;
+
+/** A new node waits this long for a peer that answers but sends no page, as while many nodes copy from it. */
+const BUSY_US = 30_000_000;
+
+const INEXACT: Warning = {
+  code: "TIDEGATE_COUNTS_MERGED",
+  message:
+    "Nodes that were cut off from each other could not add up their counts, because their memory was full or they " +
+    "were not members of each other. Each key now has the higher of its counts, so some units are available again. " +
+    "Raise maxBytes (maxMemory), and keep unreachable nodes in the members.",
+};
+
+const UNUSED = { count: undefined, unpublished: 0, registers: [] };
+
+/** One copy from one peer. */
+interface Copy {
+  /** The peer's last message before it listed its keys. */
+  readonly start: ReceivedMessage;
+  /** `gaps` of the replica at the start. */
+  readonly gaps: number;
+  /** The keys here that the peer has not sent yet, by policy. It had no count or register of those that remain. */
+  readonly unsent: Map<string, Set<string>>;
+  place: PagePlace;
+  /** Whether all pages so far replaced the states here. */
+  replaces: boolean;
+  askAt: number;
+  answeredAt: number;
+}
+
+export class Copier {
+  /** Number of pages applied. */
+  pages = 0;
+  /** Whether a whole copy from a peer with all counts has arrived. */
+  hasCopied = false;
+  readonly #context: NodeContext;
+  readonly #options: CopierOptions;
+  #copy: Copy | undefined;
+  #copies = 0;
+  /** The peers that lacked counts too and were copied since `#mergedGaps`, by address. */
+  readonly #merged = new Set<string>();
+  #mergedGaps = 0;
+  /** Since when this node lacks counts. */
+  #lacksSince = Number.POSITIVE_INFINITY;
+  /** The keys of this node that each peer is copying, by its instance. */
+  readonly #listings = new Map<string, { id: number; listing: Listing; usedAt: number }>();
+
+  constructor(context: NodeContext, options: CopierOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  get isCopying(): boolean {
+    return this.#copy !== undefined;
+  }
+
+  /** Starts a round. Returns the candidates for a copy, by address. Ask one of them. */
+  startRound(now: number): string[] {
+    const { replica, peers } = this.#options;
+    const silentSince = now - PATIENCE * this.#context.horizonUs;
+    for (const [instance, { usedAt }] of this.#listings)
+      if (usedAt < silentSince) this.#listings.delete(instance);
+    if (this.#copy !== undefined && this.#copy.answeredAt < silentSince) this.#copy = undefined;
+    if (this.#copy !== undefined) {
+      // This keeps the peers from folding the registers of keys that are newer than the listing.
+      replica.behindAt = now;
+      return now >= this.#copy.askAt ? [this.#copy.start.header.address] : [];
+    }
+    for (const policy of replica.unknownPolicies) {
+      if (this.#context.basePolicyOf(policy) === undefined) continue;
+      replica.unknownPolicies.delete(policy);
+      replica.recordGap();
+    }
+    if (!replica.lacksCounts) return [];
+    const others = peers.addresses().filter((address) => !this.#merged.has(address));
+    if (others.length === 0 && this.#merged.size > 0 && this.#mergedGaps === replica.gaps)
+      this.#finishMerging();
+    return others;
+  }
+
+  /** Returns the page to request in a message to an address, if one is due. */
+  wantedFrom(address: string, now: number): PagePlace | undefined {
+    const copy = this.#copy;
+    if (copy?.start.header.address !== address || now < copy.askAt) return undefined;
+    copy.askAt = now + this.#context.horizonUs;
+    return copy.place;
+  }
+
+  /** Adds the page that a peer has requested to an answer that has all its missing registers. */
+  writePage(writer: MessageWriter, { instance, region, wanted }: Header, now: number): void {
+    if (wanted === undefined) return;
+    const { states, replica } = this.#options;
+    let own = this.#listings.get(instance);
+    if (own?.id !== wanted.listing) {
+      if (wanted.from > 0 || (own === undefined && this.#listings.size >= MAX_LISTINGS)) return;
+      own = {
+        id: wanted.listing,
+        listing: states.list(region !== this.#context.region),
+        usedAt: now,
+      };
+      this.#listings.set(instance, own);
+    }
+    own.usedAt = now;
+    const head = { ...wanted, date: this.#context.wall(), forgottenAsOf: replica.forgottenAsOf };
+    writer.page(head, states.read(own.listing, wanted.from));
+  }
+
+  /** Handles an ack. Returns whether to ask its sender again at once. */
+  receive(received: ReceivedMessage, now: number): boolean {
+    const { header, page, isComplete } = received;
+    const { replica, states } = this.#options;
+    if (!replica.lacksCounts) return false;
+    this.#lacksSince = Math.min(this.#lacksSince, now);
+    if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.grownAt = now;
+    const copy = this.#copy;
+    if (copy?.start.header.instance !== header.instance) return this.#start(received, now);
+    if (!isComplete) {
+      copy.answeredAt = now;
+      copy.askAt = now;
+    }
+    if (page?.listing !== copy.place.listing || page.from !== copy.place.from) return false;
+    copy.answeredAt = now;
+    copy.askAt = now;
+    if (!this.#isKnownTo(received.versions)) return false;
+    copy.replaces &&= header.hasAllCounts;
+    const offsetUs = Math.round(this.#context.wall() - page.date);
+    states.apply(received, { replaces: copy.replaces, offsetUs });
+    replica.adoptForgotten(page, now);
+    this.pages += 1;
+    replica.grownAt = now;
+    for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);
+    copy.place = { listing: page.listing, from: page.next };
+    if (page.next === 0) this.#finish(copy, page);
+    return page.next > 0;
+  }
+
+  /** Begins to copy from the sender of an ack, if it is the best peer so far. */
+  #start(start: ReceivedMessage, now: number): boolean {
+    const { header, versions } = start;
+    const { replica, peers, states } = this.#options;
+    if (this.#mergedGaps !== replica.gaps) this.#merged.clear();
+    this.#mergedGaps = replica.gaps;
+    if (this.#merged.has(header.address) && !header.hasAllCounts) return false;
+    const present = this.#copy;
+    const isGone =
+      present &&
+      replica.find(present.start.header.instance)?.isAway &&
+      !replica.find(header.instance)?.isAway;
+    if (present && !isGone && (present.replaces || !header.hasAllCounts)) return false;
+    // Another region lacks the counts that each region has for itself.
+    const isFar = header.region !== this.#context.region;
+    const mayBeNear =
+      now - this.#lacksSince < this.#context.horizonUs ||
+      peers.near().some((one) => !this.#merged.has(one));
+    if ((isFar && mayBeNear) || !this.#isKnownTo(versions)) return false;
+    const unsent = new Map<string, Set<string>>();
+    for (const { policy, keys } of states.list(isFar)) {
+      const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
+      for (const key of keys) own.add(key);
+    }
+    const place = { listing: ++this.#copies, from: 0 };
+    const replaces = header.hasAllCounts;
+    const { gaps } = replica;
+    this.#copy = { start, gaps, unsent, place, replaces, askAt: now, answeredAt: now };
+    return true;
+  }
+
+  /** Whether a peer with these versions lists every node that has registers here, and has the writes folded here. */
+  #isKnownTo(versions: ReadonlyMap<string, number>): boolean {
+    return this.#options.replica.listed().every(({ instance, loggedAfter, size, isForgotten }) => {
+      return (
+        isForgotten || (versions.get(instance) ?? 0) >= Math.max(loggedAfter, Math.min(size, 1))
+      );
+    });
+  }
+
+  #finish({ start, gaps, unsent, replaces }: Copy, last: StatePage): void {
+    this.#copy = undefined;
+    if (!replaces) {
+      if (gaps === this.#mergedGaps) this.#merged.add(start.header.address);
+      return;
+    }
+    for (const [policy, keys] of unsent) {
+      const states = Array.from(keys, (key) => ({ policy, key, ...UNUSED }));
+      const options = { replaces, offsetUs: 0 };
+      this.#options.states.apply({ ...start, page: { ...last, states } }, options);
+    }
+    this.hasCopied = true;
+    if (gaps === this.#options.replica.gaps) this.#end();
+  }
+
+  #finishMerging(): void {
+    const { higher, lower } = this.#options.states.differed;
+    if (higher && lower) this.#options.warn(INEXACT);
+    this.#end();
+  }
+
+  #end(): void {
+    Object.assign(this.#options.states.differed, { higher: false, lower: false });
+    this.#options.replica.lacksCounts = false;
+    this.#lacksSince = Number.POSITIVE_INFINITY;
+    this.#merged.clear();
+  }
+}

@@ -1,0 +1,279 @@
+// The messages of the gossip. A node sends a digest of its versions ("syn"). The receiver answers with the registers
+// that the sender lacks, and with its own digest ("ack"). The sender then returns the registers that the receiver lacks
+// ("push").
+//
+// Layout; numbers have a variable length, unless they are marked as bytes:
+//
+//   header: "TG", layout version (byte), kind (byte), 1 if the sender has joined + 2 if it declines a push + 4 if it
+//     has all counts (byte), instance (8 bytes), address, region, address of the receiver, address at which the sender
+//     was asked (texts), timestamp, timestamp of the message that this one answers, requested page + 1, its listing
+//   digest: number of nodes; for each its instance, version, version less floor, age in ms, age of its knowledge in ms
+//   deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version after which the
+//     delta starts, version up to which writes may be missing; registers; 0; version at which the delta ends, 1 if
+//     there are no later ones (byte), age in ms, `wholeAt` less the version at which it ends
+//   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
+//   register: version less the one before; id less the one before (signed);
+//     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
+//     if the version is the id: policy (0 and a text, or the number of an earlier text), key, later writes in versions,
+//     life (byte); age in ms; units (signed), demand (byte), levels (bytes);
+//     if long: resets, number of windows; for each its age in ms, and 0 if all units belong to it, or else its
+//     units + 1 and those of the window before
+
+import type { NodeState, Register } from "../counts/register.ts";
+import { type ByteWriter, clampUnits } from "./bytes.ts";
+import { type KeyState, type PageHead, type StatePage, writePage } from "./state-page.ts";
+
+/** Purpose of a message. */
+export type MessageKind = "syn" | "ack" | "push";
+
+export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
+export const MAGIC: readonly number[] = [0x54, 0x47];
+/** Version of the layout, and those that are read. A delta of version 2 has no `wholeAt`. */
+const MESSAGE_VERSION = 3;
+export const READ_VERSIONS: readonly number[] = [2, MESSAGE_VERSION];
+
+/** The start of a message. */
+export interface Header {
+  readonly kind: MessageKind;
+  readonly instance: string;
+  readonly address: string;
+  readonly region: string;
+  /** Address of the receiver. */
+  readonly to: string;
+  /** In an answer: the address at which the sender was asked. */
+  readonly askedAddress: string;
+  /** Whether the sender has joined the cluster. */
+  readonly hasJoined: boolean;
+  /** In an ack: whether the sender wants no push, because another node is sending it the same counts. */
+  readonly declinesPush: boolean;
+  /** When the message was written, in a form that only its sender can read. */
+  readonly timestamp: number;
+  /** In an answer: the timestamp of the message that it answers. */
+  readonly echo: number;
+  /** Whether the store of the sender includes all writes up to the versions of its digest. */
+  readonly hasAllCounts: boolean;
+  /** In a syn: the part of the receiver's store that the sender wants to copy. */
+  readonly wanted: PagePlace | undefined;
+}
+
+/** A place in a list of keys that a node has made for a copy. At `from` 0 it makes a new one. */
+export interface PagePlace {
+  readonly listing: number;
+  readonly from: number;
+}
+
+type NewPage = Omit<PageHead, "forgottenAgeMs"> & { readonly forgottenAsOf: number };
+
+/** The sender's copy of the registers of one node. */
+export interface DigestEntry {
+  readonly instance: string;
+  readonly version: number;
+  readonly floor: number;
+  /** Microseconds since this copy was complete, and since `knownAsOf`. */
+  readonly ageUs: number;
+  readonly knownAgeUs: number;
+}
+
+/** A message as it was read. */
+export interface Message {
+  readonly header: Header;
+  readonly digest: readonly DigestEntry[];
+  readonly deltas: readonly Delta[];
+  /** Whether it had no room for some nodes. */
+  readonly isTruncated: boolean;
+  readonly page: StatePage | undefined;
+}
+
+/** The registers that one node has written after the version `from`, up to the version `to`. */
+export interface Delta {
+  readonly instance: string;
+  readonly hasLeft: boolean;
+  readonly address: string;
+  readonly region: string;
+  readonly from: number;
+  readonly loggedAfter: number;
+  readonly registers: readonly ReceivedRegister[];
+  readonly to: number;
+  /** Whether the sender has no later writes. */
+  readonly isComplete: boolean;
+  /** At least `to`. See `NodeState.wholeAt`. */
+  readonly wholeAt: number;
+  readonly ageUs: number;
+}
+
+export interface ReceivedRegister {
+  readonly version: number;
+  readonly id: number;
+  /** Undefined if the receiver should have the names already. */
+  readonly names: ReceivedNames | undefined;
+  /** Microseconds since it was written; 0 if that was lately. */
+  readonly ageUs: number;
+  readonly units: number;
+  readonly demand: number;
+  /** One for each limit. */
+  readonly levels: readonly number[];
+  readonly resets: number;
+  readonly windows: readonly ReceivedWindow[];
+}
+
+/** The names of a register. */
+export interface ReceivedNames {
+  readonly policy: string;
+  readonly key: string;
+  /** The version of the write that the values are from. */
+  readonly version: number;
+  readonly life: number;
+}
+
+/** A window of a limit as received. */
+export interface ReceivedWindow {
+  readonly ageUs: number;
+  readonly present: number;
+  readonly before: number;
+}
+
+/** The longest address and region, in UTF-16 code units. */
+export const MAX_ADDRESS = 512;
+export const MAX_REGION = 64;
+
+/** Larger ages are sent as this one, which is longer than any window. */
+export const MAX_AGE_MS = 4_000_000_000_000;
+/** No node reaches this version: at 4,000 writes a second, that takes 2,000 years. */
+export const MAX_VERSION = 2 ** 48;
+/** Messages with higher versions are refused. */
+export const MAX_READ_VERSION = 2 ** 49;
+
+/** Most registers travel within a round or two. They have no age unless it is more than this, in microseconds. */
+const OLD_US = 10_000_000;
+
+/** Writes one message. */
+export class MessageWriter {
+  readonly #writer: ByteWriter;
+  readonly #now: number;
+  readonly #maxBytes: number;
+  #fullAt: number;
+  #versionBefore = 0;
+  #idBefore = 0;
+
+  /**
+   * @param writer is cleared first. Messages that are written one after another can share it.
+   * @param now the sender's steady clock, in microseconds.
+   * @param maxBytes size at which the message is full, without its digest.
+   */
+  constructor(writer: ByteWriter, header: Header, now: number, maxBytes: number) {
+    this.#writer = writer;
+    writer.clear();
+    for (const byte of [...MAGIC, MESSAGE_VERSION, KINDS.indexOf(header.kind)]) writer.byte(byte);
+    const { hasJoined, declinesPush, hasAllCounts, wanted } = header;
+    writer.byte((hasJoined ? 1 : 0) + (declinesPush ? 2 : 0) + (hasAllCounts ? 4 : 0));
+    writer.encoded(header.instance, "hex");
+    for (const text of [header.address, header.region, header.to, header.askedAddress])
+      writer.text(text);
+    writer.number(header.timestamp);
+    writer.number(header.echo);
+    writer.number(wanted === undefined ? 0 : wanted.from + 1);
+    if (wanted !== undefined) writer.number(wanted.listing);
+    this.#now = now;
+    this.#maxBytes = maxBytes;
+    this.#fullAt = maxBytes;
+  }
+
+  /** The message; valid until `writer` is used again. */
+  get bytes(): Uint8Array {
+    return this.#writer.written;
+  }
+
+  digest(nodes: readonly NodeState[]): void {
+    const writer = this.#writer;
+    writer.number(nodes.length);
+    for (const { instance, version, floor, asOf, knownAsOf } of nodes) {
+      writer.encoded(instance, "hex");
+      writer.number(version);
+      writer.number(version - floor);
+      writer.number(this.#ageMs(asOf));
+      writer.number(this.#ageMs(knownAsOf));
+    }
+    this.#fullAt = writer.length + this.#maxBytes;
+  }
+
+  /** Whether there is no room for another delta. */
+  get isFull(): boolean {
+    return this.#writer.length > this.#fullAt;
+  }
+
+  /**
+   * Writes the registers of a node after a version, as far as they fit. Returns the version at which they end.
+   * @param isNeeded whether the receiver needs a register.
+   */
+  delta(node: NodeState, from: number, isNeeded: (register: Register) => boolean): number {
+    const writer = this.#writer;
+    writer.byte(1);
+    writer.encoded(node.instance, "hex");
+    writer.byte(node.hasLeft ? 1 : 0);
+    writer.text(node.address);
+    writer.text(node.region);
+    writer.number(from);
+    writer.number(node.loggedAfter);
+    this.#versionBefore = from;
+    this.#idBefore = from;
+    const to = node.visitAfter(from, (register, at) => {
+      if (this.isFull) return false;
+      if (isNeeded(register)) this.#register(register, at);
+      return true;
+    });
+    writer.number(0);
+    writer.number(to);
+    writer.byte(to === node.version ? 1 : 0);
+    writer.number(this.#ageMs(node.asOf));
+    writer.number(Math.max(node.wholeAt, node.version) - to);
+    return to;
+  }
+
+  /** Ends the message. `isTruncated` is true if there was no room for some nodes. */
+  end(isTruncated: boolean): void {
+    this.#writer.byte(isTruncated ? 2 : 0);
+  }
+
+  /** Adds a page after the end. It takes states until the message has `fullAt` bytes, but at least one. */
+  page(head: NewPage, states: Iterator<KeyState>, fullAt = this.#fullAt): void {
+    const forgottenAgeMs = this.#ageMs(head.forgottenAsOf);
+    writePage(this.#writer, { ...head, forgottenAgeMs }, states, fullAt);
+  }
+
+  #register(register: Register, at: number): void {
+    const writer = this.#writer;
+    const { id, key, limits, resets, windows } = register;
+    const isNamed = id === at;
+    const hasAge = isNamed || this.#now - register.updatedAt > OLD_US;
+    const isLong = resets > 0 || windows.length > 0;
+    writer.number(at - this.#versionBefore);
+    writer.signed(id - this.#idBefore);
+    this.#versionBefore = at;
+    this.#idBefore = id;
+    writer.byte((limits - 1) * 4 + (hasAge ? 1 : 0) + (isLong ? 2 : 0));
+    if (isNamed) {
+      writer.repeatedText(key.policyName);
+      writer.text(key.name);
+      writer.number(register.version - at);
+      writer.byte(register.life);
+    }
+    if (hasAge) writer.number(this.#ageMs(register.updatedAt));
+    writer.signed(clampUnits(register.units));
+    writer.byte(register.demand);
+    for (let index = 0; index < limits; index += 1) writer.byte(register.levelOf(index));
+    if (!isLong) return;
+    writer.number(resets);
+    writer.number(windows.length);
+    for (const { startedAt, present, before } of windows) {
+      writer.number(this.#ageMs(startedAt));
+      const isAll = present === Number.POSITIVE_INFINITY;
+      writer.number(isAll ? 0 : Math.max(clampUnits(present), 0) + 1);
+      if (!isAll) writer.number(Math.max(clampUnits(before), 0));
+    }
+  }
+
+  #ageMs(instant: number): number {
+    // Rounded up, so that no count looks more recent than it is.
+    return Math.min(Math.max(Math.ceil((this.#now - instant) / 1_000), 0), MAX_AGE_MS);
+  }
+}

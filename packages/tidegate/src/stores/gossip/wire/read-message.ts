@@ -1,0 +1,163 @@
+// Reads gossip messages; message.ts has their layout. Messages may come from anyone, so each value is checked, and each
+// size before memory is allocated for it.
+
+import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { MAX_COUNTED } from "../../../policy/counted-key.ts";
+import { ByteReader, MAX_SENT_UNITS, MalformedMessage } from "./bytes.ts";
+import {
+  type Delta,
+  type Header,
+  KINDS,
+  MAGIC,
+  MAX_ADDRESS,
+  MAX_AGE_MS,
+  MAX_READ_VERSION,
+  MAX_REGION,
+  type Message,
+  type PagePlace,
+  READ_VERSIONS,
+  type ReceivedNames,
+  type ReceivedRegister,
+  type ReceivedWindow,
+} from "./message.ts";
+import { MAX_POLICY, readPage } from "./state-page.ts";
+
+/** No cluster has more nodes than this. */
+const MAX_NODES = 10_000;
+
+/** @throws MalformedMessage if the message is invalid. */
+export function readMessage(bytes: Uint8Array, { skipsStates = false } = {}): Message {
+  const reader = new ByteReader(bytes);
+  const header = readHeader(reader);
+  const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
+    const instance = readInstance(reader);
+    const version = readVersion(reader);
+    const floor = Math.max(version - reader.number(), 0);
+    return { instance, version, floor, ageUs: readAge(reader), knownAgeUs: readAge(reader) };
+  });
+  const deltas: Delta[] = [];
+  let next = reader.byte();
+  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader, versionOf(bytes)!));
+  if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
+  const page = reader.left > 0 ? readPage(reader, skipsStates) : undefined;
+  if (reader.left > 0 && !skipsStates) throw new MalformedMessage("data after the end marker");
+  return { header, digest, deltas, isTruncated: next === 2, page };
+}
+
+/** Returns the layout version of a message; undefined if the bytes do not begin like one. */
+export function versionOf(bytes: Uint8Array): number | undefined {
+  return bytes.length > 4 && bytes[0] === MAGIC[0] && bytes[1] === MAGIC[1] ? bytes[2] : undefined;
+}
+
+function readHeader(reader: ByteReader): Header {
+  if (reader.byte() !== MAGIC[0] || reader.byte() !== MAGIC[1])
+    throw new MalformedMessage("not a message");
+  if (!READ_VERSIONS.includes(reader.byte())) throw new MalformedMessage("unsupported version");
+  const kind = KINDS[reader.byte()];
+  if (kind === undefined) throw new MalformedMessage("unknown kind");
+  const flags = reader.byte();
+  return {
+    kind,
+    hasJoined: (flags & 1) !== 0,
+    declinesPush: (flags & 2) !== 0,
+    hasAllCounts: (flags & 4) !== 0,
+    instance: readInstance(reader),
+    address: reader.text(MAX_ADDRESS),
+    region: reader.text(MAX_REGION),
+    to: reader.text(MAX_ADDRESS),
+    askedAddress: reader.text(MAX_ADDRESS),
+    timestamp: reader.number(),
+    echo: reader.number(),
+    wanted: readWanted(reader),
+  };
+}
+
+function readWanted(reader: ByteReader): PagePlace | undefined {
+  const from = reader.number() - 1;
+  return from < 0 ? undefined : { from, listing: reader.number() };
+}
+
+function readDelta(reader: ByteReader, layout: number): Delta {
+  const instance = readInstance(reader);
+  const hasLeft = reader.byte() === 1;
+  const address = reader.text(MAX_ADDRESS);
+  const region = reader.text(MAX_REGION);
+  const from = readVersion(reader);
+  const loggedAfter = readVersion(reader);
+  const registers: ReceivedRegister[] = [];
+  let version = from;
+  for (let step = reader.number(); step > 0; step = reader.number()) {
+    version += step;
+    if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
+    const id = (registers.at(-1)?.id ?? from) + reader.signed();
+    registers.push(readRegister(reader, version, id));
+  }
+  const to = readVersion(reader);
+  if (to < version) throw new MalformedMessage("the last version is too small");
+  const isComplete = reader.byte() === 1;
+  const ageUs = readAge(reader);
+  return {
+    instance,
+    hasLeft,
+    address,
+    region,
+    from,
+    loggedAfter,
+    registers,
+    to,
+    isComplete,
+    ageUs,
+    wholeAt: layout === 2 ? to : Math.min(to + reader.number(), MAX_READ_VERSION),
+  };
+}
+
+const NO_WINDOWS: readonly ReceivedWindow[] = [];
+
+function readRegister(reader: ByteReader, version: number, id: number): ReceivedRegister {
+  const head = reader.byte();
+  const names = id === version ? readNames(reader, version) : undefined;
+  const ageUs = head % 2 === 1 ? readAge(reader) : 0;
+  const units = reader.signed();
+  if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
+  const demand = reader.byte();
+  const levels = new Array<number>((Math.floor(head / 4) % 8) + 1);
+  for (let index = 0; index < levels.length; index += 1) levels[index] = reader.byte();
+  const isLong = head % 4 >= 2;
+  const resets = isLong ? reader.number() : 0;
+  const windows = isLong ? readWindows(reader) : NO_WINDOWS;
+  return { version, id, names, ageUs, units, demand, levels, resets, windows };
+}
+
+function readWindows(reader: ByteReader): ReceivedWindow[] {
+  // Array.from() would take most of the time of a message.
+  const windows = new Array<ReceivedWindow>(reader.count(MAX_LIMITS, 2));
+  for (let index = 0; index < windows.length; index += 1) {
+    const ageUs = readAge(reader);
+    const present = reader.number() - 1;
+    windows[index] =
+      present < 0
+        ? { ageUs, present: Number.POSITIVE_INFINITY, before: 0 }
+        : { ageUs, present, before: reader.number() };
+  }
+  return windows;
+}
+
+function readNames(reader: ByteReader, first: number): ReceivedNames {
+  const policy = reader.repeatedText(MAX_POLICY);
+  const key = reader.text(MAX_COUNTED);
+  return { policy, key, version: first + readVersion(reader), life: reader.byte() };
+}
+
+function readVersion(reader: ByteReader): number {
+  const version = reader.number();
+  if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
+  return version;
+}
+
+function readAge(reader: ByteReader): number {
+  return 1_000 * Math.min(reader.number(), MAX_AGE_MS);
+}
+
+function readInstance(reader: ByteReader): string {
+  return Buffer.from(reader.raw(8)).toString("hex");
+}

@@ -1,0 +1,80 @@
+// Signs outgoing messages if there is a secret, and refuses invalid incoming ones. The signature follows the message:
+// HMAC-SHA-256 (RFC 2104).
+
+import { createHmac, timingSafeEqual } from "node:crypto";
+import type { GossipMessage, Telemetry, Warning } from "../../../ports/telemetry.ts";
+import type { Transport } from "../../../ports/transport.ts";
+import { READ_VERSIONS } from "./message.ts";
+import { versionOf } from "./read-message.ts";
+
+const SIGNATURE_BYTES = 32;
+/** A full message may exceed `maxMessageBytes` by its last register and its signature. */
+const SLACK_BYTES = 65_536;
+
+const OTHER_VERSION: Warning = {
+  code: "TIDEGATE_OTHER_VERSION",
+  message:
+    "A node sends gossip in the format of another version of Tidegate. Its messages are rejected, so each version " +
+    "admits the whole limit. Run one version on all nodes.",
+};
+
+export interface SignedTransport extends Pick<Transport, "send" | "close"> {
+  /** Starts to receive. If `read` throws, the message is refused as malformed. */
+  open(read: (message: Uint8Array) => void): void | Promise<void>;
+}
+
+interface SigningOptions {
+  readonly transport: Transport;
+  readonly secret: string | undefined;
+  readonly maxMessageBytes: number;
+}
+
+export function withSignatures(
+  { transport, secret, maxMessageBytes }: SigningOptions,
+  telemetry: Telemetry | undefined,
+): SignedTransport {
+  const maxBytes = maxMessageBytes + SLACK_BYTES;
+  const signatureBytes = secret === undefined ? 0 : SIGNATURE_BYTES;
+  const sign = (message: Uint8Array) => createHmac("sha256", secret!).update(message).digest();
+  let hasWarned = false;
+
+  /** Passes a valid message to `read`, or returns the reason to refuse it. */
+  function accept(bytes: Uint8Array, read: (message: Uint8Array) => void): GossipMessage["reason"] {
+    if (bytes.length > maxBytes) return "too-large";
+    const version = versionOf(bytes);
+    if (version === undefined) return "malformed";
+    if (!READ_VERSIONS.includes(version)) return "version";
+    if (bytes.length < signatureBytes) return "unsigned";
+    const message = bytes.subarray(0, bytes.length - signatureBytes);
+    const signature = bytes.subarray(message.length);
+    if (secret !== undefined && !timingSafeEqual(sign(message), signature)) return "unsigned";
+    try {
+      read(message);
+      telemetry?.gossiped?.({ direction: "received", bytes: bytes.length });
+      return undefined;
+    } catch {
+      // Any error: a forged message must not end the process.
+      return "malformed";
+    }
+  }
+
+  return {
+    open: (read) =>
+      transport.open((bytes) => {
+        const reason = accept(bytes, read);
+        if (reason === undefined) return true;
+        telemetry?.gossiped?.({ direction: "refused", bytes: bytes.length, reason });
+        if (reason === "version" && !hasWarned) telemetry?.warned?.(OTHER_VERSION);
+        hasWarned ||= reason === "version";
+        return false;
+      }, maxBytes),
+    send(address, message) {
+      const bytes = new Uint8Array(message.length + signatureBytes);
+      bytes.set(message);
+      if (secret !== undefined) bytes.set(sign(message), message.length);
+      telemetry?.gossiped?.({ direction: "sent", bytes: bytes.length });
+      transport.send(address, bytes);
+    },
+    close: () => transport.close(),
+  };
+}

@@ -1,0 +1,81 @@
+// Counts of other nodes that arrive while this node still applies other limits to the key: after `setPolicy`, or if an
+// override matches a long key, which arrives as a hash.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
+import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";
+import { Cluster } from "../cluster.ts";
+
+const KEYS = {
+  "a short key": "vip-1",
+  "a long key": `vip-${"t".repeat(300)}`,
+  "a key that looks like a hash": "sha256:1f2e",
+};
+
+const LIMITS = {
+  "fixed window": (limit: number) => fixedWindow({ limit, window: "1d" }),
+  bucket: (limit: number) => tokenBucket({ capacity: limit, refill: `${limit}/d` }),
+};
+
+async function createCluster(api: PolicyOptions): Promise<Cluster> {
+  const cluster = new Cluster({ nodes: 2, random: createSeededRandom(5), policies: { api } });
+  await cluster.pass(1_000);
+  return cluster;
+}
+
+/** Takes all units that a node can get. */
+async function takeAll(cluster: Cluster, node: number, key: string): Promise<number> {
+  let admitted = 0;
+  for (let round = 0; round < 20; round += 1) {
+    admitted += await cluster.ask(node, "api", key, 100);
+    await cluster.pass(300);
+  }
+  return admitted;
+}
+
+function assertNear(units: number, expected: number) {
+  assert.ok(Math.abs(units - expected) <= 5, `${units} units, expected about ${expected}`);
+}
+
+for (const [limitName, limit] of Object.entries(LIMITS)) {
+  for (const [keyName, key] of Object.entries(KEYS)) {
+    for (const overrides of [[], [{ key: "other", limits: [limit(5)] }]]) {
+      const name = `${limitName}, ${keyName}, ${overrides.length} overrides`;
+      test(`${name}: all nodes together keep a raised limit`, async () => {
+        const cluster = await createCluster({ limits: [limit(10)], overrides });
+        // All 10 units are in use. That must not count as all of the new limit.
+        for (let round = 0; round < 20; round += 1) {
+          await cluster.ask(round % 2, "api", key, 2);
+          await cluster.pass(300);
+        }
+        for (const { limiter } of cluster.nodes) {
+          limiter.setPolicy("api", { limits: [limit(1_000)], overrides });
+        }
+        assertNear(await takeAll(cluster, 0, key), 990);
+        assertNear(await takeAll(cluster, 1, key), 0);
+      });
+    }
+  }
+
+  test(`${limitName}: all nodes together keep an override of a long key`, async () => {
+    const overrides = [{ key: "vip-*", limits: [limit(1_000)] }];
+    const cluster = await createCluster({ limits: [limit(10)], overrides });
+    assertNear(await takeAll(cluster, 0, KEYS["a long key"]), 1_000);
+    assertNear(await takeAll(cluster, 1, KEYS["a long key"]), 0);
+  });
+}
+
+test("a change and its undo hand out nothing on any node", async () => {
+  const quota = { limits: [fixedWindow({ name: "quota", limit: 100, window: "1d" })] };
+  const cluster = await createCluster(quota);
+  assertNear(await takeAll(cluster, 0, "k"), 100);
+  const setEverywhere = (api: PolicyOptions) => {
+    for (const { limiter } of cluster.nodes) limiter.setPolicy("api", api);
+  };
+  setEverywhere({ limits: [tokenBucket({ name: "burst", capacity: 50, refill: "50/s" })] });
+  assert.ok((await takeAll(cluster, 1, "k")) > 100);
+  setEverywhere(quota);
+  for (const node of [0, 1]) assertNear(await takeAll(cluster, node, "k"), 0);
+});

@@ -1,0 +1,222 @@
+// Copies and files of gossip meet other features: late policies, overrides, resets, lists, ids, full memory.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
+import type { Cluster } from "../cluster.ts";
+import {
+  createCluster,
+  MINUTE_MS,
+  month,
+  remaining,
+  restartAll,
+  stop,
+  take,
+} from "../quota-cluster.ts";
+
+const API = { limits: month(1_000) };
+const K = { policy: "api", key: "k" };
+
+for (const how of ["a reload", "a restart from its file"]) {
+  test(`a node that gets a policy later than its peers, by ${how}, gets its counts`, async () => {
+    const policies: Record<string, typeof API> = { old: { limits: month(5) } };
+    const cluster = await createCluster({ policies });
+    cluster.nodes[0]!.limiter.setPolicy("api", API);
+    await take(cluster, 0, 300);
+    policies.api = API;
+    for (const node of [1, 2]) {
+      cluster.nodes[node]!.save();
+      if (how === "a reload") cluster.nodes[node]!.limiter.setPolicy("api", API);
+      else cluster.start(node, await stop(cluster, node));
+      await cluster.pass(10_000);
+    }
+    assert.deepEqual(await remaining(cluster), [700, 700, 700]);
+  });
+}
+
+for (const effect of [{ blocked: true }, { unlimited: true }] as const) {
+  test(`units count on all nodes although the key is ${Object.keys(effect)} a moment later`, async () => {
+    const cluster = await createCluster();
+    const set = (node: number, override?: typeof effect) =>
+      cluster.nodes[node]!.limiter.setOverride("api", "k", override);
+    set(1, effect);
+    await take(cluster, 0, 100);
+    assert.equal(await cluster.ask(0, "api", "k", 7), 7);
+    for (const node of [0, 2]) set(node, effect);
+    await cluster.pass(2 * MINUTE_MS);
+    for (const node of [0, 1, 2]) set(node);
+    assert.deepEqual(await remaining(cluster), [893, 893, 893]);
+  });
+}
+
+test("counts under a plan, and those of a list, outlast copies and files", async () => {
+  const plans = {
+    pro: [...month(5_000), tokenBucket({ capacity: 9_000, refill: "1/d" })],
+  };
+  const api = { ...API, plans, overrides: [{ key: "pro", plan: "pro" }] };
+  const cluster = await createCluster({ policies: { api } });
+  await take(cluster, 0, 3_000, "pro");
+  await cluster.pass(MINUTE_MS);
+  const list = ["pro", "k"].map((key) => ({ policy: "api", key, cost: 10 }));
+  assert.equal((await cluster.nodes[1]!.limiter.check(list)).allowed, true);
+  await cluster.pass(2 * MINUTE_MS);
+  await restartAll(cluster);
+  const files = cluster.nodes.map(({ save }) => save());
+  for (const node of [0, 1, 2]) cluster.kill(node);
+  for (const node of [0, 1, 2]) cluster.start(node, files[node]);
+  await cluster.pass(10_000);
+  assert.deepEqual(await remaining(cluster, "pro"), [1_990, 1_990, 1_990]);
+  assert.deepEqual(await remaining(cluster), [990, 990, 990]);
+});
+
+const BURST = tokenBucket({ name: "burst", capacity: 5_000, refill: "5000/s" });
+
+test("a request counts once although a copy has just brought its key under other limits", async () => {
+  const cluster = await createCluster({ nodes: 2 });
+  cluster.nodes[0]!.limiter.setPolicy("api", { limits: [...API.limits, BURST] });
+  await take(cluster, 0, 100);
+  await stop(cluster, 1);
+  cluster.start(1);
+  await cluster.pass(0.1);
+  assert.equal(await cluster.ask(1, "api", "k"), 1);
+  await cluster.pass(50);
+  assert.equal(await cluster.ask(1, "api", "k", 1, 49), 49);
+  await cluster.pass(10_000);
+  assert.deepEqual(await remaining(cluster), [850, 850]);
+});
+
+test("units from just before a change of limits reach a peer that was cut off", async () => {
+  const cluster = await createCluster();
+  cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
+  assert.equal(await cluster.ask(0, "api", "k", 12), 12);
+  cluster.nodes[0]!.limiter.setPolicy("api", { limits: [...API.limits, BURST] });
+  await cluster.pass(2_000);
+  await take(cluster, 0, 5);
+  cluster.weather.sides = [];
+  await cluster.pass(10_000);
+  assert.deepEqual(await remaining(cluster), [983, 983, 983]);
+});
+
+test("a settlement returns units to the quota on all nodes, although the burst limit is full again", async () => {
+  const limits = [tokenBucket({ name: "burst", capacity: 500, refill: "500/s" }), ...API.limits];
+  const cluster = await createCluster({ policies: { api: { limits } } });
+  const { limiter } = cluster.nodes[0]!;
+  const reservation = await limiter.reserve({ ...K, cost: 200 });
+  await cluster.pass(10_000);
+  await limiter.settle(reservation, 30);
+  await cluster.pass(10_000);
+  for (const node of cluster.nodes)
+    assert.equal((await node.limiter.peek({ ...K, cost: 0 })).limits[1]!.remaining, 970);
+});
+
+test("units after the reset of an idle key reach the peers, although its register spans two windows", async () => {
+  const limits = [fixedWindow({ limit: 1_000, window: "20s" })];
+  const cluster = await createCluster({ policies: { api: { limits } }, interval: "100ms" });
+  await take(cluster, 0, 50);
+  await cluster.pass(8_500);
+  await take(cluster, 0, 5);
+  await cluster.pass(5_000);
+  await cluster.nodes[0]!.limiter.reset(K);
+  await take(cluster, 0, 4);
+  assert.deepEqual(await remaining(cluster), [996, 996, 996]);
+});
+
+const DURING_PARTITION: Record<string, (cluster: Cluster) => unknown> = {
+  "nothing else": () => undefined,
+  "a change of limits": ({ nodes }) =>
+    nodes[0]!.limiter.setPolicy("api", { ...API, partition: "share" }),
+  "a reset": async (cluster) => {
+    await cluster.nodes[0]!.limiter.reset(K);
+    await take(cluster, 0, 10);
+  },
+};
+
+for (const [name, act] of Object.entries(DURING_PARTITION)) {
+  test(`a quota beside a burst limit gets back the share of a node that was away, after ${name}`, async () => {
+    const api = { limits: [...API.limits, BURST], partition: "share" as const };
+    const cluster = await createCluster({ policies: { api } });
+    cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
+    await cluster.pass(20_000);
+    await take(cluster, 0, 10);
+    assert.ok((await remaining(cluster))[0]! < 700);
+    await act(cluster);
+    await take(cluster, 0, 10);
+    cluster.weather.sides = [];
+    await cluster.pass(MINUTE_MS);
+    assert.deepEqual(await remaining(cluster), [980, 980, 980]);
+  });
+}
+
+/** Returns a cluster with the key "k" and enough others for a copy of some seconds. */
+async function createLargeCluster(): Promise<Cluster> {
+  const cluster = await createCluster({ maxMessageBytes: 1_024 });
+  await take(cluster, 0, 400);
+  for (let key = 0; key < 1_000; key += 1) await cluster.ask(0, "api", `other-${key}`);
+  await cluster.pass(2 * MINUTE_MS);
+  cluster.weather.latencyUs = 200_000;
+  return cluster;
+}
+
+async function expectCopying(cluster: Cluster, node: number): Promise<void> {
+  await cluster.pass(4_000);
+  const { keys, lacksCounts } = cluster.nodes[node]!.status();
+  assert.ok(keys > 0 && lacksCounts, `${keys} keys`);
+}
+
+test("a reset during a copy reaches the new node", async () => {
+  const cluster = await createLargeCluster();
+  cluster.kill(2);
+  cluster.start(2);
+  await expectCopying(cluster, 2);
+  await cluster.nodes[0]!.limiter.reset(K);
+  await cluster.pass(MINUTE_MS);
+  assert.deepEqual(await remaining(cluster), [1_000, 1_000, 1_000]);
+});
+
+for (const user of [0, 2]) {
+  test(`an old file undoes no reset of a key that node ${user} uses during the copy`, async () => {
+    const cluster = await createLargeCluster();
+    const file = await stop(cluster, 2);
+    await cluster.nodes[0]!.limiter.reset(K);
+    await cluster.pass(2 * MINUTE_MS);
+    cluster.start(2, file);
+    await expectCopying(cluster, 2);
+    while (cluster.nodes[2]!.status().lacksCounts) await take(cluster, user, 1);
+    await cluster.pass(MINUTE_MS);
+    const [left, ...others] = await remaining(cluster);
+    assert.ok(left! > 950 && left! < 1_000, `${left} left`);
+    assert.deepEqual(others, [left, left]);
+  });
+}
+
+test("a reset reaches the peers while a flood of keys fills the memory", async () => {
+  const cluster = await createCluster({ maxBytes: 100_000 });
+  await take(cluster, 0, 1_000);
+  await cluster.pass(2 * MINUTE_MS);
+  for (let keys = 5; keys <= 100; keys += 5) {
+    await cluster.pass(1_000);
+    for (let key = 0; key < keys; key += 1) await cluster.ask(0, "api", `flood-${key}`);
+  }
+  await cluster.nodes[0]!.limiter.reset(K);
+  await cluster.pass(MINUTE_MS);
+  assert.deepEqual(await remaining(cluster), [1_000, 1_000, 1_000]);
+});
+
+for (const part of ["snapshot", "changes"]) {
+  test(`ids and reservations outlast a restart in the ${part} of a file`, async () => {
+    const cluster = await createCluster();
+    const limiter = () => cluster.nodes[0]!.limiter;
+    if (part === "changes") cluster.nodes[0]!.save();
+    await limiter().check({ ...K, cost: 5 }, { id: "once" });
+    const reservation = await limiter().reserve({ ...K, cost: 100 }, { ttl: "10m" });
+    for (const _ of ["open", "settled"]) {
+      cluster.start(0, await stop(cluster, 0));
+      await cluster.pass(10_000);
+      assert.equal((await limiter().check({ ...K, cost: 5 }, { id: "once" })).allowed, true);
+      cluster.nodes[0]!.save();
+      assert.equal((await limiter().settle(reservation, 30)).settled, true);
+      await cluster.pass(10_000);
+      assert.deepEqual(await remaining(cluster), [965, 965, 965]);
+    }
+  });
+}

@@ -1,0 +1,240 @@
+// Random histories of joins, stops, crashes and partitions, over hours, with quotas of a month. In the end every node
+// has the exact counts, except for units that a killed node had neither delivered nor saved. Histories with an
+// even seed also have reloads, overrides and lists.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SEED } from "../../../../../../test/support/seed.ts";
+import { isRelease, sized } from "../../../../../../test/support/size.ts";
+import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import {
+  calendarWindow,
+  fixedWindow,
+  type Limit,
+  slidingWindow,
+  tokenBucket,
+} from "../../../../src/index.ts";
+import type { Random } from "../../../../src/ports/random.ts";
+import { Cluster } from "../cluster.ts";
+
+const LIMIT = 1_000_000;
+const month = calendarWindow({ limit: LIMIT, per: "month" });
+const POLICIES = {
+  month: { limits: [month] },
+  shared: { limits: [month], partition: "share" as const },
+  sliding: { limits: [slidingWindow({ limit: LIMIT, window: "30d" })] },
+  // Not one unit returns within a history.
+  bucket: { limits: [tokenBucket({ capacity: 3_000, refill: "1/7d" })] },
+  two: {
+    limits: [
+      fixedWindow({ limit: LIMIT, window: "30d" }),
+      tokenBucket({ capacity: 2 * LIMIT, refill: "1000/s" }),
+    ],
+  },
+};
+const COUNTS = Object.keys(POLICIES).flatMap((policy) =>
+  ["a", "b", "c"].map((key) => ({ policy, key })),
+);
+const EXTRA = tokenBucket({ name: "extra", capacity: LIMIT, refill: "1/m" });
+const NODES = [0, 1, 2, 3, 4];
+const INTERVAL_MS = 5_000;
+/** Long enough for counts to arrive and for a copy, and too short for registers to be folded. */
+const QUIET_MS = 14 * INTERVAL_MS;
+
+class History {
+  readonly log: string[] = [];
+  readonly cluster: Cluster;
+  /** By count: the units in use, and how many of them a kill may have lost. */
+  readonly used = COUNTS.map(() => ({ units: 0, atRisk: 0 }));
+  readonly #random: Random;
+  readonly #hasFeatures: boolean;
+  readonly #files = new Map<number, string[]>();
+
+  constructor(seed: number) {
+    const random = createSeededRandom(seed);
+    this.#random = random;
+    this.#hasFeatures = seed % 2 === 0;
+    const skews = NODES.map(() => below(random, 3) * 600_000_000);
+    const regions = below(random, 4) === 0 ? 2 : 1;
+    this.cluster = new Cluster({
+      policies: POLICIES,
+      nodes: 3,
+      random,
+      interval: `${INTERVAL_MS}ms`,
+      maxMessageBytes: below(random, 2) === 0 ? 1_024 : 1_000_000,
+      region: (node) => `region-${node % regions}`,
+      skewUs: (node) => skews[node]!,
+    });
+    Object.assign(this.cluster.weather, { loss: below(random, 2) * 0.05, repeats: 0.1 });
+  }
+
+  get running(): number[] {
+    return NODES.filter((node) => this.cluster.nodes[node]?.isDown === false);
+  }
+
+  async step(): Promise<void> {
+    const pick = <T>(list: readonly T[]) => list[below(this.#random, list.length)];
+    const node = pick(this.running);
+    const down = pick(NODES.filter((one) => !this.running.includes(one)));
+    const kind = pick([
+      "ask",
+      "ask",
+      "ask",
+      "pass",
+      "pass",
+      "start",
+      "start",
+      "stop",
+      "replace",
+      "split",
+      "reset",
+    ]);
+    this.log.push(`${kind} ${kind === "start" ? down : node}`);
+    if (kind === "start" && down !== undefined) this.start(down);
+    if (kind === "pass") await this.#pass(pick([1, 1, 10, 40, 40, 200, 800])! * INTERVAL_MS);
+    if (kind === "split") this.#split();
+    if (node === undefined) return;
+    if (this.#hasFeatures) await this.#useFeature(node);
+    if (kind === "ask") await this.#ask(node);
+    if (kind === "stop") await this.#stop(node);
+    if (this.cluster.weather.sides.length > 0 || this.running.length < 2) return;
+    if (kind === "replace") await this.#remove(node);
+    if (kind === "reset") await this.#reset(node);
+  }
+
+  start(node: number): void {
+    this.cluster.members = [...new Set([...this.cluster.members, `node-${node}`])];
+    this.cluster.start(node, this.#files.get(node));
+  }
+
+  async #pass(ms: number): Promise<void> {
+    this.log.push(`  ${ms / 1_000} s`);
+    await this.cluster.pass(ms);
+    for (const node of this.running) {
+      this.#files.set(node, this.cluster.nodes[node]!.save());
+      this.cluster.nodes[node]!.messages.length = 0;
+    }
+  }
+
+  /** Changes one node alone, as in a rolling deploy. The first limit of each policy keeps its count. */
+  async #useFeature(node: number): Promise<void> {
+    const { limiter } = this.cluster.nodes[node]!;
+    const index = below(this.#random, COUNTS.length);
+    const { policy, key } = COUNTS[index]!;
+    const options = POLICIES[policy as keyof typeof POLICIES];
+    const [first, ...others] = options.limits as [Limit, ...Limit[]];
+    const raised = "limit" in first ? { ...first, limit: 2 * LIMIT } : first;
+    const limits = [raised as Limit, ...others, EXTRA];
+    const kind = ["reload", "override", "block", "list", "none"][below(this.#random, 5)];
+    this.log.push(`  ${kind} ${policy} ${key}`);
+    if (kind === "reload") limiter.setPolicy(policy, { ...options, limits });
+    if (kind === "override") limiter.setOverride(policy, key, { limits });
+    if (kind === "block") limiter.setOverride(policy, key, { blocked: true });
+    if (kind !== "list") return;
+    const both = [index, (index + 4) % COUNTS.length];
+    const reservation = await limiter.reserve(both.map((one) => ({ ...COUNTS[one]!, cost: 2 })));
+    if (!reservation.allowed) return;
+    await limiter.settle(reservation, [1, 1]);
+    for (const one of both) this.used[one]!.units += 1;
+  }
+
+  /** Returns the units taken of each count. */
+  async #ask(node: number): Promise<number[]> {
+    const taken: number[] = [];
+    for (const [index, { policy, key }] of COUNTS.entries()) {
+      const units = await this.cluster.ask(
+        node,
+        policy,
+        key,
+        below(this.#random, 3),
+        1 + below(this.#random, 9),
+      );
+      const isRefunded = units > 1 && below(this.#random, 5) === 0;
+      if (isRefunded) await this.cluster.nodes[node]!.limiter.refund({ policy, key, cost: 1 });
+      taken.push(units - (isRefunded ? 1 : 0));
+      this.used[index]!.units += taken[index]!;
+    }
+    return taken;
+  }
+
+  /** Stops or kills a node at any moment. It stays a member, and keeps its file. */
+  async #stop(node: number): Promise<void> {
+    const { cluster } = this;
+    if (below(this.#random, 2) === 0) {
+      const closed = cluster.nodes[node]!.limiter.close();
+      await cluster.pass(600);
+      await closed;
+      this.#files.set(node, cluster.nodes[node]!.save());
+      return;
+    }
+    await this.#pass(1.2 * INTERVAL_MS);
+    if (below(this.#random, 3) === 0) {
+      for (const [index, units] of (await this.#ask(node)).entries())
+        this.used[index]!.atRisk += units;
+      await cluster.pass(below(this.#random, 2 * INTERVAL_MS));
+    }
+    this.log.push("  killed");
+    cluster.kill(node);
+  }
+
+  /** Ends a node whose counts others have. It may lose its file, and its place among the members. */
+  async #remove(node: number): Promise<void> {
+    await this.#pass(2 * QUIET_MS);
+    await this.#stop(node);
+    const losesFile = below(this.#random, 2) === 0;
+    const leaves = below(this.#random, 2) === 0;
+    this.log.push(`  loses its file: ${losesFile}, is no member: ${leaves}`);
+    if (losesFile) this.#files.delete(node);
+    if (leaves) this.cluster.members = this.cluster.members.filter((one) => one !== `node-${node}`);
+    await this.#pass(QUIET_MS);
+  }
+
+  /** Resets a count whose units the running nodes have. */
+  async #reset(node: number): Promise<void> {
+    if (this.cluster.members.length > this.running.length) return;
+    const index = below(this.#random, COUNTS.length);
+    await this.#pass(2 * QUIET_MS);
+    this.log.push(`  ${JSON.stringify(COUNTS[index])}`);
+    await this.cluster.nodes[node]!.limiter.reset(COUNTS[index]!);
+    this.used[index] = { units: 0, atRisk: 0 };
+    await this.#pass(QUIET_MS);
+  }
+
+  #split(): void {
+    const { weather } = this.cluster;
+    const side = NODES.filter(() => below(this.#random, 2) === 0);
+    const sides = [side, NODES.filter((node) => !side.includes(node))];
+    weather.sides =
+      weather.sides.length > 0 ? [] : sides.map((nodes) => nodes.map((node) => `node-${node}`));
+    this.log.push(`  ${JSON.stringify(weather.sides)}`);
+  }
+}
+
+const HISTORIES = isRelease ? 60 : sized(20, 4);
+
+for (let number = 0; number < HISTORIES; number += 1) {
+  test(`history ${number + 1}: all nodes end with the exact counts`, async () => {
+    const history = new History(SEED + number);
+    const { cluster } = history;
+    for (let step = 0; step < 60; step += 1) await history.step();
+    cluster.weather.sides = [];
+    for (const node of NODES) if (!history.running.includes(node)) history.start(node);
+    await cluster.pass(6 * QUIET_MS);
+    for (const { limiter } of cluster.nodes)
+      for (const { policy, key } of COUNTS) limiter.setOverride(policy, key, undefined);
+    for (const [index, count] of COUNTS.entries()) {
+      const { units, atRisk } = history.used[index]!;
+      const shown = await Promise.all(
+        cluster.nodes.map(async ({ limiter }) => {
+          const { limit, remaining } = (await limiter.peek({ ...count, cost: 0 })).limits[0]!;
+          return limit - remaining;
+        }),
+      );
+      const message = `${JSON.stringify(count)}: ${shown}, of ${units} less ${atRisk}\n${history.log.join("\n")}`;
+      assert.ok(
+        shown.every((used) => used === shown[0] && used <= units && used >= units - atRisk),
+        message,
+      );
+    }
+  });
+}
