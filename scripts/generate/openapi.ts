@@ -54,7 +54,7 @@ const HELD = { id: "call-7", requests: [{ ...API, cost: 20 }] };
 
 /** The example of a route that has none here is a check. They run in the order of the routes. */
 const EXAMPLES: Readonly<Record<string, Json>> = {
-  "check-all": { requests: [API] },
+  "check-each": { requests: [API] },
   reserve: { ...API, cost: 20, id: "call-7", ttl: "30s" },
   settle: { ...HELD, used: 12 },
   extend: { ...HELD, id: "call-6" },

@@ -1,4 +1,4 @@
-// check, checkAll and peek over the network.
+// check, checkEach and peek over the network.
 
 import type { Decision, Limiter } from "tidegate";
 import { abortable, validateCallOptions } from "tidegate/internal";
@@ -32,7 +32,7 @@ export function createChecks(remote: Remote) {
       requestsBody(requests);
       return undefined;
     },
-    checkAll: (all, options) =>
+    checkEach: (all, options) =>
       abortable(options?.signal, async () => {
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
@@ -40,7 +40,7 @@ export function createChecks(remote: Remote) {
             requests.map(({ id, ...one }, index) => checkAlone(one, id, [denials[index]])),
           );
         const decisions = await remote.call(
-          { method: "checkAll", body: { requests } },
+          { method: "checkEach", body: { requests } },
           { fallback },
         );
         return decisions.map((decision, index) => remote.reported(decision, requests[index]!));

@@ -43,7 +43,7 @@ export function requestsBody(requests: Requests): RequestsBody {
   return { requests: bodiesOf(listOf(requests), checkBody) };
 }
 
-/** For checkAll. */
+/** For checkEach. */
 export function bodiesWithIds(
   requests: readonly (CheckRequest & { readonly id?: string | undefined })[],
 ) {

@@ -41,9 +41,9 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   // Too large for one batch.
   (limiter) => Promise.all([limiter.peek(LONGEST), limiter.peek(LONGEST)]),
   (limiter) => [limiter.describe("api", LONGEST.key), limiter.describe("api", "ada")],
-  (limiter) => limiter.checkAll([API, { ...API, key: "mallory" }]),
+  (limiter) => limiter.checkEach([API, { ...API, key: "mallory" }]),
   (limiter) => limiter.describe("api", "mallory"),
-  (limiter) => limiter.checkAll([]),
+  (limiter) => limiter.checkEach([]),
   (limiter) => limiter.check([API, { ...API, policy: "strict" }], { id: "both" }),
   (limiter) => limiter.check([API, { ...API, policy: "strict" }], { id: "both" }),
   (limiter) => limiter.check([API, { ...API, key: "mallory" }]),
@@ -84,7 +84,7 @@ const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
   (limiter) => limiter.check({ ...API, id: "inside" } as never),
   (limiter) => limiter.check([]),
   (limiter) => limiter.block(API, "soon"),
-  (limiter) => limiter.checkAll([API, { ...API, key: "" }]),
+  (limiter) => limiter.checkEach([API, { ...API, key: "" }]),
   (limiter) => limiter.settle({ ...API, id: "a" }, -1),
   (limiter) => limiter.check(API, { signal: AbortSignal.abort() }),
   (limiter) => limiter.close().then(() => limiter.check(API)),
@@ -143,9 +143,9 @@ test("the calls of a turn share a request, and a wrong one fails alone", async (
 
 test("a call that is too large is rejected, and not admitted by the fallback", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
-  assert.equal((await client.checkAll(Array(1_000).fill(API)))[0]!.source, "local");
-  await assert.rejects(client.checkAll(Array(1_001).fill(API)), /at most 1000/);
-  await assert.rejects(client.checkAll([LONGEST, LONGEST]), /at most 500000 bytes/);
+  assert.equal((await client.checkEach(Array(1_000).fill(API)))[0]!.source, "local");
+  await assert.rejects(client.checkEach(Array(1_001).fill(API)), /at most 1000/);
+  await assert.rejects(client.checkEach([LONGEST, LONGEST]), /at most 500000 bytes/);
 });
 
 test("the client describes every algorithm as the service does", async (t) => {

@@ -228,7 +228,7 @@ test("after a lost answer, the next address still denies blocked and exhausted k
     assert.equal((await client().check([fresh, request])).allowed, false);
   }
   assert.equal((await client().reserve(JOB)).allowed, false);
-  const all = await client().checkAll([fresh, blocked]);
+  const all = await client().checkEach([fresh, blocked]);
   assert.deepEqual(
     all.map(({ allowed, source }) => `${source} ${allowed}`),
     ["fail-open true", "local false"],

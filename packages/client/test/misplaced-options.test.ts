@@ -42,7 +42,7 @@ const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][
     'unknown field "plna" of requests[1]; did you mean "plan"?',
   ],
   [
-    (limiter) => limiter.checkAll([{ ...request, id: "a", costs: 5 }] as never),
+    (limiter) => limiter.checkEach([{ ...request, id: "a", costs: 5 }] as never),
     'unknown field "costs" of requests[0]; did you mean "cost"?',
   ],
   [

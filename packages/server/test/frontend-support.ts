@@ -25,7 +25,7 @@ import {
 /** The methods that frontends call. */
 export type Asked =
   | "check"
-  | "checkAll"
+  | "checkEach"
   | "peek"
   | "reserve"
   | "settle"
@@ -47,7 +47,7 @@ export function createFakeLimiter(): FakeLimiter {
   const decision = decisionWith();
   const calls: FakeLimiter["calls"] = [];
   const answers = new Map<Asked, unknown>([
-    ["checkAll", [decision, decision]],
+    ["checkEach", [decision, decision]],
     [
       "reserve",
       {
@@ -80,7 +80,7 @@ export function createFakeLimiter(): FakeLimiter {
     answers,
     check: method("check"),
     checkNow: () => undefined,
-    checkAll: method("checkAll"),
+    checkEach: method("checkEach"),
     peek: async (...given) => {
       const status = (await peek(...given)) as Decision;
       return { ...status, limits: status.limits ?? limits };

@@ -102,7 +102,8 @@ async function load(node: Node, endMs: number, count: (decision: Decided) => voi
   type Decisions = { readonly decisions: readonly Decided[] };
   await Promise.all([
     each(async () => {
-      return ((await node.http("POST", "/v1/check-all", { requests })).json as Decisions).decisions;
+      return ((await node.http("POST", "/v1/check-each", { requests })).json as Decisions)
+        .decisions;
     }),
     each(async () => {
       return (await node.grpc.call("CheckLimits", { requests })).decisions as never;

@@ -133,7 +133,7 @@ test("invalid requests reject with an error that names the field", async () => {
       message: `requests[1].${message.startsWith(field) ? "" : `${field}: `}${message}`,
     };
     await assert.rejects(
-      limiter.checkAll([{ policy: "api", key: "a" }, request as never]),
+      limiter.checkEach([{ policy: "api", key: "a" }, request as never]),
       inBatch,
     );
   }
@@ -142,9 +142,9 @@ test("invalid requests reject with an error that names the field", async () => {
 test("a list with an invalid request takes nothing, and a request must be an object", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "api", key: "a" };
-  await assert.rejects(limiter.checkAll([request, { policy: "api", key: "" }]));
+  await assert.rejects(limiter.checkEach([request, { policy: "api", key: "" }]));
   assert.equal((await limiter.peek(request)).remaining, 100, "nothing was taken");
-  await assert.rejects(limiter.checkAll({} as never), { field: "requests" });
+  await assert.rejects(limiter.checkEach({} as never), { field: "requests" });
   for (const wrong of [undefined, null, 5, "api"] as never[]) {
     const message = `request must be an object with policy and key, got ${show(wrong)}`;
     const expected = { code: "INVALID_REQUEST", field: "request", message };
@@ -156,7 +156,7 @@ test("a list with an invalid request takes nothing, and a request must be an obj
       field: "requests[0]",
       message: message.replace("request", "requests[0]"),
     };
-    await assert.rejects(limiter.checkAll([wrong]), inBatch);
+    await assert.rejects(limiter.checkEach([wrong]), inBatch);
   }
 });
 
@@ -177,15 +177,15 @@ test("a key can have the maximum length", async () => {
   assert.equal((await limiter.check({ policy: "api", key: "x".repeat(65_536) })).allowed, true);
 });
 
-test("checkAll decides each request separately, in order", async () => {
+test("checkEach decides each request separately, in order", async () => {
   const { limiter, told } = createTestLimiter();
   const request = { policy: "login", key: "a" };
-  const decisions = await limiter.checkAll([request, { ...request, cost: 2 }, request, request]);
+  const decisions = await limiter.checkEach([request, { ...request, cost: 2 }, request, request]);
   assert.deepEqual(
     decisions.map(({ allowed }) => allowed),
     [true, false, true, false],
   );
-  assert.deepEqual(await limiter.checkAll([]), []);
+  assert.deepEqual(await limiter.checkEach([]), []);
   assert.deepEqual(told, decisions);
 });
 
@@ -238,7 +238,7 @@ test("an aborted signal rejects with its reason, and takes no units", async () =
   const options = { signal: AbortSignal.abort(reason) };
   const request = { policy: "api", key: "a" };
   await assert.rejects(limiter.check(request, options), reason);
-  await assert.rejects(limiter.checkAll([request], options), reason);
+  await assert.rejects(limiter.checkEach([request], options), reason);
   await assert.rejects(limiter.peek(request, options), reason);
   assert.equal((await limiter.peek(request)).remaining, 100);
 });
@@ -250,7 +250,7 @@ test("after close() every call rejects with LIMITER_CLOSED, and close() can be r
   await limiter.close();
   const closed = { code: "LIMITER_CLOSED" };
   await assert.rejects(limiter.check(request), closed);
-  await assert.rejects(limiter.checkAll([request]), closed);
+  await assert.rejects(limiter.checkEach([request]), closed);
   await assert.rejects(limiter.peek(request), closed);
   await assert.rejects(limiter.reset(request), closed);
   await assert.rejects(limiter.ping(), closed);

@@ -79,7 +79,7 @@ describe("any client", { skip: withoutRedis }, () => {
     });
     const requests = Array.from({ length: 60 }, (_, key) => ({ policy: "api", key: `${key}` }));
     const checkEach = async (remaining: number) => {
-      for (const decision of await limiter.checkAll(requests))
+      for (const decision of await limiter.checkEach(requests))
         assert.partialDeepStrictEqual(decision, { source: "store", remaining });
     };
     await limiter.check({ policy: "api", key: "first" });
@@ -115,7 +115,7 @@ describe("any client", { skip: withoutRedis }, () => {
     const { limiter } = open(t, { send: spy });
     const checkMany = (round: number) => {
       const keys = Array.from({ length: 40 }, (_, index) => `${t.name}:${round}:${index}`);
-      return limiter.checkAll(keys.map((key) => ({ policy: "api", key })));
+      return limiter.checkEach(keys.map((key) => ({ policy: "api", key })));
     };
     await checkMany(1);
     spy.mock.resetCalls();

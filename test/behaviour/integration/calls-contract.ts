@@ -101,7 +101,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     ];
     const { limiter, policy } = limiterOf([fixedWindow({ limit: 1, window: AGES })], { overrides });
     const keys = ["log", "log", "log", "vip:1", "vip:2", "vip:1", "free", "k", "k"];
-    const decisions = await limiter.checkAll(keys.map((key) => ({ policy, key })));
+    const decisions = await limiter.checkEach(keys.map((key) => ({ policy, key })));
     assert.deepEqual(
       decisions.map(({ allowed, remaining }) => (allowed ? remaining : "denied")),
       [1, 0, "denied", 6, 6, 5, 999_999_999_999_999, 0, "denied"],

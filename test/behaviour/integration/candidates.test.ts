@@ -39,7 +39,7 @@ inEveryWorld("candidates", (world) => {
     const every = () => limiter.check([request, { policy: "small", key: "a" }]);
     const steps: [() => unknown, number][] = [
       [() => limiter.check(request), 49],
-      [() => limiter.checkAll([request, request]), 47],
+      [() => limiter.checkEach([request, request]), 47],
       [every, 46],
       [every, 46],
       [() => limiter.schedule(request), 45],

@@ -73,7 +73,7 @@ export function ioredisOptions(
         const limiter = open(t, client, { limits: [bucket] });
         const requests = requestsOf(t, 30);
         const checkEach = async (remaining: number) => {
-          for (const decision of await limiter.checkAll(requests))
+          for (const decision of await limiter.checkEach(requests))
             assert.partialDeepStrictEqual(decision, { source: "store", allowed: true, remaining });
         };
         const redirections = async () => {
@@ -243,7 +243,7 @@ export function ioredisOptions(
       return slidingWindow({ limit: 5, window: `${index + 1}d` });
     });
     const limiter = open(t, new Redis(redis.url), { limits }, 1_000);
-    for (const decision of await limiter.checkAll(requestsOf(t, 400)))
+    for (const decision of await limiter.checkEach(requestsOf(t, 400)))
       assert.partialDeepStrictEqual(decision, { source: "store", remaining: 4 });
   });
 }

@@ -370,7 +370,7 @@ describe("a store", options, () => {
     assert.ok(said.length >= 2);
     const both = open({ url: cluster.nodes[0]!.url });
     const keys = ["a", "b", "c"].map((key) => ({ policy: "api", key }));
-    said.push(await both.checkAll(keys).then(String, (error: Error) => error.message));
+    said.push(await both.checkEach(keys).then(String, (error: Error) => error.message));
     for (const message of said) {
       assert.match(
         message,

@@ -252,7 +252,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
   test("keys spread over the nodes, and a moved slot keeps its counts", async () => {
     const limiter = createLimiter({ store: bareStore(redisStore({ url: cluster.url })), policies });
     const keys = Array.from({ length: 60 }, (_, index) => `k${index}`);
-    await limiter.checkAll(keys.map((key) => ({ policy: "api", key, cost: 40 })));
+    await limiter.checkEach(keys.map((key) => ({ policy: "api", key, cost: 40 })));
     const sizes = await Promise.all(cluster.nodes.map(({ client }) => client.dbsize()));
     assert.ok(
       sizes.every((size) => size > 5),
@@ -270,11 +270,11 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     const limiter = createLimiter({ store: bareStore(redisStore({ client })), policies });
     const requests = Array.from({ length: 18 }, (_, key) => ({ policy: "api", key: `w${key}` }));
     // The first calls connect, and load the script.
-    await limiter.checkAll(requests);
+    await limiter.checkEach(requests);
     const spies = client.nodes("master").map(({ stream }) => {
       return [t.mock.method(stream, "_write"), t.mock.method(stream, "_writev" as "_write")];
     });
-    await limiter.checkAll(requests);
+    await limiter.checkEach(requests);
     const writes = spies.map(([one, many]) => one!.mock.callCount() + many!.mock.callCount());
     assert.deepEqual(writes, [1, 1, 1]);
     await limiter.close();

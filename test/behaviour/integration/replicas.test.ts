@@ -83,9 +83,9 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     context.after(() => limiter.close());
     const requests = Array.from({ length: 40 }, (_, key) => ({ policy: "api", key: `${key}` }));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
-    await limiter.checkAll(requests);
+    await limiter.checkEach(requests);
     sent.resetCalls();
-    await limiter.checkAll(requests);
+    await limiter.checkEach(requests);
     const checks = sent.calls.filter((call) => `${call.arguments[0].args[2]}`.includes("{api:"));
     assert.equal(checks.length, 1);
   });

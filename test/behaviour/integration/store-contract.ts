@@ -144,7 +144,7 @@ export function storeContract(
       const { limiter, policy } = limiterWith([fixedWindow({ limit: 1, window: AGES })]);
       const requests = AWKWARD_KEYS.map((key) => request(policy, key));
       assert.equal(new Set(AWKWARD_KEYS).size, AWKWARD_KEYS.length);
-      const first = await limiter.checkAll(requests);
+      const first = await limiter.checkEach(requests);
       assert.deepEqual(
         first.map(({ allowed }) => allowed),
         AWKWARD_KEYS.map(() => true),
@@ -153,7 +153,7 @@ export function storeContract(
         first.map(({ key }) => key),
         AWKWARD_KEYS.map(countedKey),
       );
-      const second = await limiter.checkAll(requests);
+      const second = await limiter.checkEach(requests);
       assert.deepEqual(
         second.map(({ allowed }) => allowed),
         AWKWARD_KEYS.map(() => false),
@@ -167,7 +167,7 @@ export function storeContract(
       const limiter = createLimiter({ store, policies: patient(policies) });
       limiters.push(limiter);
       const asks = Object.keys(policies).map((policy) => request(policy, "k"));
-      const decisions = await limiter.checkAll([...asks, ...asks]);
+      const decisions = await limiter.checkEach([...asks, ...asks]);
       assert.deepEqual(
         decisions.map(({ allowed }) => allowed),
         [true, true, false, false],
@@ -254,14 +254,14 @@ export function storeContract(
       const { limiter, policy } = limiterWith([tokenBucket({ capacity: 2, refill: "1/1d" })]);
       const requests = Array.from({ length: 1_000 }, (_, index) => request(policy, `k${index}`));
       for (const expected of [1, 0]) {
-        const decisions = await limiter.checkAll(requests);
+        const decisions = await limiter.checkEach(requests);
         assert.deepEqual(
           decisions.map(({ key }) => key),
           requests.map(({ key }) => key),
         );
         assert.ok(decisions.every(({ allowed, remaining }) => allowed && remaining === expected));
       }
-      const denied = await limiter.checkAll(requests);
+      const denied = await limiter.checkEach(requests);
       assert.ok(denied.every(({ allowed }) => !allowed));
     });
 

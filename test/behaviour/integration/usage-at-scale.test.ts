@@ -20,7 +20,7 @@ const usedIn = (usages: readonly KeyUsage[]) =>
 
 async function charge(limiter: Limiter): Promise<void> {
   for (let from = 0; from < requests.length; from += 200)
-    await limiter.checkAll(requests.slice(from, from + 200).map((one) => ({ ...one, cost: 100 })));
+    await limiter.checkEach(requests.slice(from, from + 200).map((one) => ({ ...one, cost: 100 })));
 }
 
 /** Reads all keys at once, one by one and as a list. Meanwhile no check may be shed. */

@@ -86,7 +86,7 @@ inEveryWorld("usage", (world) => {
   test("a list is answered in order, and a mistake names its place", async () => {
     const limiter = open(world, month(1_000));
     const requests = Array.from({ length: 250 }, (_, index) => ({ ...key, key: `k${index}` }));
-    await limiter.checkAll(requests.map((one, cost) => ({ ...one, cost })));
+    await limiter.checkEach(requests.map((one, cost) => ({ ...one, cost })));
     const used = (await limiter.usage(requests)).map(({ limits }) => limits[0]!.used);
     assert.deepEqual(used, [...requests.keys()]);
     assert.deepEqual(await limiter.usage([]), []);

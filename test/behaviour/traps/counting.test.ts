@@ -23,7 +23,7 @@ inEveryWorld("counting", (world) => {
       Boolean,
     );
     for (const policy of ["a", "a.b", "a_b"]) {
-      const decisions = await limiter.checkAll(texts.map((key) => ({ policy, key, cost: 4 })));
+      const decisions = await limiter.checkEach(texts.map((key) => ({ policy, key, cost: 4 })));
       assert.ok(
         decisions.every(({ remaining }) => remaining === 5),
         policy,
@@ -33,7 +33,7 @@ inEveryWorld("counting", (world) => {
       const before = await Promise.all(
         requests.map(({ key }) => limiter.peek({ policy, key, cost: 0 })),
       );
-      await limiter.checkAll(requests);
+      await limiter.checkEach(requests);
       for (const [index, request] of requests.entries()) {
         const ids = requests.filter(({ key }) => key === request.key).length;
         const { remaining } = await limiter.peek({ policy, key: request.key, cost: 0 });
@@ -127,13 +127,13 @@ inEveryWorld("counting", (world) => {
       const batch = [a, request, request, { ...request, cost: 3 }, b];
       for (let time = 0; time < 2; time += 1) {
         const refused = { code: "INVALID_REQUEST", field: "id" };
-        await assert.rejects(limiter.checkAll(batch), refused);
+        await assert.rejects(limiter.checkEach(batch), refused);
         for (const { policy, key } of [a, request, b]) {
           const { remaining } = await limiter.peek({ policy, key, cost: 0 });
           assert.equal(remaining, 8, `${name}: the others are decided, before it and behind it`);
         }
       }
-      const answers = await limiter.checkAll([request, { ...request, key: "c" }, request, b]);
+      const answers = await limiter.checkEach([request, { ...request, key: "c" }, request, b]);
       assert.ok(answers.every(({ allowed, remaining }) => allowed && remaining === 8));
       assert.deepEqual(answers[2], answers[0], "the same id is one request per key");
     }

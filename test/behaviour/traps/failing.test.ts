@@ -128,7 +128,7 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
     process.kill(server.pid, "SIGSTOP");
     const requests = ANSWERS.map((policy) => ({ policy, key: "k", cost: 10, id: "c" }));
     const sources = { allow: "fail-open", deny: "fail-closed", local: "fallback" };
-    const decisions = await limiter.checkAll(requests);
+    const decisions = await limiter.checkEach(requests);
     assert.deepEqual(
       decisions.map(({ source }) => source),
       ANSWERS.map((answer) => sources[answer]),

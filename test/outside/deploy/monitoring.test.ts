@@ -169,7 +169,7 @@ async function sendChecks(services: readonly TidegateProcess[]): Promise<void> {
       });
       assert.equal(response.status, 200, await response.text());
     };
-    await post("check-all", { requests: policies.map((policy) => ({ policy, key: "user:1" })) });
+    await post("check-each", { requests: policies.map((policy) => ({ policy, key: "user:1" })) });
     for (const call of ["reserve", "settle"])
       await post(call, { policy: "load", key: "backend", id: "work" });
   }

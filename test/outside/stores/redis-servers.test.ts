@@ -187,15 +187,15 @@ for (const proxy of [envoy, twemproxy]) {
     context.after(() => redis.stop());
     const url = await startProgram(context, proxy([shards[0]!.port, redis.port], true));
     const limiter = open(context, { url, prefix: `lost-${proxy.name}` });
-    const checkAll = async () => {
+    const checkEach = async () => {
       for (const key of KEYS)
         assert.equal((await limiter.check({ policy: "pair", key, cost: 0 })).source, "store");
     };
-    await checkAll();
+    await checkEach();
     await eventually(async () => assert.notDeepEqual(await redis.client.keys("*:mark"), []));
     await redis.client.multi().flushall().script("FLUSH").exec();
     await eventually(async () => {
-      await checkAll();
+      await checkEach();
       assert.equal(limiter.warnings[0]?.code, "TIDEGATE_REDIS_LOST_DATA");
     });
   });

@@ -54,7 +54,7 @@ export const CALLS = {
   check: call("check", checkRequest, (limiter, input) =>
     limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
   ),
-  checkAll: call("check", checkAllRequest, (limiter, { requests }) => limiter.checkAll(requests)),
+  checkEach: call("check", checkAllRequest, (limiter, { requests }) => limiter.checkEach(requests)),
   peek: call("check", plainRequest, async (limiter, request, caller) =>
     visibleTo(caller, await limiter.peek(request)),
   ),

@@ -13,7 +13,7 @@ import {
 import * as v from "valibot";
 import { about, flag, optionalOf, resource } from "../base/json-schemas.ts";
 
-/** The most requests in one call of `checkAll`, or in one batch of calls. */
+/** The most requests in one call of `checkEach`, or in one batch of calls. */
 export const MAX_BATCH = 1_000;
 /** Size of a call that has limits, a batch or a reservation. It has room for the longest key with escapes. */
 export const MAX_CALL_BYTES = 524_288;

@@ -15,7 +15,7 @@ const held = (team: string) => ({ ...batch(team), id: "r" });
 /** By route: the method of gRPC, the right, and a request for the policy of a team. */
 const CALLS = {
   check: ["CheckLimit", "check", rate],
-  "check-all": ["CheckLimits", "check", batch],
+  "check-each": ["CheckLimits", "check", batch],
   peek: ["GetStatus", "check", rate],
   status: ["GetStatus", "check", rate],
   usage: ["GetUsage", "check", batch],
@@ -171,7 +171,7 @@ for (const frontend of ["HTTP", "gRPC"]) {
     await send("team-b", "check", rate("b"));
     await send("team-a", "refund", rate("b"));
     assert.equal((await send("team-b", "check", rate("b"))).remaining, 98);
-    await send("team-a", "check-all", batch("b"));
+    await send("team-a", "check-each", batch("b"));
     await send("team-a", "check", batch("b"));
     assert.equal((await send("team-a", "check", rate("a"))).remaining, 99);
   });

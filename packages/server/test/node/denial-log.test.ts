@@ -117,7 +117,7 @@ test("a line has the cost by unit, also if its client got no id", async (context
     },
     log: { level: "info", denials: { file, perSecond: 9 } },
   });
-  await node.http("POST", "/v1/check-all", {
+  await node.http("POST", "/v1/check-each", {
     requests: [{ policy: "api", key: "a", cost: { tokens: 500 } }],
   });
   await node.service.drain();

@@ -219,7 +219,7 @@ export function requestsOf(held: Held): Requests {
   return isSingle ? held.requests[0]! : held.requests;
 }
 
-/** Returns a request of `checkAll` without its id. */
+/** Returns a request of `checkEach` without its id. */
 export function withoutId(request: CheckRequest & { readonly id?: unknown }): CheckRequest {
   return request?.id === undefined ? request : ({ ...request, id: undefined } as CheckRequest);
 }

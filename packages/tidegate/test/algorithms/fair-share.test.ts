@@ -215,7 +215,7 @@ test("full memory keeps the common bucket, and idle keys are swept", async () =>
     { api: { limits: [SHARE] } },
     { clock, store, telemetry: { count() {} } },
   );
-  const decisions = await limiter.checkAll(Array.from({ length: 250 }, (_, key) => of(`${key}`)));
+  const decisions = await limiter.checkEach(Array.from({ length: 250 }, (_, key) => of(`${key}`)));
   assert.equal(decisions.filter(({ allowed }) => allowed).length, 200);
   clock.advanceMs(86_400_000);
   for (let check = 0; check < 3_000; check += 1) await limiter.check(of("ann"));

@@ -52,7 +52,7 @@ test("each key with an override has its own count, in checks, peeks and batches"
   const key = "vip:c";
   const request = { policy: "api", key, cost: 2 };
   assert.deepEqual(
-    (await limiter.checkAll([request, request, { policy: "api", key: "c", cost: 2 }])).map(
+    (await limiter.checkEach([request, request, { policy: "api", key: "c", cost: 2 }])).map(
       ({ allowed, remaining }) => [allowed, remaining],
     ),
     [
@@ -202,7 +202,7 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
       await check(key, cost),
       await limiter.check(request, { id: `r${cost}` }),
       await limiter.peek(request),
-      (await limiter.checkAll([request]))[0]!,
+      (await limiter.checkEach([request]))[0]!,
       await limiter.reserve(request),
       await limiter.check([request, { policy: "api", key: "other" }]),
     ];

@@ -20,7 +20,7 @@ function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => 
   return {
     check: () => limiter.check(a, options),
     "check with an id": () => limiter.check(a, { id: "1", ...options }),
-    checkAll: () => limiter.checkAll([a], options),
+    checkEach: () => limiter.checkEach([a], options),
     "check of a list": () => limiter.check([a], options),
     peek: () => limiter.peek(a, options),
     schedule: () => limiter.schedule(a, undefined, options),
@@ -80,7 +80,7 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     const refused = { code: "INVALID_REQUEST", field: "key", message };
     const inList = { ...refused, field: "requests[0].key", message: `requests[0].${message}` };
     await assert.rejects(limiter.check(request), refused);
-    await assert.rejects(limiter.checkAll([request]), inList);
+    await assert.rejects(limiter.checkEach([request]), inList);
     await assert.rejects(limiter.check([request]), inList);
     await assert.rejects(limiter.peek(request), refused);
     await assert.rejects(limiter.schedule(request), refused);

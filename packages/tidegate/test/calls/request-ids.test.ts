@@ -156,7 +156,7 @@ test("an invalid id is rejected by name", async () => {
     await assert.rejects(limiter.refund(a, { id }), refused);
     await assert.rejects(limiter.settle({ ...a, id }, 1), refused);
     await assert.rejects(limiter.check([a], { id }), refused);
-    await assert.rejects(limiter.checkAll([{ ...a, id }]), {
+    await assert.rejects(limiter.checkEach([{ ...a, id }]), {
       ...refused,
       field: "requests[0].id",
       message: /./,
@@ -192,7 +192,7 @@ test("reserve, refund and lists can be repeated under their ids too", async () =
 test("batches support ids, and peeks take nothing", async () => {
   const { limiter, left } = create();
   const request = { ...a, cost: 2, id: "r1" };
-  const both = await limiter.checkAll([request, request, { ...request, id: "r2" }]);
+  const both = await limiter.checkEach([request, request, { ...request, id: "r2" }]);
   assert.deepEqual(
     both.map(({ remaining }) => remaining),
     [8, 8, 6],
@@ -206,7 +206,7 @@ test("batches support ids, and peeks take nothing", async () => {
 test("if one id in a batch is rejected, the other decisions are still reported", async () => {
   const { limiter, told } = create();
   const web = { policy: "web", key: "b" };
-  const asked = limiter.checkAll([a, { ...a, id: "r1" }, { ...a, cost: 2, id: "r1" }, web]);
+  const asked = limiter.checkEach([a, { ...a, id: "r1" }, { ...a, cost: 2, id: "r1" }, web]);
   await assert.rejects(asked, { code: "INVALID_REQUEST", field: "id" });
   assert.deepEqual(
     told.map(({ policy, remaining }) => [policy, remaining]),

@@ -49,7 +49,7 @@ test("every decision is reported once, as it was returned", async () => {
   const before = told.length;
   await limiter.schedule({ ...job, key: "third" }, async () => timer.advanceMs(30_000));
   assert.equal(told.length, before + 1);
-  const list = await limiter.checkAll([a, { ...a, id: "1" }, { ...a, key: "bad" }]);
+  const list = await limiter.checkEach([a, { ...a, id: "1" }, { ...a, key: "bad" }]);
   assert.deepEqual(told.slice(before + 1), list);
   const waits = limiter.schedule({ policy: "queue", key: "q", cost: 2 });
   const next = limiter.schedule({ policy: "queue", key: "q" });
@@ -75,7 +75,7 @@ test("peeks, settlements, refunds, resets and changes of permits are not reporte
   await limiter.reset(a);
   limiter.describe("api", "a");
   await assert.rejects(limiter.check({ ...a, cost: -1 }));
-  await assert.rejects(limiter.checkAll([a, { ...a, cost: -1 }]));
+  await assert.rejects(limiter.checkEach([a, { ...a, cost: -1 }]));
   await assert.rejects(limiter.check(a, { signal: AbortSignal.abort() }));
   assert.equal(told.length, before);
 });

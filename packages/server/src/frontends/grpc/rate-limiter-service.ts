@@ -33,7 +33,7 @@ const METHODS = {
   CheckLimit: method(decodeCheckRequest, CALLS.check, writeDecision),
   GetStatus: method(decodeStatusRequest, CALLS.peek, writeStatus),
   GetUsage: method(decodeCheckRequest, CALLS.usage, writeUsages),
-  CheckLimits: method(decodeBatchRequest, CALLS.checkAll, writeDecisions),
+  CheckLimits: method(decodeBatchRequest, CALLS.checkEach, writeDecisions),
   Reserve: method(decodeReserveRequest, CALLS.reserve, writeReservation),
   Settle: method(decodeHeldRequest, CALLS.settle, writeSettlement),
   Extend: method(decodeHeldRequest, CALLS.extend, writeDone),

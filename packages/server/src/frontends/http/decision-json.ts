@@ -7,7 +7,7 @@ export function withProblem(json: string, denial: Decision, instance: string): s
   return `${json.slice(0, -1)},"problem":${JSON.stringify({ ...denialProblem(denial), instance })}}`;
 }
 
-/** Writes the response to POST /v1/check-all. */
+/** Writes the response to POST /v1/check-each. */
 export function decisionsJson(decisions: readonly Decision[]): string {
   return `{"decisions":[${decisions.map(decisionJson).join(",")}]}`;
 }

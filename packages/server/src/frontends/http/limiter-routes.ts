@@ -48,7 +48,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
       "is taken. The decision is that of the most restrictive request, and `parts` has each one.",
     takes: true,
   }),
-  "check-all": route(CALLS.checkAll, decisionsJson, results.decisions, {
+  "check-each": route(CALLS.checkEach, decisionsJson, results.decisions, {
     summary: "Decide several requests separately, in order",
     description:
       "If one request is invalid, the whole call is rejected and nothing is taken. If an id belongs to an earlier, " +

@@ -38,7 +38,7 @@ test("metrics count every request exactly once", async (context) => {
     'rate_limiter_hits_total{policy="api"}': 1,
     rate_limiter_active_clients: 3,
     'rate_limiter_request_duration_seconds_count{transport="http",method="check"}': 5,
-    'rate_limiter_request_duration_seconds_count{transport="http",method="check-all"}': 0,
+    'rate_limiter_request_duration_seconds_count{transport="http",method="check-each"}': 0,
     'rate_limiter_request_duration_seconds_count{transport="http",method="status"}': 1,
     'rate_limiter_request_duration_seconds_count{transport="grpc",method="CheckLimit"}': 1,
     'rate_limiter_request_duration_seconds_count{transport="grpc",method="CheckLimits"}': 1,

@@ -45,7 +45,7 @@ const CALLS: readonly (readonly [
   [
     "CheckLimits",
     { requests: [A, { key: "b", id: "i" }] },
-    ["checkAll", [A, { key: "b", id: "i" }]],
+    ["checkEach", [A, { key: "b", id: "i" }]],
     { decisions: [DECISION, DECISION] },
   ],
   [
@@ -166,7 +166,7 @@ test("delay, soft, near limit and shadow are in every decision", async (context)
   for (const method of ["check", "peek", "refund"] as const) {
     limiter.answers.set(method, decision);
   }
-  limiter.answers.set("checkAll", [decision]);
+  limiter.answers.set("checkEach", [decision]);
   assert.deepEqual(await grpc.call("CheckLimit", A), wire);
   assert.deepEqual(await grpc.call("GetStatus", A), { ...wire, limits: LIMITS });
   assert.deepEqual(await grpc.call("CheckLimits", { requests: [A] }), { decisions: [wire] });

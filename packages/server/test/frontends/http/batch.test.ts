@@ -24,7 +24,7 @@ test("the catalog has no key of an override, and is left out if the client has i
 
 test("a malformed or oversized batch is rejected, and a wrong call has a problem of its own", async (t) => {
   const { http } = await serve(t);
-  const all = { method: "checkAll", body: { requests: Array(1_000).fill(API) } };
+  const all = { method: "checkEach", body: { requests: Array(1_000).fill(API) } };
   for (const calls of [
     undefined,
     [null],

@@ -61,13 +61,13 @@ test("any key is returned unchanged", async (context) => {
   }
 });
 
-test("POST /v1/check-all decides each request separately; one invalid request fails all", async (context) => {
+test("POST /v1/check-each decides each request separately; one invalid request fails all", async (context) => {
   const { http } = await startTestService(context);
   const one = { policy: "login", key: "a" };
-  const wrong = await http("POST", "/v1/check-all", { requests: [one, { ...one, cost: -1 }] });
+  const wrong = await http("POST", "/v1/check-each", { requests: [one, { ...one, cost: -1 }] });
   assert.equal(wrong.status, 400);
   assert.equal((wrong.json as Problem).field, "requests[1].cost");
-  const answer = await http("POST", "/v1/check-all", { requests: [one, one, one] });
+  const answer = await http("POST", "/v1/check-each", { requests: [one, one, one] });
   const { decisions } = answer.json as { decisions: { allowed: boolean; remaining: number }[] };
   assert.deepEqual(
     decisions.map(({ allowed, remaining }) => [allowed, remaining]),
@@ -77,7 +77,7 @@ test("POST /v1/check-all decides each request separately; one invalid request fa
       [false, 0],
     ],
   );
-  const none = await http("POST", "/v1/check-all", { requests: [] });
+  const none = await http("POST", "/v1/check-each", { requests: [] });
   assert.equal(none.text, '{"decisions":[]}');
 });
 
@@ -223,11 +223,11 @@ const WRONG: readonly (readonly [
     /unknown/,
   ],
   ["POST", "/v1/check", at(65_537), 413, "body-too-large", undefined, /65536/],
-  ["POST", "/v1/check-all", { requests: {} }, 400, "invalid-request", "requests", /a list/],
-  ["POST", "/v1/check-all", {}, 400, "invalid-request", "requests", /a list .* got nothing/],
+  ["POST", "/v1/check-each", { requests: {} }, 400, "invalid-request", "requests", /a list/],
+  ["POST", "/v1/check-each", {}, 400, "invalid-request", "requests", /a list .* got nothing/],
   [
     "POST",
-    "/v1/check-all",
+    "/v1/check-each",
     { requests: many },
     400,
     "invalid-request",
@@ -236,7 +236,7 @@ const WRONG: readonly (readonly [
   ],
   [
     "POST",
-    "/v1/check-all",
+    "/v1/check-each",
     { requests: [1] },
     400,
     "invalid-request",
@@ -245,7 +245,7 @@ const WRONG: readonly (readonly [
   ],
   [
     "POST",
-    "/v1/check-all",
+    "/v1/check-each",
     { requests: [{ policy: "api", key: 5 }] },
     400,
     "invalid-request",
@@ -254,7 +254,7 @@ const WRONG: readonly (readonly [
   ],
   [
     "POST",
-    "/v1/check-all",
+    "/v1/check-each",
     { requests: [{ policy: "api", key: "a", x: 1 }] },
     400,
     "invalid-request",
@@ -263,7 +263,7 @@ const WRONG: readonly (readonly [
   ],
   [
     "POST",
-    "/v1/check-all",
+    "/v1/check-each",
     { requests: [{ policy: "x", key: "a" }] },
     404,
     "unknown-policy",
@@ -341,7 +341,7 @@ test("an unsupported method is a 405 with the supported ones", async (context) =
   const { http } = await startTestService(context);
   for (const [method, path, allow] of [
     ["GET", "/v1/check", "POST"],
-    ["DELETE", "/v1/check-all", "POST"],
+    ["DELETE", "/v1/check-each", "POST"],
     ["POST", "/v1/status?policy=api&key=a", "GET, HEAD"],
     ["PUT", "/healthz", "GET, HEAD"],
     ["OPTIONS", "/readyz", "GET, HEAD"],

@@ -56,7 +56,7 @@ test("a denial at each frontend is once in the log, and once in a hashed history
   }
   close();
   const headers = { authorization: `Bearer ${TOKEN}` };
-  await http("POST", "/v1/check-all", { requests: [next("k"), next(long)] }, { headers });
+  await http("POST", "/v1/check-each", { requests: [next("k"), next(long)] }, { headers });
   const admin = adminOf(service.addresses.admin.port, TOKEN);
   assert.equal((await admin.call<History>("GET", "/history")).policies[0]!.denied, 12);
   const text = await eventually(() => {

@@ -52,7 +52,7 @@ for (const policy of ANSWERS) {
     assert.deepEqual(status.limits, []);
     await assert.rejects(limiter.usage(request), { code: "STORE_UNAVAILABLE" });
     assert.deepEqual(brief(await limiter.check(request)), EXPECTED[policy]);
-    const [all] = await limiter.checkAll([{ ...request, key: "a" }]);
+    const [all] = await limiter.checkEach([{ ...request, key: "a" }]);
     assert.deepEqual(brief(all!), EXPECTED[policy]);
     const named = await limiter.check({ ...request, key: "b" }, { id: "i" });
     assert.deepEqual(brief(named), EXPECTED[policy]);

@@ -29,7 +29,7 @@ function askAll({ limiter }: GuardedLimiter) {
     const calls: Promise<unknown>[] = [
       limiter.check(request),
       limiter.check(request, { id: "i" }),
-      limiter.checkAll([request, { ...request, key: "l" }]),
+      limiter.checkEach([request, { ...request, key: "l" }]),
       limiter.check([request, { ...request, key: "l" }]),
       limiter.peek(request),
       limiter.schedule(request),

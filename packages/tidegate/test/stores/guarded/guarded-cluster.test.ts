@@ -29,7 +29,7 @@ test("each request of a batch is answered by its node or the failure policy, in 
   const { limiter, goAway } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
   await goAway("opener", "a");
-  const decisions = await limiter.checkAll([
+  const decisions = await limiter.checkEach([
     part("allow", "a"),
     part("allow", "b"),
     part("local", "a"),
@@ -66,7 +66,7 @@ test("a hanging node delays no caller beyond the deadline, even with keys of oth
   await settled();
   store.set("hung", "a");
   const every = limiter.check([part("allow", "a"), part("deny", "b")]);
-  const all = limiter.checkAll([part("local", "a"), part("allow", "b")]);
+  const all = limiter.checkEach([part("local", "a"), part("allow", "b")]);
   assert.equal((await limiter.check(part("deny", "b"))).source, "store");
   await expire();
   assert.equal((await every).allowed, true);

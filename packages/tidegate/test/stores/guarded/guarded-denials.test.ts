@@ -67,7 +67,7 @@ test("calls with several parts and reservations are answered from memory too", a
   const other = { policy: "deny", key: "other" };
   assert.equal((await limiter.check([other, request])).source, "cache");
   assert.equal((await limiter.reserve(request)).source, "cache");
-  assert.equal((await limiter.checkAll([request]))[0]?.source, "cache");
+  assert.equal((await limiter.checkEach([request]))[0]?.source, "cache");
   assert.equal((await limiter.schedule(request, undefined, { maxWait: 0 })).source, "cache");
   assert.equal(asked(), 0);
   assert.equal((await limiter.peek(other)).remaining, 10, "nothing was taken of the other");

@@ -260,10 +260,10 @@ test("other calls to the store do not make a node request leases earlier", async
   await nodes.close();
 });
 
-test("checkAll decides each request from its own lease", async () => {
+test("checkEach decides each request from its own lease", async () => {
   const nodes = createHybridNodes([HOUR]);
   await nodes.check("k", 98);
-  const asks = nodes.limiter.checkAll([request, request, request, { ...request, key: "cold" }]);
+  const asks = nodes.limiter.checkEach([request, request, request, { ...request, key: "cold" }]);
   await nodes.timer.advanceMs(20);
   assert.deepEqual(
     (await asks).map(({ allowed, source }) => [allowed, source]),
