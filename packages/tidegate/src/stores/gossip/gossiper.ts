@@ -1,4 +1,5 @@
-// Runs the gossip rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and leaves it.
+// Runs the anti-entropy rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and
+// leaves it.
 
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { NodeContext } from "./counts/node-context.ts";
@@ -7,7 +8,7 @@ import type { Peers } from "./membership/peers.ts";
 import type { Publisher } from "./replication/publisher.ts";
 import type { ReceivedMessage, Replica } from "./replication/replica.ts";
 import { RequestQueue } from "./replication/request-queue.ts";
-import type { Copier } from "./state-transfer/state-transfer.ts";
+import type { StateTransfer } from "./state-transfer/state-transfer.ts";
 import { ByteWriter } from "./wire/bytes.ts";
 import { type Header, type MessageKind, MessageWriter } from "./wire/message.ts";
 import { readMessage } from "./wire/read-message.ts";
@@ -18,7 +19,7 @@ export interface GossiperOptions {
   readonly replica: Replica;
   readonly peers: Peers;
   readonly publisher: Publisher;
-  readonly copier: Copier;
+  readonly stateTransfer: StateTransfer;
   readonly transport: SignedTransport;
   readonly timer: Timer;
   /** Called before a message is read. */
@@ -134,7 +135,7 @@ export class Gossiper {
 
   #round(): void {
     const { steady, cluster, random } = this.#context;
-    const { gossip, publisher, peers, eachRound, timer, replica, copier } = this.#options;
+    const { gossip, publisher, peers, eachRound, timer, replica, stateTransfer } = this.#options;
     if (this.#isLeaving) return;
     const now = steady();
     // Vary the interval, so that nodes that started together do not stay in step.
@@ -152,14 +153,14 @@ export class Gossiper {
     if (this.#isOpen) {
       // Also ask nodes that are away, and own addresses that may belong to another node by now.
       const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
-      const copied = this.#chooseRandom(copier.startRound(now), 1);
-      for (const address of new Set([...away, ...copied, ...peers.startOwnAddressChecks(now)]))
+      const sources = this.#chooseRandom(stateTransfer.startRound(now), 1);
+      for (const address of new Set([...away, ...sources, ...peers.startOwnAddressChecks(now)]))
         this.#request(address);
       this.#requests.start(this.#chooseTargets(now), nextMs);
       const lacksMembers =
         gossip.transport.knowsMembers?.() === false && now - this.#startedAt < REFUSED_US;
       if (!cluster.hasJoined && (lacksMembers || this.#awaitsAdmission(now))) this.#openedAt = now;
-      const stalledUs = now - Math.max(this.#openedAt, replica.grownAt);
+      const stalledUs = now - Math.max(this.#openedAt, replica.lastProgressAt);
       const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
       if (hasStalled || (cluster.nodes === 1 && !lacksMembers)) this.#setJoined();
     }
@@ -247,14 +248,14 @@ export class Gossiper {
   /** Pushes the counts that a node lacks according to its answer, and asks again if the answer was incomplete. */
   #receiveAck(received: ReceivedMessage): void {
     const { header, versions, isComplete } = received;
-    const { replica, copier } = this.#options;
+    const { replica, stateTransfer } = this.#options;
     const { own } = replica;
     // Push before the next request: the node's next digest then includes these counts, and they are not sent twice.
     const isPushed = (!header.declinesPush || this.#isLeaving) && this.#answer("push", received);
-    const wantsPage = !this.#isLeaving && copier.receive(received, this.#context.steady());
+    const wantsPage = !this.#isLeaving && stateTransfer.receive(received, this.#context.steady());
     if (wantsPage) this.#ask(header.address);
     else if (!isComplete) this.#followUp(header.address);
-    else if (!replica.lacksCounts || copier.hasCopied) this.#recordComplete(header);
+    else if (!replica.lacksCounts || stateTransfer.hasCompleted) this.#recordComplete(header);
     if (!this.#isLeaving) return;
     this.#contactedAt.set(header.askedAddress, this.#context.steady());
     if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
@@ -282,7 +283,7 @@ export class Gossiper {
 
   /** Sends the counts that a node lacks, and returns whether all of them fitted. */
   #answer(kind: MessageKind, { header, versions }: ReceivedMessage): boolean {
-    const { replica, transport, copier } = this.#options;
+    const { replica, transport, stateTransfer } = this.#options;
     const isFar = header.region !== replica.own.region;
     // If another node is already sending its counts, a push would repeat them.
     const declinesPush = kind === "ack" && this.#requests.isBusy;
@@ -296,7 +297,8 @@ export class Gossiper {
       const isTheirs = node.region === header.region && !node.isAway && !node.isObsolete;
       return !isFar || !(isTheirs || register?.key.policy?.isRegional);
     });
-    if (kind === "ack" && isComplete) copier.writePage(writer, header, this.#context.steady());
+    if (kind === "ack" && isComplete)
+      stateTransfer.writePage(writer, header, this.#context.steady());
     if (kind === "ack" || writer.bytes.length > emptyLength) {
       transport.send(header.address, writer.bytes);
     }
@@ -316,7 +318,7 @@ export class Gossiper {
     answered?: Header,
     declinesPush = false,
   ): MessageWriter {
-    const { replica, gossip, copier } = this.#options;
+    const { replica, gossip, stateTransfer } = this.#options;
     const { instance, address, region } = replica.own;
     const now = this.#context.steady();
     replica.own.asOf = now;
@@ -330,7 +332,7 @@ export class Gossiper {
       askedAddress: answered?.to ?? "",
       declinesPush,
       hasAllCounts: replica.hasAllCounts,
-      wanted: kind === "syn" ? copier.wantedFrom(to, now) : undefined,
+      wanted: kind === "syn" ? stateTransfer.wantedFrom(to, now) : undefined,
       timestamp: Math.floor(now - this.#timestampZero),
       echo: answered?.timestamp ?? 0,
     };

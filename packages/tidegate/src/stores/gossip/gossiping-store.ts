@@ -18,13 +18,13 @@ import { type ActiveKey, NodeState } from "./counts/register.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { Peers } from "./membership/peers.ts";
-import { Folding } from "./replication/compactor.ts";
+import { Compactor } from "./replication/compactor.ts";
 import { Publisher } from "./replication/publisher.ts";
 import { RemoteUsage } from "./replication/remote-usage.ts";
 import { Replica } from "./replication/replica.ts";
 import { KeyStates } from "./state-transfer/key-states.ts";
 import { SavedGossip } from "./state-transfer/saved-gossip.ts";
-import { Copier } from "./state-transfer/state-transfer.ts";
+import { StateTransfer } from "./state-transfer/state-transfer.ts";
 import { withSignatures } from "./wire/signed-transport.ts";
 
 export interface GossipingOptions extends Omit<GossipContext, "policies">, LimitLookup {
@@ -91,22 +91,22 @@ export class GossipingStore implements Store {
     this.#peers = peers;
     const states = new KeyStates(context, replica);
     const warn = (warning: Warning) => telemetry?.warned?.(warning);
-    const copier = new Copier(context, {
+    const stateTransfer = new StateTransfer(context, {
       replica,
       peers,
       states,
       warn,
     });
-    const folding = new Folding(context, replica);
+    const compactor = new Compactor(context, replica);
     this.#saved =
-      options.save && new SavedGossip(context, { replica, states, copier, clock, warn });
+      options.save && new SavedGossip(context, { replica, states, stateTransfer, clock, warn });
     this.#saved?.load(options.save!(this.#saved));
     this.#gossiper = new Gossiper(context, {
       gossip,
       timer,
       replica,
       peers,
-      copier,
+      stateTransfer,
       publisher: this.#publisher,
       transport: withSignatures(gossip, telemetry),
       eachMessage: () => usage.startMessage(),
@@ -114,7 +114,7 @@ export class GossipingStore implements Store {
         this.#keepShares();
         sweepKeys(context, this.#shares);
         this.#evict();
-        folding.run(peers.addresses(), context.steady());
+        compactor.run(peers.addresses(), context.steady());
       },
     });
     telemetry?.gossipWatched?.(() => this.#status());

@@ -95,7 +95,7 @@ test("keys are found by policy and name, and take memory until they have no regi
   assert.deepEqual([keys.size, keys.fill], [2, usage.bytes / 10_000]);
   keys.filterActive(() => false);
   assert.deepEqual([keys.size, keys.find("api", "k")], [1, one]);
-  keys.fold(node, 2);
+  keys.compact(node, 2);
   assert.deepEqual([keys.size, usage.bytes], [0, 0]);
 });
 

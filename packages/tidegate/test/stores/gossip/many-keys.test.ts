@@ -63,7 +63,7 @@ test("of many keys, each leaves the gossip within two seconds of its last reques
   }
 });
 
-test("full messages close no register that comes into use just before it is folded", async () => {
+test("full messages close no register that comes into use just before it is compacted", async () => {
   const cluster = await createCluster({ nodes: 4, interval: "100ms", maxMessageBytes: 1_024 });
   Object.assign(cluster.weather, { loss: 0.15, latencyUs: 10_000 });
   const left = new Array<number>(200).fill(1_000);

@@ -131,11 +131,11 @@ export class CountedKeys {
   }
 
   /** Removes the registers of a node whose last write is not after a version. All writes up to it must be here. */
-  fold(node: NodeState, floor: number): void {
-    if (floor <= node.floor) return;
-    node.removeBetween(node.floor, floor, (register) => this.remove(register));
-    node.floor = floor;
-    node.loggedAfter = Math.max(floor, node.loggedAfter);
+  compact(node: NodeState, lowWatermark: number): void {
+    if (lowWatermark <= node.lowWatermark) return;
+    node.removeBetween(node.lowWatermark, lowWatermark, (register) => this.remove(register));
+    node.lowWatermark = lowWatermark;
+    node.loggedAfter = Math.max(lowWatermark, node.loggedAfter);
   }
 
   /** Removes a register from its key. Its node must remove it too. */

@@ -1,6 +1,7 @@
 // The data that nodes replicate. A register has the recent units of one node for one key. Only that node writes it,
-// each time with a higher version. Once all nodes have counted an idle register, it is closed and removed: its units
-// then stand only in the stores. See replication/compactor.ts.
+// each time with a higher version. The registers of a key add up like the entries of a G-counter, except that a refund
+// can lower one. Once all nodes have counted an idle register, it is closed and removed: its units then stand only in
+// the stores. See replication/compactor.ts.
 //
 // Source: R. van Renesse, D. Dumitriu, V. Gough, C. Thomas, "Efficient Reconciliation and Flow Control for Anti-Entropy
 // Protocols" (LADIS 2008), "scuttlebutt".
@@ -112,13 +113,13 @@ export class NodeState {
   /** All writes up to this version have arrived, or a later write has replaced them. */
   version = 0;
   /**
-   * No such later write is after this version. Until it has arrived, as after a message that was full, a register in
-   * use may look idle, so the floor of a peer must not close it.
+   * Below this version, a truncated message may have left out newer writes, so a register in use may look idle. Do not
+   * compact before it.
    */
-  wholeAt = 0;
-  /** Registers whose last write is not after this version are closed: they are never written again. */
-  floor = 0;
-  /** Writes up to this version may be missing from the log. At least `floor`. */
+  consistentFrom = 0;
+  /** Registers whose last write is not after this version are closed: compacted, and never written again. */
+  lowWatermark = 0;
+  /** Writes up to this version may be missing from the log. At least `lowWatermark`. */
   loggedAfter = 0;
   /** That node had all counts that any of its peers had published by this time. */
   knownAsOf = Number.NEGATIVE_INFINITY;

@@ -249,7 +249,7 @@ export class Peers {
   #updateStability(peers: readonly PeerRecord[], now: number): void {
     const { replica, cluster, awayAfterUs, farAwayAfterUs } = this.#options;
     const { own } = replica;
-    if (now - replica.behindAt > awayAfterUs)
+    if (now - replica.lastTruncatedAt > awayAfterUs)
       own.knownAsOf = Math.max(own.knownAsOf, Math.min(cluster.allAsOf, now));
     cluster.stableAsOf = own.knownAsOf;
     for (const { knownAsOf, since, region } of peers) {

@@ -1,6 +1,6 @@
-// Folding removes registers whose units all nodes have counted, so that an idle key takes no more memory than in a
-// memory store. A node closes its idle registers by raising its floor, and the others follow. A node that comes later
-// sees that writes are missing, and copies the store of a peer: see state-transfer/.
+// Compaction removes registers whose units all nodes have counted, so that an idle key takes no more memory than in a
+// memory store. A node closes its idle registers by raising its low watermark, and the others follow. A node that comes
+// later sees that writes are missing, and needs a state transfer: see state-transfer/.
 //
 // Source: C. Baquero, P. S. Almeida, A. Shoker, "Pure Operation-Based Replicated Data Types" (2017), causal stability.
 
@@ -21,21 +21,23 @@ const FULL = 0.9;
 const KEEP_ENDED_US = 600_000_000;
 const KEEP_SILENT_US = 3_600_000_000;
 
-/** A version of a node, and a time by which it was here. It becomes the floor once that time is long enough ago. */
-interface NextFloor {
+/**
+ * A version of a node, and a time by which it was here. It becomes the low watermark once that time is long enough ago.
+ */
+interface NextWatermark {
   readonly version: number;
   readonly at: number;
 }
 
-/** Most floors that wait for their time. Nothing is folded while a peer is away. */
-const MAX_FLOORS = 64;
+/** Most watermarks that wait for their time. Nothing is compacted while a peer is away. */
+const MAX_WATERMARKS = 64;
 
-export class Folding {
+export class Compactor {
   readonly #context: NodeContext;
   readonly #replica: Replica;
-  readonly #next = new WeakMap<NodeState, NextFloor[]>();
+  readonly #next = new WeakMap<NodeState, NextWatermark[]>();
   /** When an ended node was first found without open registers. */
-  readonly #foldedAt = new WeakMap<NodeState, number>();
+  readonly #compactedAt = new WeakMap<NodeState, number>();
 
   constructor(context: NodeContext, replica: Replica) {
     this.#context = context;
@@ -56,35 +58,38 @@ export class Folding {
       const isSilent = isStranger && (isForced || now - node.asOf > KEEP_SILENT_US);
       // Of two running nodes with the same address, one counts as obsolete.
       const hasEnded = (node.isObsolete && node.isAway) || isSilent;
-      if (isOverfull) keys.fold(node, node.version);
-      else if (hasEnded || node === this.#replica.own) this.#fold(node, until, now);
-      if (hasEnded && node.floor === node.version) this.#forget(node, now);
-      else this.#foldedAt.delete(node);
+      if (isOverfull) keys.compact(node, node.version);
+      else if (hasEnded || node === this.#replica.own) this.#compact(node, until, now);
+      if (hasEnded && node.lowWatermark === node.version) this.#forget(node, now);
+      else this.#compactedAt.delete(node);
       if (node.size > 0 && (isStranger || now - cluster.stableAsOf > retentionUs))
         this.#expire(node, hasEnded ? now : node.asOf, isStranger ? now : node.asOf);
     }
   }
 
   /** Closes the registers of a node that were last written before `until`. */
-  #fold(node: NodeState, until: number, now: number): void {
-    const floors = this.#next.get(node) ?? this.#next.set(node, []).get(node)!;
-    const due = floors.splice(0, floors.findLastIndex(({ at }) => at <= until) + 1).at(-1);
-    if (due !== undefined) this.#context.keys.fold(node, due.version);
-    if (node.version <= (floors.at(-1)?.version ?? node.floor)) return;
+  #compact(node: NodeState, until: number, now: number): void {
+    const watermarks = this.#next.get(node) ?? this.#next.set(node, []).get(node)!;
+    const due = watermarks.splice(0, watermarks.findLastIndex(({ at }) => at <= until) + 1).at(-1);
+    if (due !== undefined) this.#context.keys.compact(node, due.version);
+    if (node.version <= (watermarks.at(-1)?.version ?? node.lowWatermark)) return;
     // The last one stands for all that have no room.
-    floors[Math.min(floors.length, MAX_FLOORS - 1)] = { version: node.version, at: now };
+    watermarks[Math.min(watermarks.length, MAX_WATERMARKS - 1)] = {
+      version: node.version,
+      at: now,
+    };
   }
 
   /**
-   * While a peer is away, nothing is folded. But it will not need the registers whose units have expired.
+   * While a peer is away, nothing is compacted. But it will not need the registers whose units have expired.
    * @param asOf the registers have no later writes up to this time.
    * @param unusedAsOf the same for the registers of policies that this node does not have.
    */
   #expire(node: NodeState, asOf: number, unusedAsOf: number): void {
     const { keys, cluster, intervalUs, retentionUs, basePolicyOf } = this.#context;
     const rounds = Math.ceil(retentionUs / intervalUs);
-    const step = Math.ceil((node.version - node.floor) / rounds);
-    const after = node.floor + step * (cluster.round % rounds);
+    const step = Math.ceil((node.version - node.lowWatermark) / rounds);
+    const after = node.lowWatermark + step * (cluster.round % rounds);
     node.removeBetween(after, after + step, (register) => {
       const until =
         basePolicyOf(register.key.policyName) === undefined ? Math.max(asOf, unusedAsOf) : asOf;
@@ -92,16 +97,16 @@ export class Folding {
     });
   }
 
-  /** Removes an ended node once the floor of this one shows, in its place, that writes were folded. */
+  /** Forgets a dead node once our own watermark tells newcomers that they need a state transfer. */
   #forget(node: NodeState, now: number): void {
     const { cluster, retentionUs } = this.#context;
     const replica = this.#replica;
-    if (!this.#foldedAt.has(node)) {
-      this.#foldedAt.set(node, now);
+    if (!this.#compactedAt.has(node)) {
+      this.#compactedAt.set(node, now);
       if (!node.isForgotten) replica.own.version += 1;
     }
     if (
-      cluster.stableAsOf - this.#foldedAt.get(node)! < 3 * retentionUs ||
+      cluster.stableAsOf - this.#compactedAt.get(node)! < 3 * retentionUs ||
       now - node.asOf < KEEP_ENDED_US
     )
       return;

@@ -176,7 +176,7 @@ export class Publisher {
     const isOpen =
       own?.limits === length &&
       own.life === life &&
-      own.version > this.#own.floor &&
+      own.version > this.#own.lowWatermark &&
       now <= own.expiresAt(this.#context.retentionUs);
     if (isOpen && Math.abs(key.units) < MAX_REGISTER_UNITS) return own;
     if (own !== undefined) this.#leaveRegister(key, own);

@@ -1,5 +1,6 @@
 // This node's copy of the counts of all nodes. It merges messages in any order and any number of times, and writes the
-// registers that a peer lacks. Each register has a single writer, so a merge keeps the later version.
+// registers that a peer lacks. Each register has a single writer, so a merge keeps the later version. That is
+// idempotent and commutative, which makes the replica a state-based CRDT.
 
 import type { CountedKeys } from "../counts/counted-keys.ts";
 import { NodeState, type Register } from "../counts/register.ts";
@@ -42,15 +43,16 @@ export class Replica {
   readonly own: NodeState;
   /** How this node has started, until it has joined. While it loads, saved states count the units of registers. */
   start: "empty" | "loading" | "loaded" | undefined;
-  /** Whether the store lacks writes up to the versions here, since they were folded. A copy from a peer ends it. */
+  /** Whether the store lacks writes up to the versions here, since they were compacted. A state transfer ends it. */
   lacksCounts = false;
   /** Policies whose units the store lacks, because this node did not have them. */
   readonly unknownPolicies = new Set<string>();
   /** How often writes were found missing. */
   gaps = 0;
-  /** When a message last had no room for all counts, and when such a message last brought new ones. */
-  behindAt = Number.NEGATIVE_INFINITY;
-  grownAt = Number.NEGATIVE_INFINITY;
+  /** When a message last had no room for all counts. A state transfer in progress counts as such a message. */
+  lastTruncatedAt = Number.NEGATIVE_INFINITY;
+  /** When this node last came closer to having all counts. A joining node stops waiting if this gets too old. */
+  lastProgressAt = Number.NEGATIVE_INFINITY;
   /** Nodes that ended before this time may have been removed here. The store includes their counts. */
   forgottenAsOf = Number.NEGATIVE_INFINITY;
   readonly #nodes = new Map<string, NodeState>();
@@ -87,7 +89,7 @@ export class Replica {
 
   /** Removes a node and its registers. */
   remove(node: NodeState): void {
-    this.#keys.fold(node, Number.POSITIVE_INFINITY);
+    this.#keys.compact(node, Number.POSITIVE_INFINITY);
     this.#nodes.delete(node.instance);
   }
 
@@ -104,16 +106,16 @@ export class Replica {
       isNews = this.#mergeDelta(delta, now, writtenAt, header.hasJoined) || isNews;
       isComplete &&= (this.#nodes.get(delta.instance)?.version ?? 0) >= delta.to;
     }
-    if (isNews && !isComplete) this.grownAt = now;
-    if (isAnswer && !isComplete) this.behindAt = now;
+    if (isNews && !isComplete) this.lastProgressAt = now;
+    if (isAnswer && !isComplete) this.lastTruncatedAt = now;
     // A copy that is as complete as the sender's is also as recent.
-    for (const { instance, version, floor, ageUs, knownAgeUs } of digest) {
+    for (const { instance, version, lowWatermark, ageUs, knownAgeUs } of digest) {
       const node = this.#nodes.get(instance);
-      if (node === this.own) this.#correctOwn(version, floor);
+      if (node === this.own) this.#correctOwn(version, lowWatermark);
       if (node === undefined || node === this.own || node.version < version) continue;
       node.asOf = Math.max(node.asOf, writtenAt - ageUs);
       node.knownAsOf = Math.max(node.knownAsOf, writtenAt - knownAgeUs);
-      if (node.version >= node.wholeAt) this.#keys.fold(node, floor);
+      if (node.version >= node.consistentFrom) this.#keys.compact(node, lowWatermark);
     }
     const versions = new Map(digest.map(({ instance, version }) => [instance, version]));
     return { header, digest, page, isAnswer, versions, isComplete };
@@ -123,11 +125,12 @@ export class Replica {
    * Closes all registers of this node if a peer is ahead of it: the peer has closed them, the process was restored to
    * an earlier state, or the message is forged. The peers then copy the store of this node.
    */
-  #correctOwn(version: number, floor: number): void {
+  #correctOwn(version: number, lowWatermark: number): void {
     const { own } = this;
-    if ((version <= own.version && floor <= own.floor) || version > MAX_VERSION) return;
+    if ((version <= own.version && lowWatermark <= own.lowWatermark) || version > MAX_VERSION)
+      return;
     own.version = Math.max(version, own.version) + 1;
-    this.#keys.fold(own, own.version);
+    this.#keys.compact(own, own.version);
   }
 
   /**
@@ -173,7 +176,7 @@ export class Replica {
     const before = node.version;
     if (node.isForgotten) {
       node.version = Math.max(before, delta.to);
-      this.#keys.fold(node, node.version);
+      this.#keys.compact(node, node.version);
       node.isForgotten = !(asOf > this.forgottenAsOf);
       if (!node.isForgotten) this.recordGap();
     }
@@ -182,7 +185,7 @@ export class Replica {
     if (isOld || delta.loggedAfter > node.version) this.recordGap();
     if (delta.to > before) {
       node.loggedAfter = Math.max(node.loggedAfter, Math.min(delta.loggedAfter, MAX_VERSION));
-      node.wholeAt = Math.max(node.wholeAt, delta.wholeAt);
+      node.consistentFrom = Math.max(node.consistentFrom, delta.consistentFrom);
     }
     for (const received of delta.registers) {
       if (received.version <= node.version) continue;
@@ -233,7 +236,7 @@ export class Replica {
       names === undefined
         ? node.findRegister(id)
         : keys.addRegister(node, id, keys.findOrAdd(names.policy, names.key), levels.length);
-    // This node has closed the register. Its writer will see the floor, and close it too.
+    // This node has closed the register. Its writer will see the low watermark, and close it too.
     if (register === undefined) return;
     const { units, resets } = register;
     const isNewer = version > register.version;

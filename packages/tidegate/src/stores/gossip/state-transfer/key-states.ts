@@ -1,6 +1,6 @@
 // Reads the states of keys for a page, and applies those of a received page. Sender and receiver may have different
 // versions of a key's registers. So the receiver corrects each state by the differences, and then has exactly the
-// units of its own registers, beside those that the sender has folded.
+// units of its own registers, beside those that the sender has compacted.
 
 import { type CompiledLimit, followDate, windowEnd } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
@@ -136,7 +136,7 @@ export class KeyStates {
       const included = state.registers.find(
         (one) => one.id === id && digest[one.node]?.instance === node.instance,
       );
-      // The sender has folded it.
+      // The sender has compacted it.
       if (included === undefined && id <= (versions.get(node.instance) ?? 0)) continue;
       const resetsKey = resets > (included?.resets ?? 0);
       if (resetsKey) numbers.fill(0, at, at + widthOf(limits));

@@ -16,12 +16,12 @@ import { ByteWriter } from "../wire/bytes.ts";
 import { MessageWriter } from "../wire/message.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
 import { type LineMark, loadLines, writeLine } from "./saved-lines.ts";
-import type { Copier } from "./state-transfer.ts";
+import type { StateTransfer } from "./state-transfer.ts";
 
 export interface SavedGossipOptions {
   readonly replica: Replica;
   readonly states: KeyStates;
-  readonly copier: Copier;
+  readonly stateTransfer: StateTransfer;
   readonly clock: SteadyClock;
   readonly warn: (warning: Warning) => void;
 }
@@ -40,7 +40,7 @@ export class SavedGossip implements SavedLines {
   /** The versions in the present file, and the highest ones in any file, by instance. */
   readonly #versions = new Map<string, number>();
   #saved = new Map<string, number>();
-  /** `pages` of the copier at the last search for misses: changes of the store without a saved register. */
+  /** `pages` of the state transfer at the last search for misses: changes of the store without a saved register. */
   #pages = 0;
   /** Whether there was a miss since the last snapshot began, and whether the lines so far have none. */
   #hasMissed = false;
@@ -93,17 +93,19 @@ export class SavedGossip implements SavedLines {
 
   get needsSnapshot(): boolean {
     this.#findMisses();
-    return (this.#hasMissed && !this.#options.copier.isCopying) || this.#records.needsSnapshot;
+    return (
+      (this.#hasMissed && !this.#options.stateTransfer.isRunning) || this.#records.needsSnapshot
+    );
   }
 
   *changes(): Generator<string, void> {
     const { replica } = this.#options;
     yield* this.#records.changes();
-    // A busy key keeps moving to the end of its node's log, and a load folds only there. So each node is followed to
+    // A busy key keeps moving to the end of its node's log, and a load compacts only there. So each node is followed to
     // its end, unless its writes come nearly as fast as they are saved.
     const savedOf = ({ instance }: NodeState) => this.#versions.get(instance) ?? 0;
     let due = replica.listed().map((node) => {
-      const unsaved = node.version - Math.max(savedOf(node), node.floor);
+      const unsaved = node.version - Math.max(savedOf(node), node.lowWatermark);
       return { node, most: node.version + LATER_WRITES * unsaved };
     });
     const isDue = ({ node, most }: (typeof due)[number]) =>
@@ -133,17 +135,17 @@ export class SavedGossip implements SavedLines {
     yield this.#line("last");
   }
 
-  /** The store changes without a register by a copy from a peer. And a register may be folded before it is saved. */
+  /** The store changes without a register by a state transfer. And a register may be compacted before it is saved. */
   #findMisses(): void {
-    const { replica, copier } = this.#options;
-    let isMissed = copier.pages !== this.#pages;
+    const { replica, stateTransfer } = this.#options;
+    let isMissed = stateTransfer.pages !== this.#pages;
     const saved = new Map<string, number>();
-    for (const { instance, floor, isForgotten } of replica.listed()) {
+    for (const { instance, lowWatermark, isForgotten } of replica.listed()) {
       const version = Math.max(this.#saved.get(instance) ?? 0, this.#versions.get(instance) ?? 0);
-      isMissed ||= floor > version && !isForgotten;
-      saved.set(instance, Math.max(floor, version));
+      isMissed ||= lowWatermark > version && !isForgotten;
+      saved.set(instance, Math.max(lowWatermark, version));
     }
-    this.#pages = copier.pages;
+    this.#pages = stateTransfer.pages;
     this.#saved = saved;
     if (isMissed) {
       this.#hasMissed = true;

@@ -32,11 +32,11 @@ export function loadLines(
   const forgotten = replica.listed().filter(({ isForgotten }) => isForgotten);
   for (const node of forgotten) {
     node.version = Number.POSITIVE_INFINITY;
-    context.keys.fold(node, node.version);
+    context.keys.compact(node, node.version);
   }
   // The memory is smaller than before. The states must not be evicted for registers.
   const isFull = context.keys.room < 1;
-  if (isFull) for (const node of replica.nodes()) context.keys.fold(node, node.version);
+  if (isFull) for (const node of replica.nodes()) context.keys.compact(node, node.version);
   let fault: string | undefined;
   let hasAllCounts = false;
   let endsInReset = false;

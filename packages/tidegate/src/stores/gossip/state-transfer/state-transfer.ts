@@ -1,8 +1,8 @@
-// Copies the store of a peer, page by page, if this node lacks counts that are no longer in registers: it is new, was
-// started from old files, was cut off and no member, or got a policy later than its peers.
+// State transfer copies the store of a peer, page by page, if this node lacks counts that are no longer in registers:
+// it is new, was started from old files, was cut off and no member, or got a policy later than its peers.
 //
 // A peer that has all counts replaces the states here, exactly. If all peers lack some, since both sides of a partition
-// had to fold, each key gets the highest of its counts.
+// had to compact, each key gets the highest of its counts.
 
 import type { Warning } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
@@ -12,14 +12,14 @@ import type { Header, MessageWriter, PagePlace } from "../wire/message.ts";
 import type { StatePage } from "../wire/state-page.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
 
-export interface CopierOptions {
+export interface StateTransferOptions {
   readonly replica: Replica;
   readonly peers: Peers;
   readonly states: KeyStates;
   readonly warn: (warning: Warning) => void;
 }
 
-/** A request for a page is repeated after a horizon without an answer. The copy ends after this many horizons. */
+/** A request for a page is repeated after a horizon without an answer. The transfer ends after this many horizons. */
 const PATIENCE = 4;
 
 /** Most peers that may copy from this node at once. A listing takes 8 bytes for each key. */
@@ -38,8 +38,8 @@ const INEXACT: Warning = {
 
 const UNUSED = { count: undefined, unpublished: 0, registers: [] };
 
-/** One copy from one peer. */
-interface Copy {
+/** A transfer from one peer that is in progress. */
+interface Transfer {
   /** The peer's last message before it listed its keys. */
   readonly start: ReceivedMessage;
   /** `gaps` of the replica at the start. */
@@ -53,15 +53,15 @@ interface Copy {
   answeredAt: number;
 }
 
-export class Copier {
+export class StateTransfer {
   /** Number of pages applied. */
   pages = 0;
-  /** Whether a whole copy from a peer with all counts has arrived. */
-  hasCopied = false;
+  /** Whether a whole transfer from a peer with all counts has arrived. */
+  hasCompleted = false;
   readonly #context: NodeContext;
-  readonly #options: CopierOptions;
-  #copy: Copy | undefined;
-  #copies = 0;
+  readonly #options: StateTransferOptions;
+  #transfer: Transfer | undefined;
+  #transfers = 0;
   /** The peers that lacked counts too and were copied since `#mergedGaps`, by address. */
   readonly #merged = new Set<string>();
   #mergedGaps = 0;
@@ -70,26 +70,27 @@ export class Copier {
   /** The keys of this node that each peer is copying, by its instance. */
   readonly #listings = new Map<string, { id: number; listing: Listing; usedAt: number }>();
 
-  constructor(context: NodeContext, options: CopierOptions) {
+  constructor(context: NodeContext, options: StateTransferOptions) {
     this.#context = context;
     this.#options = options;
   }
 
-  get isCopying(): boolean {
-    return this.#copy !== undefined;
+  get isRunning(): boolean {
+    return this.#transfer !== undefined;
   }
 
-  /** Starts a round. Returns the candidates for a copy, by address. Ask one of them. */
+  /** Starts a round. Returns the candidates for a state transfer, by address. Ask one of them. */
   startRound(now: number): string[] {
     const { replica, peers } = this.#options;
     const silentSince = now - PATIENCE * this.#context.horizonUs;
     for (const [instance, { usedAt }] of this.#listings)
       if (usedAt < silentSince) this.#listings.delete(instance);
-    if (this.#copy !== undefined && this.#copy.answeredAt < silentSince) this.#copy = undefined;
-    if (this.#copy !== undefined) {
-      // This keeps the peers from folding the registers of keys that are newer than the listing.
-      replica.behindAt = now;
-      return now >= this.#copy.askAt ? [this.#copy.start.header.address] : [];
+    if (this.#transfer !== undefined && this.#transfer.answeredAt < silentSince)
+      this.#transfer = undefined;
+    if (this.#transfer !== undefined) {
+      // This keeps the peers from compacting the registers of keys that are newer than the listing.
+      replica.lastTruncatedAt = now;
+      return now >= this.#transfer.askAt ? [this.#transfer.start.header.address] : [];
     }
     for (const policy of replica.unknownPolicies) {
       if (this.#context.basePolicyOf(policy) === undefined) continue;
@@ -105,10 +106,10 @@ export class Copier {
 
   /** Returns the page to request in a message to an address, if one is due. */
   wantedFrom(address: string, now: number): PagePlace | undefined {
-    const copy = this.#copy;
-    if (copy?.start.header.address !== address || now < copy.askAt) return undefined;
-    copy.askAt = now + this.#context.horizonUs;
-    return copy.place;
+    const transfer = this.#transfer;
+    if (transfer?.start.header.address !== address || now < transfer.askAt) return undefined;
+    transfer.askAt = now + this.#context.horizonUs;
+    return transfer.place;
   }
 
   /** Adds the page that a peer has requested to an answer that has all its missing registers. */
@@ -136,26 +137,26 @@ export class Copier {
     const { replica, states } = this.#options;
     if (!replica.lacksCounts) return false;
     this.#lacksSince = Math.min(this.#lacksSince, now);
-    if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.grownAt = now;
-    const copy = this.#copy;
-    if (copy?.start.header.instance !== header.instance) return this.#start(received, now);
+    if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.lastProgressAt = now;
+    const transfer = this.#transfer;
+    if (transfer?.start.header.instance !== header.instance) return this.#start(received, now);
     if (!isComplete) {
-      copy.answeredAt = now;
-      copy.askAt = now;
+      transfer.answeredAt = now;
+      transfer.askAt = now;
     }
-    if (page?.listing !== copy.place.listing || page.from !== copy.place.from) return false;
-    copy.answeredAt = now;
-    copy.askAt = now;
+    if (page?.listing !== transfer.place.listing || page.from !== transfer.place.from) return false;
+    transfer.answeredAt = now;
+    transfer.askAt = now;
     if (!this.#isKnownTo(received.versions)) return false;
-    copy.replaces &&= header.hasAllCounts;
+    transfer.replaces &&= header.hasAllCounts;
     const offsetUs = Math.round(this.#context.wall() - page.date);
-    states.apply(received, { replaces: copy.replaces, offsetUs });
+    states.apply(received, { replaces: transfer.replaces, offsetUs });
     replica.adoptForgotten(page, now);
     this.pages += 1;
-    replica.grownAt = now;
-    for (const { policy, key } of page.states) copy.unsent.get(policy)?.delete(key);
-    copy.place = { listing: page.listing, from: page.next };
-    if (page.next === 0) this.#finish(copy, page);
+    replica.lastProgressAt = now;
+    for (const { policy, key } of page.states) transfer.unsent.get(policy)?.delete(key);
+    transfer.place = { listing: page.listing, from: page.next };
+    if (page.next === 0) this.#finish(transfer, page);
     return page.next > 0;
   }
 
@@ -166,7 +167,7 @@ export class Copier {
     if (this.#mergedGaps !== replica.gaps) this.#merged.clear();
     this.#mergedGaps = replica.gaps;
     if (this.#merged.has(header.address) && !header.hasAllCounts) return false;
-    const present = this.#copy;
+    const present = this.#transfer;
     const isGone =
       present &&
       replica.find(present.start.header.instance)?.isAway &&
@@ -183,14 +184,14 @@ export class Copier {
       const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
       for (const key of keys) own.add(key);
     }
-    const place = { listing: ++this.#copies, from: 0 };
+    const place = { listing: ++this.#transfers, from: 0 };
     const replaces = header.hasAllCounts;
     const { gaps } = replica;
-    this.#copy = { start, gaps, unsent, place, replaces, askAt: now, answeredAt: now };
+    this.#transfer = { start, gaps, unsent, place, replaces, askAt: now, answeredAt: now };
     return true;
   }
 
-  /** Whether a peer with these versions lists every node that has registers here, and has the writes folded here. */
+  /** Whether a peer with these versions lists every node that has registers here, and has the writes compacted here. */
   #isKnownTo(versions: ReadonlyMap<string, number>): boolean {
     return this.#options.replica.listed().every(({ instance, loggedAfter, size, isForgotten }) => {
       return (
@@ -199,8 +200,8 @@ export class Copier {
     });
   }
 
-  #finish({ start, gaps, unsent, replaces }: Copy, last: StatePage): void {
-    this.#copy = undefined;
+  #finish({ start, gaps, unsent, replaces }: Transfer, last: StatePage): void {
+    this.#transfer = undefined;
     if (!replaces) {
       if (gaps === this.#mergedGaps) this.#merged.add(start.header.address);
       return;
@@ -210,7 +211,7 @@ export class Copier {
       const options = { replaces, offsetUs: 0 };
       this.#options.states.apply({ ...start, page: { ...last, states } }, options);
     }
-    this.hasCopied = true;
+    this.hasCompleted = true;
     if (gaps === this.#options.replica.gaps) this.#end();
   }
 

@@ -1,16 +1,17 @@
-// The messages of the gossip. A node sends a digest of its versions ("syn"). The receiver answers with the registers
-// that the sender lacks, and with its own digest ("ack"). The sender then returns the registers that the receiver lacks
-// ("push").
+// The messages of an anti-entropy exchange. A node sends a digest of its versions ("syn"). The receiver answers with
+// the registers that the sender lacks, and with its own digest ("ack"). The sender then returns the registers that the
+// receiver lacks ("push").
 //
 // Layout; numbers have a variable length, unless they are marked as bytes:
 //
 //   header: "TG", layout version (byte), kind (byte), 1 if the sender has joined + 2 if it declines a push + 4 if it
 //     has all counts (byte), instance (8 bytes), address, region, address of the receiver, address at which the sender
 //     was asked (texts), timestamp, timestamp of the message that this one answers, requested page + 1, its listing
-//   digest: number of nodes; for each its instance, version, version less floor, age in ms, age of its knowledge in ms
-//   deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version after which the
+//   digest: number of nodes; for each its instance, version, version less low watermark, age in ms, age of its
+//   knowledge in ms deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version
+//   after which the
 //     delta starts, version up to which writes may be missing; registers; 0; version at which the delta ends, 1 if
-//     there are no later ones (byte), age in ms, `wholeAt` less the version at which it ends
+//     there are no later ones (byte), age in ms, `consistentFrom` less the version at which it ends
 //   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
 //   register: version less the one before; id less the one before (signed);
 //     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
@@ -28,7 +29,7 @@ export type MessageKind = "syn" | "ack" | "push";
 
 export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
-/** Version of the layout, and those that are read. A delta of version 2 has no `wholeAt`. */
+/** Version of the layout, and those that are read. A delta of version 2 has no `consistentFrom`. */
 const MESSAGE_VERSION = 3;
 export const READ_VERSIONS: readonly number[] = [2, MESSAGE_VERSION];
 
@@ -56,7 +57,7 @@ export interface Header {
   readonly wanted: PagePlace | undefined;
 }
 
-/** A place in a list of keys that a node has made for a copy. At `from` 0 it makes a new one. */
+/** A place in a list of keys that a node has made for a state transfer. At `from` 0 it makes a new one. */
 export interface PagePlace {
   readonly listing: number;
   readonly from: number;
@@ -68,7 +69,7 @@ type NewPage = Omit<PageHead, "forgottenAgeMs"> & { readonly forgottenAsOf: numb
 export interface DigestEntry {
   readonly instance: string;
   readonly version: number;
-  readonly floor: number;
+  readonly lowWatermark: number;
   /** Microseconds since this copy was complete, and since `knownAsOf`. */
   readonly ageUs: number;
   readonly knownAgeUs: number;
@@ -96,8 +97,8 @@ export interface Delta {
   readonly to: number;
   /** Whether the sender has no later writes. */
   readonly isComplete: boolean;
-  /** At least `to`. See `NodeState.wholeAt`. */
-  readonly wholeAt: number;
+  /** At least `to`. See `NodeState.consistentFrom`. */
+  readonly consistentFrom: number;
   readonly ageUs: number;
 }
 
@@ -186,10 +187,10 @@ export class MessageWriter {
   digest(nodes: readonly NodeState[]): void {
     const writer = this.#writer;
     writer.number(nodes.length);
-    for (const { instance, version, floor, asOf, knownAsOf } of nodes) {
+    for (const { instance, version, lowWatermark, asOf, knownAsOf } of nodes) {
       writer.encoded(instance, "hex");
       writer.number(version);
-      writer.number(version - floor);
+      writer.number(version - lowWatermark);
       writer.number(this.#ageMs(asOf));
       writer.number(this.#ageMs(knownAsOf));
     }
@@ -225,7 +226,7 @@ export class MessageWriter {
     writer.number(to);
     writer.byte(to === node.version ? 1 : 0);
     writer.number(this.#ageMs(node.asOf));
-    writer.number(Math.max(node.wholeAt, node.version) - to);
+    writer.number(Math.max(node.consistentFrom, node.version) - to);
     return to;
   }
 

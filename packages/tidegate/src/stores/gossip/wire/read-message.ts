@@ -32,8 +32,8 @@ export function readMessage(bytes: Uint8Array, { skipsStates = false } = {}): Me
   const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
     const instance = readInstance(reader);
     const version = readVersion(reader);
-    const floor = Math.max(version - reader.number(), 0);
-    return { instance, version, floor, ageUs: readAge(reader), knownAgeUs: readAge(reader) };
+    const lowWatermark = Math.max(version - reader.number(), 0);
+    return { instance, version, lowWatermark, ageUs: readAge(reader), knownAgeUs: readAge(reader) };
   });
   const deltas: Delta[] = [];
   let next = reader.byte();
@@ -107,7 +107,7 @@ function readDelta(reader: ByteReader, layout: number): Delta {
     to,
     isComplete,
     ageUs,
-    wholeAt: layout === 2 ? to : Math.min(to + reader.number(), MAX_READ_VERSION),
+    consistentFrom: layout === 2 ? to : Math.min(to + reader.number(), MAX_READ_VERSION),
   };
 }
 

@@ -29,7 +29,7 @@ async function untilJoined(cluster: Cluster): Promise<number> {
   return ms;
 }
 
-test("a node whose first copy takes long admits no exhausted key once it is ready", async () => {
+test("a node whose state transfer takes long admits no exhausted key once it is ready", async () => {
   const cluster = await startSecond();
   const ms = await untilJoined(cluster);
   assert.ok(ms > 3_000 && ms < 60_000, `${ms} ms`);
@@ -38,7 +38,7 @@ test("a node whose first copy takes long admits no exhausted key once it is read
   assert.equal(admitted, 0);
 });
 
-test("a node is ready two seconds after its first copy has stalled", async () => {
+test("a node is ready two seconds after its state transfer has stalled", async () => {
   const cluster = await startSecond();
   await cluster.pass(1_500);
   cluster.kill(0);

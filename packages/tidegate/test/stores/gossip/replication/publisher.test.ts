@@ -175,7 +175,7 @@ test("a register is continued until it is closed or has expired, and the next on
   };
   assert.deepEqual(publish(3), [2, 3]);
   assert.deepEqual(publish(1, 100_000), [2, 4]);
-  context.keys.fold(own, own.version);
+  context.keys.compact(own, own.version);
   assert.deepEqual(publish(2), [4, 2]);
   assert.deepEqual(publish(1, 300_000), [5, 1]);
 });

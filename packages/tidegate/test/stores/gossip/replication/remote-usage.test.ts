@@ -104,7 +104,7 @@ test("a sliding window counts all units of this window and the one before", () =
   assert.equal(remaining(), 40, "a tenth of 600 still counts");
 });
 
-test("before a copy, the total of a new register counts in a bucket only as far as it is in use", () => {
+test("before a state transfer, the total of a new register counts in a bucket only as far as it is in use", () => {
   const { add, other, remaining, steady } = createUsage([bucket]);
   const register = other(1, { units: 1_000_000, levels: new Uint8Array([60]) });
   register.node.asOf = Number.NEGATIVE_INFINITY;

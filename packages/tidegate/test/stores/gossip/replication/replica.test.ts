@@ -160,7 +160,7 @@ function digestOf(node: NodeState): Uint8Array {
   return writer.bytes.slice();
 }
 
-test("a floor removes registers only when all writes before it was raised are here", () => {
+test("a low watermark removes registers only when all writes before it was raised are here", () => {
   const node = nodeStateOf(A);
   const { receive, keys, updates } = createReplica();
   const [hot] = ["hot", "idle"].map((name) =>
@@ -168,7 +168,7 @@ test("a floor removes registers only when all writes before it was raised are he
   );
   receive(messageOf([[node, 0]]));
   updateRegister(hot!, { units: 2 });
-  node.floor = 3;
+  node.lowWatermark = 3;
   receive(digestOf(node));
   assert.equal(keys.size, 2);
   receive(messageOf([[node, 3]]));
@@ -176,7 +176,7 @@ test("a floor removes registers only when all writes before it was raised are he
   assert.deepEqual([keys.size, keys.find("api", "idle"), updates.at(-1)!.units], [1, undefined, 2]);
 });
 
-test("a node lacks counts if writes after its version were folded", () => {
+test("a node lacks counts if writes after its version were compacted", () => {
   for (const [loggedAfter, lacksCounts] of [
     [2, false],
     [3, true],
@@ -197,7 +197,7 @@ test("if there is no room for a register, it and the later ones wait for the nex
   for (const name of ["a", "b", "c"]) writeRegister(node, { policy: "api", name });
   receive(messageOf([[node, 0]]));
   assert.deepEqual([updates.length, copy().version], [2, 3]);
-  keys.fold(copy(), 3);
+  keys.compact(copy(), 3);
   receive(messageOf([[node, 3]]));
   assert.deepEqual(
     updates.map(({ key }) => key),
@@ -205,8 +205,8 @@ test("if there is no room for a register, it and the later ones wait for the nex
   );
 });
 
-test("a node closes its registers if a peer has a higher version or floor of it", () => {
-  for (const fields of [{ version: 50 }, { version: 2, floor: 2 }]) {
+test("a node closes its registers if a peer has a higher version or low watermark of it", () => {
+  for (const fields of [{ version: 50 }, { version: 2, lowWatermark: 2 }]) {
     const { replica, receive, keys } = createReplica();
     const { own } = replica;
     own.recordWrite(keys.addOwn(own, keys.findOrAdd("api", "k"), 1), 2);
@@ -214,7 +214,7 @@ test("a node closes its registers if a peer has a higher version or floor of it"
     assert.equal(own.size, 1);
     receive(digestOf(Object.assign(nodeStateOf(B), fields)));
     assert.deepEqual(
-      [own.size, own.version, own.floor],
+      [own.size, own.version, own.lowWatermark],
       [0, fields.version + 1, fields.version + 1],
     );
   }

@@ -1,4 +1,4 @@
-// Copies and files of gossip meet other features: late policies, overrides, resets, lists, ids, full memory.
+// State transfers and files of gossip meet other features: late policies, overrides, resets, lists, ids, full memory.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -49,7 +49,7 @@ for (const effect of [{ blocked: true }, { unlimited: true }] as const) {
   });
 }
 
-test("counts under a plan, and those of a list, outlast copies and files", async () => {
+test("counts under a plan, and those of a list, outlast state transfers and files", async () => {
   const plans = {
     pro: [...month(5_000), tokenBucket({ capacity: 9_000, refill: "1/d" })],
   };
@@ -71,7 +71,7 @@ test("counts under a plan, and those of a list, outlast copies and files", async
 
 const BURST = tokenBucket({ name: "burst", capacity: 5_000, refill: "5000/s" });
 
-test("a request counts once although a copy has just brought its key under other limits", async () => {
+test("a request counts once although a state transfer has just brought its key under other limits", async () => {
   const cluster = await createCluster({ nodes: 2 });
   cluster.nodes[0]!.limiter.setPolicy("api", { limits: [...API.limits, BURST] });
   await take(cluster, 0, 100);
@@ -147,7 +147,7 @@ for (const [name, act] of Object.entries(DURING_PARTITION)) {
   });
 }
 
-/** Returns a cluster with the key "k" and enough others for a copy of some seconds. */
+/** Returns a cluster with the key "k" and enough others for a state transfer of some seconds. */
 async function createLargeCluster(): Promise<Cluster> {
   const cluster = await createCluster({ maxMessageBytes: 1_024 });
   await take(cluster, 0, 400);
@@ -163,7 +163,7 @@ async function expectCopying(cluster: Cluster, node: number): Promise<void> {
   assert.ok(keys > 0 && lacksCounts, `${keys} keys`);
 }
 
-test("a reset during a copy reaches the new node", async () => {
+test("a reset during a state transfer reaches the new node", async () => {
   const cluster = await createLargeCluster();
   cluster.kill(2);
   cluster.start(2);
@@ -174,7 +174,7 @@ test("a reset during a copy reaches the new node", async () => {
 });
 
 for (const user of [0, 2]) {
-  test(`an old file undoes no reset of a key that node ${user} uses during the copy`, async () => {
+  test(`an old file undoes no reset of a key that node ${user} uses during the state transfer`, async () => {
     const cluster = await createLargeCluster();
     const file = await stop(cluster, 2);
     await cluster.nodes[0]!.limiter.reset(K);

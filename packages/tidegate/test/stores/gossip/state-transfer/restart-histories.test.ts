@@ -38,7 +38,7 @@ const COUNTS = Object.keys(POLICIES).flatMap((policy) =>
 const EXTRA = tokenBucket({ name: "extra", capacity: LIMIT, refill: "1/m" });
 const NODES = [0, 1, 2, 3, 4];
 const INTERVAL_MS = 5_000;
-/** Long enough for counts to arrive and for a copy, and too short for registers to be folded. */
+/** Long enough for counts to arrive and for a state transfer, and too short for registers to be compacted. */
 const QUIET_MS = 14 * INTERVAL_MS;
 
 class History {

@@ -49,7 +49,7 @@ for (const [name, limits] of Object.entries({
   });
 }
 
-test("a copy matches windows by their age", async () => {
+test("a state transfer matches windows by their age", async () => {
   const policies = { api: { limits: [fixedWindow({ limit: 100, window: "10m" })] } };
   const cluster = await createCluster({ policies, skewUs: (node) => node * 3_600_000_000 });
   await take(cluster, 0, 30);
@@ -191,7 +191,7 @@ test("a member that was away until the memory of the others was full gets the ex
     assert.deepEqual(await remaining(cluster, `k${key}`), [998, 998, 998]);
 });
 
-test("if both sides of a partition had to fold, each key gets its higher count, with a warning", async () => {
+test("if both sides of a partition had to compact, each key gets its higher count, with a warning", async () => {
   const cluster = await createCluster({ nodes: 2, maxBytes: 100_000 });
   cluster.weather.blocks = () => true;
   for (let key = 0; key < 200; key += 1) {

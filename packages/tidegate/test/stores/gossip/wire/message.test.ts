@@ -30,7 +30,7 @@ test("a header and a digest survive encoding", () => {
   node.version = MAX_VERSION;
   node.asOf = 3_498_499;
   node.knownAsOf = 3_000_000;
-  node.floor = 9;
+  node.lowWatermark = 9;
   const never = nodeStateOf(one);
   never.asOf = Number.NEGATIVE_INFINITY;
   writer.digest([node, never]);
@@ -39,8 +39,14 @@ test("a header and a digest survive encoding", () => {
   assert.deepEqual(read.header, header);
   assert.equal(read.isTruncated, true);
   assert.deepEqual(read.digest, [
-    { instance: two, version: MAX_VERSION, floor: 9, ageUs: 1_502_000, knownAgeUs: 2_000_000 },
-    { instance: one, version: 1, floor: 0, ageUs: 4e15, knownAgeUs: 4e15 },
+    {
+      instance: two,
+      version: MAX_VERSION,
+      lowWatermark: 9,
+      ageUs: 1_502_000,
+      knownAgeUs: 2_000_000,
+    },
+    { instance: one, version: 1, lowWatermark: 0, ageUs: 4e15, knownAgeUs: 4e15 },
   ]);
 });
 
@@ -76,7 +82,7 @@ test("registers survive encoding, with names only for receivers that need them",
     from: 0,
     loggedAfter: 0,
   };
-  assert.deepEqual(ends, { ...start, to: 4, wholeAt: 4, isComplete: true, ageUs: now });
+  assert.deepEqual(ends, { ...start, to: 4, consistentFrom: 4, isComplete: true, ageUs: now });
   assert.deepEqual(delta!.registers[0], {
     version: 2,
     id: 2,
