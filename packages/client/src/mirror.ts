@@ -174,7 +174,6 @@ export function denialOf({
   plan,
   ownLimits,
   override,
-  candidate,
   ...decision
 }: KeyStatus): Decision | undefined {
   return decision.allowed ? undefined : decision;

@@ -5,7 +5,6 @@ import { test } from "node:test";
 import {
   burst,
   calendarWindow,
-  concurrency,
   createLimiter,
   fixedWindow,
   type Limiter,
@@ -269,15 +268,6 @@ test("schedule() takes no place that is later than maxWait in a queue that the c
     assert.equal((await client.schedule(request, undefined, { maxWait: "1m" })).allowed, false);
     assert.equal((await other.check(request)).remaining, remaining - 1, request.policy);
   }
-});
-
-test("schedule() releases a permit that only a candidate holds", async (t) => {
-  const candidate = [concurrency({ limit: 1, ttl: "1h" })];
-  const { url } = await serve(t, { access, policies: { api: { limits: upTo(4), candidate } } });
-  const client = connect(t, { url, token: "root" });
-  const free = async () => (await client.peek({ ...API, cost: 0 })).candidate!.remaining;
-  await client.schedule(API, () => eventually(async () => assert.equal(await free(), 0)));
-  assert.equal(await free(), 1);
 });
 
 test("a list is extended although one of its requests was admitted without a count", async (t) => {

@@ -67,12 +67,12 @@ for (const [name, create] of Object.entries(LIMITERS)) {
   });
 }
 
-test("an override or a candidate does not change how a plain check treats other fields", async () => {
+test("an override does not change how a plain check treats other fields", async () => {
   const limits = [fixedWindow({ limit: 9, window: "1h" })];
-  const api = { limits, candidate: limits, overrides: [{ key: "b", blocked: true }] };
+  const api = { limits, overrides: [{ key: "b", blocked: true }] };
   const limiter = createLimiter<string>({ policies: { api } });
   const wider = { ...request, name: "Ada" };
   assert.ok((await limiter.check(wider)).allowed && limiter.checkNow(wider)!.allowed);
-  assert.equal((await limiter.peek({ ...request, cost: 0 })).candidate!.remaining, 7);
+  assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 7);
   await limiter.close();
 });

@@ -190,10 +190,6 @@ export const policyEntries = {
     description:
       "[weights of regions](recipes/regions.md), such as `{ eu: 3, us: 1 }`. Each region enforces its part alone",
   }),
-  candidate: optional(limits, {
-    description:
-      "[limits to try](admin.md#try-a-limit-first) beside `limits`. They deny no request",
-  }),
 } satisfies Record<keyof PolicyOptions, Schema>;
 
 /** Returns the schema of a policy with its overrides. `entries` may have more than `policyEntries`. */

@@ -57,7 +57,7 @@ const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
 export const oneIn = ({ random }: Pick<Features, "random">, count: number) =>
   random.below(count) === 0;
 
-/** @param isOwn whether they are the policy's own limits or its candidate, which "hybrid" must be able to lease. */
+/** @param isOwn whether they are the policy's own limits, which "hybrid" must be able to lease. */
 export function drawLimits(features: Features, policy: string, isOwn = false): Limit[] {
   const { random, coordination, changesRules } = features;
   const isLeased = coordination === "gossip" || (coordination === "hybrid" && isOwn);
@@ -133,17 +133,10 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
   const { random, hasUnits } = features;
   const all: Name[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
   const keys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
-  // A block does not reach a unit that is added later, so every candidate has a limit without one.
-  const drawCandidate = () => {
-    const limits = drawLimits(features, name, true);
-    return limits.every(({ unit, algorithm }) => unit || algorithm === "fair-share")
-      ? [...limits, { ...LIMITS.daily(9), name: "daily" }]
-      : limits;
-  };
   const limits = drawLimits(features, name, true);
   // They draw no number, so the kept seeds stay valid.
   const quotas = limits.filter(({ algorithm }) => /window|log/.test(algorithm));
-  return {
+  const policy = {
     limits,
     thresholds: Object.fromEntries(quotas.map((one) => [one.name, [0.5, 1]])),
     plans: {
@@ -153,7 +146,11 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
       ...(oneIn(features, 2) && { trial: drawLimits(features, name) }),
     },
     overrides: keys.map((key) => drawOverride(features, name, key, nowMs)),
-    ...(name === "api" && oneIn(features, 3) && { candidate: drawCandidate() }),
+  };
+  // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
+  if (name === "api" && oneIn(features, 3)) drawLimits(features, name, true);
+  return {
+    ...policy,
     ...(features.hasShadow && oneIn(features, 2) && { shadow: true }),
     ...(features.hasBlockFor && !oneIn(features, 4) && { blockFor: random.pick(["3s", "12s"]) }),
   };

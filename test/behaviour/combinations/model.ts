@@ -156,19 +156,19 @@ export class Model {
   }
 
   /**
-   * Judges the answer to a call, and charges it. Without an answer, the model decides.
+   * Judges the answer to a call, and charges it.
    * @param ttlMs how long the call can be settled.
    */
   take(
     requests: readonly Request[],
-    answer: Answer | undefined,
+    answer: Answer,
     { ttlMs = 0, holdsPermits = false, startsBlocks = true },
   ): Hold | undefined {
     const targets = this.targetsOf(requests);
     const isAsked = !targets.some(({ override, policy }) => override?.blocked && !policy.shadow);
     if (isAsked && startsBlocks && this.isExact) for (const one of targets) this.#startBlock(one);
-    if (answer !== undefined) this.#judge(requests, answer);
-    const allowed = answer?.allowed ?? this.#waitOfAll(targets) === 0;
+    this.#judge(requests, answer);
+    const { allowed } = answer;
     const taken = targets.flatMap((target) => {
       if (isFixed(target)) return [];
       const isTaken = allowed && this.#fits(target, requests, answer);
@@ -201,7 +201,7 @@ export class Model {
   }
 
   /** Like take(), for a check with `chargeDenied`. */
-  charge(requests: readonly Request[], answer: Answer | undefined): void {
+  charge(requests: readonly Request[], answer: Answer): void {
     const targets = this.targetsOf(requests);
     // The store is asked even if an override blocks another key of the list.
     if (this.isExact) for (const target of targets) this.#startBlock(target);
@@ -211,7 +211,7 @@ export class Model {
     for (const target of targets) {
       const isTaken = taken.some(({ key }) => key === target.key);
       if (isTaken || target.override?.unlimited) continue;
-      if (target.override?.blocked && !answer?.chargesBlocked) continue;
+      if (target.override?.blocked && !answer.chargesBlocked) continue;
       this.#choose(target, true, false);
       for (const limit of target.limits)
         if (!limit.isPermit && (this.isExact || !limit.isSoft))
@@ -220,10 +220,10 @@ export class Model {
   }
 
   /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */
-  #fits(target: Target, requests: readonly Request[], answer: Answer | undefined): boolean {
+  #fits(target: Target, requests: readonly Request[], answer: Answer): boolean {
     if (this.isExact || !target.policy.shadow) return this.#wait(target) === 0;
-    const own = answer?.parts?.[requests.indexOf(target.requests[0]!)] ?? answer;
-    return own?.shadow === false;
+    const own = answer.parts?.[requests.indexOf(target.requests[0]!)] ?? answer;
+    return own.shadow === false;
   }
 
   #startBlock(target: Target): void {

@@ -30,7 +30,6 @@ interface Open {
   readonly ask: Ask;
   readonly held: Held;
   readonly hold: Hold;
-  readonly tried: Hold | undefined;
   readonly frontend: number;
 }
 
@@ -86,8 +85,6 @@ class Runner {
   readonly #kind: WorldKind;
   readonly #lines: string[];
   readonly #model: Model;
-  /** A candidate is a policy of its own. Its decisions are hidden, so only an exact model can follow them. */
-  readonly #candidates: Model;
   readonly #open: Open[] = [];
   #frontend = 0;
 
@@ -98,8 +95,6 @@ class Runner {
     this.isExact = history.isExact && ["local", "central"].includes(kind.coordination);
     const isShared = ["central", "hybrid"].includes(kind.coordination);
     this.#model = new Model(history.policies, world.nowMs, { isExact: this.isExact, isShared });
-    this.#candidates = new Model({}, world.nowMs, { isShared });
-    this.#setCandidate();
   }
 
   async run(step: Step): Promise<void> {
@@ -115,28 +110,12 @@ class Runner {
     else if ("options" in step) {
       await this.#world.change(step);
       this.#model.policies[step.policy] = step.options;
-      this.#setCandidate();
     } else if ("back" in step) await this.#useHeld(step);
     else if (isLook(step)) return this.#lookWithoutWrite(step.kind, step.request);
     else await this.#changeKey(step.kind, step.request);
     const { coordination } = this.#kind;
     if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind))
       await this.#world.pass(CALM_MS[coordination]);
-  }
-
-  #setCandidate(): void {
-    const { candidate, blockFor } = this.#model.policies.api!;
-    if (candidate === undefined || !this.isExact) delete this.#candidates.policies.api;
-    else this.#candidates.policies.api = { limits: candidate, ...(blockFor && { blockFor }) };
-  }
-
-  /** Returns the requests that the candidate counts. */
-  #tried(requests: readonly Request[]): Request[] {
-    return requests.filter(
-      (one) =>
-        one.policy in this.#candidates.policies &&
-        (one.plan ?? one.limits ?? this.#model.targetsOf([one])[0]!.override) === undefined,
-    );
   }
 
   #frontendsFor(name: keyof Frontend, requests: readonly Request[], id?: string): Frontend[] {
@@ -170,23 +149,22 @@ class Runner {
     return answer;
   }
 
-  async #ask(first: Ask & { kind: "check" | "reserve" }): Promise<void> {
-    const { kind, requests } = first;
+  async #ask(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
+    const { kind, requests } = ask;
     const ttlMs = kind === "reserve" ? RESERVE_MS : ID_MS;
     for (let tries = 1, isDue = false, lateMs = 0; ; tries += 1) {
-      // A candidate may have admitted the id before. It would then not count another try.
-      const hasNewId = first.id !== undefined && this.#tried(requests).length > 0;
-      const ask = hasNewId ? { ...first, id: `${first.id}-${tries}` } : first;
       // A cached denial of one key keeps the store from seeing, and blocking, the others.
       if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor))
         await this.#world.pass(CALM_MS[this.#kind.coordination]);
       const answer = await this.#decide(ask);
-      const take = () => this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
-      const open = this.#judgeCrossed(ask, answer, take);
+      const take = () =>
+        this.#model.take(requests, answer, { ttlMs, holdsPermits: kind === "reserve" });
+      const hold = this.#judgeCrossed(ask, answer, take);
       const id = answer.id ?? ask.id;
-      if (open !== undefined && id !== undefined)
+      if (hold !== undefined && id !== undefined)
         this.#open.push({
-          ...open,
+          ask,
+          hold,
           held: { id, requests, ttlMs: answer.ttlMs },
           frontend: this.#frontend - 1,
         });
@@ -214,7 +192,6 @@ class Runner {
     const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));
     this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining]));
     this.#judgeCrossed(ask, answer, () => this.#model.charge(requests, answer));
-    this.#candidates.charge(this.#tried(requests), undefined);
     // Until then, other nodes may hold leases from before the debt.
     await this.#world.pass(CALM_MS[this.#kind.coordination]);
   }
@@ -223,80 +200,54 @@ class Runner {
     return judgeCrossed(this.#model, { requests, nowMs: this.#world.nowMs() }, answer, step);
   }
 
-  #take(ask: Ask, answer: Answer, options: Parameters<Model["take"]>[2]) {
-    const hold = this.#model.take(ask.requests, answer, options);
-    // The candidate also counts requests that its own policy denies, unless they wait for another try.
-    const denier = answer.policy ?? ask.requests[0]!.policy;
-    const isTried = answer.allowed || (denier === "api" && options.startsBlocks !== false);
-    const own = { ...options, startsBlocks: true };
-    const tried = this.#candidates.take(isTried ? this.#tried(ask.requests) : [], undefined, own);
-    if (hold !== undefined) return { ask, hold, tried };
-    if (tried !== undefined && options.holdsPermits) this.#candidates.settle(tried, undefined);
-    return undefined;
-  }
-
   async #schedule(ask: Ask & { kind: "schedule" }): Promise<void> {
     const retry = this.#kind.canWait;
-    // The model cannot tell if a candidate has counted a request that a queue denies.
-    if (!retry && this.#tried(ask.requests).length > 0 && this.#model.ahead(ask.requests) > 0)
-      return;
     const options = { ttlMs: RESERVE_MS, holdsPermits: true, startsBlocks: !retry };
     const frontend = this.#world.frontends.filter((one) => one.schedule);
     const { schedule, settle, name } = frontend[this.#frontend % frontend.length]!;
     const work = async (reservation: Answer & Held) => {
       this.#lines.push(`  ${name} at ${this.#world.nowMs() % 86_400_000}: runs the work`);
       assert.equal(this.#model.ahead(ask.requests), 0, "the work ran before its turn");
-      const open = this.#take(ask, reservation, options)!;
+      const hold = this.#model.take(ask.requests, reservation, options)!;
       if (ask.used !== undefined) await settle!(reservation, ask.used);
-      this.#settle(open, ask.used);
+      this.#settle(hold, ask.used);
     };
     const result = await this.#world.finish(
       schedule!(oneOrList(ask.requests), work, { retry, maxWait: "12s", ttl: RESERVE_MS }),
     );
     this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
     // A turn in a queue is later than `maxWait`.
-    if (!result.allowed && this.#model.ahead(ask.requests) === 0) this.#take(ask, result, options);
+    if (!result.allowed && this.#model.ahead(ask.requests) === 0)
+      this.#model.take(ask.requests, result, options);
   }
 
-  #settle({ hold, tried }: Pick<Open, "hold" | "tried">, used: Cost | undefined): boolean {
-    if (this.#hasCandidate(tried)) this.#candidates.settle(tried, used);
+  #settle(hold: Hold, used: Cost | undefined): boolean {
     return this.#model.settle(hold, used, this.#kind.coordination === "gossip");
-  }
-
-  /** Whether a call has charged a candidate that no reload has removed since. */
-  #hasCandidate(tried: Hold | undefined): tried is Hold {
-    return tried !== undefined && "api" in this.#candidates.policies;
   }
 
   async #useHeld(step: Step & { back: number }): Promise<void> {
     const open = this.#open.at(-1 - step.back);
     if (open === undefined) return;
-    const { ask, held, hold, tried } = open;
+    const { ask, held, hold } = open;
     // With gossip, only the node that decided a call has its id. The same holds for a permit of an adaptive limit.
     const isAdaptive = hold.taken.some(({ limits }) => limits.some(({ unit }) => unit === CALLS));
     if (this.#kind.coordination === "gossip" || isAdaptive) this.#frontend = open.frontend;
     const call = { requests: hold.requests, id: held.id };
     if (step.kind === "settle") {
       // The units of a refund may have been those of this call, so its settlement has no certain effect.
-      const isRefunded = [...hold.taken, ...(tried?.taken ?? [])].some(
-        ({ key, refunds }) => key.refunds !== refunds,
-      );
+      const isRefunded = hold.taken.some(({ key, refunds }) => key.refunds !== refunds);
       const used = isRefunded ? undefined : step.used;
-      // With one key and no candidate, the settlement takes effect at one instant.
-      const isSimple =
-        hold.taken.length === 1 &&
-        hold.requests.length === 1 &&
-        !this.#model.policies.api!.candidate;
+      // With one key, the settlement takes effect at one instant.
+      const isSimple = hold.taken.length === 1 && hold.requests.length === 1;
       const isLost = step.isLost && isSimple && hold.endMs > this.#world.nowMs() + 5_000;
       const resent = isLost ? this.#world.loseSettlement?.() : undefined;
       const answer = await this.#call("settle", call, (settle) => settle(held, used));
       if (resent !== undefined) await this.#world.finish(resent);
       const settled = resent !== undefined || answer.settled;
-      if (this.#judgeCrossed(hold, isLost ? {} : answer, () => this.#settle(open, used)))
+      if (this.#judgeCrossed(hold, isLost ? {} : answer, () => this.#settle(hold, used)))
         assert.ok(settled, "the settlement was lost");
     } else if (step.kind === "extend") {
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
-      if (this.#hasCandidate(tried)) this.#candidates.extend(tried);
       const expected = this.#model.extend(hold);
       // A reset on another node leaves that permit.
       const isOpen = isAdaptive && this.#kind.coordination !== "local" && expected === false;
@@ -307,10 +258,10 @@ class Runner {
     }
   }
 
-  #isRecorded({ hold, tried }: Open): boolean {
+  #isRecorded({ hold }: Open): boolean {
     const isSame = hold.taken.length === this.#model.targetsOf(hold.requests).length;
     const isAlive = this.#world.nowMs() + CALM_MS.central < hold.endMs;
-    return isSame && isAlive && tried !== undefined && this.#model.isUnchanged(hold);
+    return isSame && isAlive && this.#model.isUnchanged(hold);
   }
 
   /** The model notices a write only if it changes a later answer. Most do so only after a step of the clock. */
@@ -338,25 +289,20 @@ class Runner {
     // A peek does not tell the model the last choice of a blocked key.
     if (!(target.override?.blocked || isOvertaken) || (request.plan ?? request.limits))
       judgeUsage(target, usage, judged);
-    const [tried] = this.#tried([chosen]);
-    if (tried && status.candidate) this.#candidates.look(tried, status.candidate);
   }
 
   async #changeKey(kind: string, request: Request): Promise<void> {
     const call = { requests: [request] };
-    const models = [this.#model];
-    if (request.policy in this.#candidates.policies) models.push(this.#candidates);
     if (kind === "reset") {
       await this.#call(kind, call, (reset) => reset(request));
-      for (const model of models) model.reset(request);
+      this.#model.reset(request);
     } else if (kind === "block") {
       await this.#call(kind, call, (block) => block(request, BLOCK_MS));
-      for (const model of models) model.block(request, BLOCK_MS);
+      this.#model.block(request, BLOCK_MS);
       // A refund of more than was taken would return the units of leases.
     } else if (this.isExact || this.#model.hasUsed(request)) {
       await this.#call("refund", call, (refund) => refund(request));
       this.#model.refund(request);
-      for (const tried of this.#tried([request])) this.#candidates.refund(tried);
     }
   }
 }
@@ -364,5 +310,5 @@ class Runner {
 /** The fields of an answer in the report of a fault. */
 const SHOWN = [
   ..."allowed shadow limitName remaining retryAfterMs delayMs source settled".split(" "),
-  ..."crossed used held plan limits name candidate parts".split(" "),
+  ..."crossed used held plan limits name parts".split(" "),
 ];

@@ -136,7 +136,7 @@ function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Fronte
 
 /** Protobuf leaves out fields that have their defaults. */
 function readDecision(message: Fields): Answer {
-  const { retry_after_ms = null, parts, limits, candidate, ...fields } = message;
+  const { retry_after_ms = null, parts, limits, ...fields } = message;
   return {
     allowed: false,
     shadow: false,
@@ -150,7 +150,6 @@ function readDecision(message: Fields): Answer {
     delayMs: fields.delay_ms ?? 0,
     parts: (parts as Fields[] | undefined)?.map(readDecision),
     limits: (limits as Fields[] | undefined)?.map((limit) => ({ remaining: 0, ...limit })),
-    candidate: candidate && readDecision(candidate as Fields),
   } as unknown as Answer;
 }
 
@@ -178,8 +177,7 @@ function respFrontend(redis: Redis): Frontend {
   }
   return {
     name: "Redis protocol",
-    // A reply does not name the policy that denied, which the model of a candidate needs.
-    can: (requests) => requests.every((one) => !one.limits && one.policy === requests[0]!.policy),
+    can: (requests) => requests.every((one) => !one.limits),
     check: (requests, { id }) => decide("TIDEGATE.CHECK", requests, id),
     peek: (request) => decide("TIDEGATE.PEEK", request),
     refund: (request) => decide("TIDEGATE.REFUND", request),

@@ -7,10 +7,7 @@ import { createConfiguration } from "../../../packages/server/src/configuration.
 import { startService } from "../../../packages/server/src/service.ts";
 import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { createLogLines } from "../../../packages/server/test/service-support.ts";
-import {
-  createManualTimer,
-  settled,
-} from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
 import { type Change, type Policies, START_MS } from "./draw-history.ts";
 import { openFrontends } from "./service-frontends.ts";
@@ -108,8 +105,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       frontends: [...opened.frontends, { ...client, name: "client" }],
       nowMs: () => clock.now() / 1_000,
       pass: timer.advanceMs,
-      // The calls for a candidate follow the answer.
-      finish: (call) => call.finally(settled).finally(settled),
+      finish: (call) => call,
       change,
       async close() {
         opened.close();

@@ -70,7 +70,6 @@ const FEATURES: Record<string, Feature> = {
   "`thresholds`": { policy: { thresholds: { day: [0.001] } } },
   "`shadow`": { policy: { shadow: true } },
   "`blockFor`": { policy: { blockFor: "1s" } },
-  "`candidate`": { policy: { candidate: [WINDOW] } },
   "a request's `plan`": { request: { plan: "pro" }, proxy: { plan: "pro" } },
   "a request's `limits`": { request: { limits: [WINDOW] } },
   "an override's `plan`": withOverride({ plan: "pro" }),

@@ -10,7 +10,6 @@ import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 const limitsOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
 const api = {
   limits: limitsOf(1),
-  candidate: limitsOf(50),
   overrides: [{ key: "bot", blocked: true }],
 };
 const [TWO, FIVE] = [limitsOf(2), limitsOf(5)];

@@ -174,7 +174,7 @@ test("with the right read alone, no page has a button that changes something", a
   const token = "support-0123456789abcdef0123456789abcdef";
   const node = await startNode(t);
   const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
-  await admin(node, "policies/api", { definition: { limits, candidate: limits } });
+  await admin(node, "policies/api", { definition: { limits } });
   await admin(node, "policies/api/overrides", { key: "vip", limits });
   const hash = createHash("sha256").update(token).digest("hex");
   writeFileSync(

@@ -81,7 +81,7 @@ test("every page is accessible, fits a phone, and shows an odd key as text", asy
   const key = `<i>a&b=#?+%</i>\n${"W".repeat(170)}`;
   const shown = key.replace("\n", "\\u{a}");
   const { limits } = (await policyOf(node)).definition;
-  await admin(node, "policies/api", { definition: { limits, candidate: limits } });
+  await admin(node, "policies/api", { definition: { limits } });
   await admin(node, "policies/api/overrides", { key, limits });
   await exhaust(node, key);
   const page = await openDashboard(t, node);
@@ -207,11 +207,11 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   assert.match((await overrideOf(node)).summary, /^only 3 at once/);
 });
 
-test("a candidate is tried, enforced, downloaded and reverted", async (t) => {
+test("limits are edited, downloaded and reverted", async (t) => {
   const node = await startNode(t);
   const before = (await policyOf(node)).definition;
   const page = await openDashboard(t, node, "policy?name=api");
-  await press(page, "Try a candidate");
+  await press(page, "Edit limits");
   await press(page, "Add a limit");
   await page.getByLabel("Algorithm").last().selectOption("sliding-log");
   await page.getByLabel("Limit", { exact: true }).fill("1");
@@ -221,12 +221,7 @@ test("a candidate is tried, enforced, downloaded and reverted", async (t) => {
   await see(page.getByRole("alert"), /window.*soon/);
   await page.getByLabel("Window", { exact: true }).fill("1d");
   await save(page);
-  assert.equal((await check(node, KEY, 2)).allowed, true);
-  await see(page, "would have denied 1 request");
-  await page.reload();
-  await page.getByRole("img", { name: "Candidate would deny 1" }).waitFor();
-  await press(page, "Enforce");
-  await save(page);
+  assert.equal((await check(node, KEY, 2)).allowed, false);
   const limits = [{ algorithm: "sliding-log", limit: 1, window: "1d" }];
   assert.deepEqual((await policyOf(node)).definition, { ...before, limits });
   await visit(page, "");
@@ -236,7 +231,7 @@ test("a candidate is tried, enforced, downloaded and reverted", async (t) => {
   ]);
   assert.match(readFileSync(await download.path(), "utf8"), /sliding-log/);
   await page.goBack();
-  await see(page, "Try a candidate");
+  await see(page, "Edit limits");
   await press(page, "Revert to file");
   await save(page);
   assert.deepEqual((await policyOf(node)).definition, before);

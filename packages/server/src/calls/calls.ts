@@ -173,9 +173,9 @@ function heldOf(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
   return requests === undefined ? { ...singleOf(input), id, ttlMs } : { requests, id, ttlMs };
 }
 
-/** The pattern of an override may name other customers, so it needs the right `read`, as the candidate does. */
+/** The pattern of an override may name other customers, so it needs the right `read`. */
 function visibleTo(caller: Caller, status: KeyStatus): KeyStatus {
   if (caller.may("read", status.policy)) return status;
-  const { override, candidate, ...visible } = status;
+  const { override, ...visible } = status;
   return visible;
 }

@@ -110,28 +110,19 @@ export const decision = resource(
 
 export const decisions = resource("CheckAllResponse", { decisions: listOf(decision) });
 
-const keyStatus = resource("KeyStatus", {
+export const status = resource("Status", {
   ...decisionEntries,
   limits: listOf(
     limitStatus,
     "Every limit of the policy. Only the one in limitName if an override blocks the key or makes it unlimited. Empty " +
       "if the store did not answer",
   ),
+  plan: v.optional(text("The plan of these limits")),
+  ownLimits: optionalOf(limits, "The `limits` of the request, or of the key's last charge"),
+  override: v.optional(
+    text("Only with the right `read`: the key or pattern of the override that applies"),
+  ),
 });
-
-export const status = resource(
-  "Status",
-  {
-    ...keyStatus.entries,
-    plan: v.optional(text("The plan of these limits")),
-    ownLimits: optionalOf(limits, "The `limits` of the request, or of the key's last charge"),
-    override: v.optional(
-      text("Only with the right `read`: the key or pattern of the override that applies"),
-    ),
-    candidate: v.optional(keyStatus),
-  },
-  "Only callers with the right `read` receive `candidate`, the status under the candidate of the policy.",
-);
 
 const limitUsage = resource("LimitUsage", {
   name: text(),
@@ -177,7 +168,7 @@ export const reservation = resource(
     ttlMs,
     permitTtlMs: count(
       "Milliseconds until its first permit expires unless it is extended; 0 if it holds none. " +
-        "If only a candidate holds permits, it is the ttl. Above 0, always settle the reservation",
+        "Above 0, always settle the reservation",
     ),
   },
   "A decision that can be sent back to /v1/settle and /v1/extend",

@@ -101,7 +101,6 @@ function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
     ...(coordination === undefined ? [] : [coordination]),
     ...(maxOvershoot > 0 ? [`up to ${sayPercent(maxOvershoot)} over`] : []),
     ...(plans.length === 0 ? [] : [`plans: ${sayFirst(plans)}`]),
-    ...(policy.candidate === undefined ? [] : ["with a candidate"]),
     ...(shadow ? ["shadow: never denies"] : []),
     ...(blockFor === undefined
       ? []

@@ -14,8 +14,7 @@ const OWN_PATHS = ["socket", "changes.file"];
 /** Returns a problem if the policy counts in one process. */
 export function reusePortProblems({ name, options, coordination }: ProposedPolicy): FieldProblem[] {
   if (options === undefined) return [];
-  const limits = [...allLimitsOf(options), ...(options.candidate ?? [])];
-  const isAdaptive = limits.some(({ algorithm }) => algorithm === "adaptive");
+  const isAdaptive = allLimitsOf(options).some(({ algorithm }) => algorithm === "adaptive");
   if (needsStore(coordination) && !isAdaptive) return [];
   const cause = isAdaptive ? "an adaptive limit" : `coordination ${coordination}`;
   const wrong = `cannot be true, because the policy ${name} has ${cause}, which counts in one process`;

@@ -18,7 +18,6 @@ const totals = {
   allowed: count("Admitted requests"),
   denied: count("Denied requests"),
   degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
-  candidateDenied: count("Requests that the candidate would have denied"),
   shadowDenied,
   deniedBy: about(
     v.record(text(), v.number()),

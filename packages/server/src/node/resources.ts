@@ -16,7 +16,7 @@ import {
 } from "../base/json-schemas.ts";
 import { cost } from "../calls/requests.ts";
 import { decisionEntries, limitStatus } from "../calls/results.ts";
-import { rankedKey, trafficEntries } from "./history-resources.ts";
+import { trafficEntries } from "./history-resources.ts";
 
 const circuit = v.strictObject({
   node: text("Address of the node; empty if there is only one"),
@@ -147,7 +147,6 @@ const policyEntry = resource("Policy", {
   definition: policyDefinition,
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
   planSummaries: optionalOf(v.record(text(), text()), "The same for each plan"),
-  candidateSummary: v.optional(text()),
   origin: v.optional(origin),
   overrideCount: count(),
 });
@@ -159,10 +158,7 @@ export const policyList = resource("PolicyList", {
 
 const policyTraffic = resource(
   "Traffic",
-  {
-    ...trafficEntries,
-    mostCandidateDenied: listOf(rankedKey, "By requests that the candidate would deny"),
-  },
+  trafficEntries,
   "The traffic of a policy on all nodes: of the last 60 to 70 seconds",
 );
 
@@ -204,7 +200,7 @@ const outlook = resource(
         summary: text(),
         windowMs: optionalOf(
           v.number(),
-          "The time in which all units come back. Absent for permits, shares, candidates and all but the first unit",
+          "The time in which all units come back. Absent for permits, shares and all but the first unit",
         ),
         fairShare: v.optional(
           flag("True if all keys share the limit. Then remaining is an estimate for this key"),
@@ -261,7 +257,6 @@ export const explanation = resource("Explanation", {
   onlyHeld: v.optional(flag("The missing units are only held, so admittedAt is a hint")),
   definitions: listOf(limitData, "The limits of this key, as a start for an override"),
   override: v.optional(overrideEntry),
-  candidate: v.optional(outlook),
   revision: count(),
   fileHash: text(),
   node: text(),

@@ -152,16 +152,16 @@ for (const frontend of ["HTTP", "gRPC"]) {
       assert.equal((await send(undefined, route, CALLS[route][2]("a"))).status, 401);
   });
 
-  test(`${frontend}: only an admin of the policy sees the override and the candidate of a key`, async (context) => {
-    const tried = { ...api, candidate: api.limits, overrides: [{ key: "vip-*", plan: "pro" }] };
-    const send = await start(context, frontend, { policies: { "a-api": tried } });
+  test(`${frontend}: only an admin of the policy sees the override of a key`, async (context) => {
+    const withVips = { ...api, overrides: [{ key: "vip-*", plan: "pro" }] };
+    const send = await start(context, frontend, { policies: { "a-api": withVips } });
     const look = async (token: string, key: string) => {
       const status = await send(token, "peek", { policy: "a-api", key });
-      return ["plan", "override", "candidate"].filter((field) => field in status).join();
+      return ["plan", "override"].filter((field) => field in status).join();
     };
     assert.deepEqual(
       [await look("team-a", "vip-1"), await look("team-a", "k")],
-      ["plan,override", "candidate"],
+      ["plan,override", ""],
     );
     assert.deepEqual([await look("check", "vip-1"), await look("check", "k")], ["plan", ""]);
   });

@@ -34,11 +34,8 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ["undo 1 --reason r", /"z" in api: removed \(undoes #1\)/],
     ["override list", /^No overrides/],
     ["reset api a --reason r --json", /"kind":"reset"/],
-    [
-      "policy set api --candidate fixed-window,limit=9,window=1s --reason r",
-      /100 at once.*candidate: 9 per 1s/,
-    ],
-    ["policy set api --no-candidate --reason r --revision 7", /1\/365d\n/],
+    ["policy set api --shadow --reason r", /100 at once.*\(shadow\)/],
+    ["policy set api --no-shadow --reason r --revision 7", /1\/365d\n/],
     ["policy set new --file new.yaml --reason r", /policy new: 3 per 1m/],
     ["policy list", /new +3 per 1m \(local\)/],
     ["policy export", /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/],

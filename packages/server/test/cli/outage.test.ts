@@ -89,7 +89,7 @@ test("an outage", { skip: withoutRedis }, async (context) => {
     assert.match(await run("override set api other --unlimited --reason x"), /unlimited: true/);
     assert.match(await run("block api raised --reason x"), /Remove the key's other entry/);
     assert.doesNotMatch(await run("override set api raised --unlimited --reason x"), /file/);
-    assert.match(await run("policy set api --no-candidate --reason x"), /edit policies.api in/);
+    assert.match(await run("policy set api --no-shadow --reason x"), /edit policies.api in/);
   });
 
   await context.test("afterwards, a new override replaces the block of the file", async (inner) => {

@@ -25,7 +25,7 @@ function prepare() {
   return (line: string) => runHere(line.split(" ").slice(1), {}, directory);
 }
 
-test("the ladder comes from the log, and its command sets a candidate", async (context) => {
+test("the ladder comes from the log, and its command adds a shadow policy", async (context) => {
   const page = readFileSync(new URL("../../../../docs/admin.md", import.meta.url), "utf8");
   const { stdout, stderr } = await prepare()(/^tidegate recommend .*/m.exec(page)![0]);
   assert.equal(stderr, "");
@@ -39,9 +39,11 @@ test("the ladder comes from the log, and its command sets a candidate", async (c
   const words = /tidegate (policy .*)/.exec(stdout)![1]!.match(/"[^"]*"|\S+/g)!;
   const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
   await runHere([...words.map((word) => word.replaceAll('"', "")), "--url", url]);
-  assert.deepEqual((await node.policies())[0]!.definition.candidate, [
-    { algorithm: "token-bucket", capacity: 20, refill: "20/1m" },
-  ]);
+  const trial = (await node.policies()).find(({ name }) => name === "api-trial");
+  assert.deepEqual(trial?.definition, {
+    shadow: true,
+    limits: [{ algorithm: "token-bucket", capacity: 20, refill: "20/1m" }],
+  });
 });
 
 test("a control character of a log reaches no terminal", async () => {

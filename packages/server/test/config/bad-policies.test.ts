@@ -68,7 +68,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, ' +
       "thresholds, shadow, " +
       "blockFor, idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
-      "regions, candidate, overridesFile",
+      "regions, overridesFile",
   ],
   [
     "limits misspelt",

@@ -50,7 +50,7 @@ const ownEntries = {
   envoys: optional<Schema<EnvoysOptions>>(section(envoysEntries, "{ count: 5 }")),
 };
 
-const { shadow, blockFor, candidate, thresholds, ...simulated } = policyEntries;
+const { shadow, blockFor, thresholds, ...simulated } = policyEntries;
 
 /** The policy to simulate. `coordination` defaults to "central". @interface */
 export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulated> &

@@ -11,8 +11,6 @@ import type { Cost } from "./request.ts";
 /** The origin of a list of limits. */
 export interface LimitOrigin {
   readonly base: PolicyBase;
-  /** The name of the counts, without a unit. */
-  readonly count: string;
   readonly plan: string | undefined;
   /** See Policy.choice. */
   readonly choice: string;
@@ -26,7 +24,7 @@ export interface LimitSet extends LimitOrigin, NamedLimits {
 
 /** @throws TidegateError INVALID_OPTION if a setting of the policy is invalid. */
 export function createLimitSet(
-  { base, count, plan, choice }: LimitOrigin,
+  { base, plan, choice }: LimitOrigin,
   { limits, names }: NamedLimits,
 ): LimitSet {
   if (
@@ -49,9 +47,14 @@ export function createLimitSet(
         got,
       });
     }
-    return policyOf(base, own, { name: count + suffix, suffix, unit: own.limits[0]!.unit, choice });
+    return policyOf(base, own, {
+      name: base.name + suffix,
+      suffix,
+      unit: own.limits[0]!.unit,
+      choice,
+    });
   });
-  return { base, count, plan, choice, limits, names, policies };
+  return { base, plan, choice, limits, names, policies };
 }
 
 /** Returns the part of a cost that a policy counts; undefined if the cost does not name its unit. */

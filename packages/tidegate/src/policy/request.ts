@@ -64,7 +64,7 @@ export interface ReserveHints {
   readonly waiter?: WaiterHint | undefined;
   /**
    * The caller asks again if only permits are lacking. Such a denial is `provisional`: it starts no block, and is
-   * neither reported nor counted by a candidate.
+   * not reported.
    */
   readonly awaitsPermit?: boolean | undefined;
   /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */

@@ -20,12 +20,12 @@ test("a factory returns its options with the algorithm, and JSON keeps them", ()
   );
 });
 
-test("a literal works in a policy, an override, a candidate, a request and setPolicy", async () => {
+test("a literal works in a policy, an override, a plan, a request and setPolicy", async () => {
   const of = (limit: number): Limit[] => [{ algorithm: "fixed-window", limit, window: "1m" }];
-  const api = { limits: of(1), candidate: of(2), overrides: [{ key: "vip", limits: of(3) }] };
+  const api = { limits: of(1), plans: { pro: of(2) }, overrides: [{ key: "vip", limits: of(3) }] };
   const limiter = createLimiter({ policies: { api }, defaultPolicy: "api", clock: manualClock() });
   assert.equal((await limiter.check({ key: "a" })).limit, 1);
-  assert.equal((await limiter.peek({ key: "a" })).candidate?.limit, 2);
+  assert.equal((await limiter.check({ key: "b", plan: "pro" })).limit, 2);
   assert.equal((await limiter.check({ key: "vip" })).limit, 3);
   assert.equal((await limiter.check({ key: "a", limits: of(4) })).limit, 4);
   limiter.setPolicy("api", { limits: of(5) });

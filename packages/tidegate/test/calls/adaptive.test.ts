@@ -276,15 +276,10 @@ test("in schedule, high priority does not wait behind normal priority", async ()
   assert.equal((await waiting).allowed, false);
 });
 
-test("an override replaces the adaptive limit, and a candidate gets the outcomes", async () => {
+test("an override replaces the adaptive limit", async () => {
   const overrides = [{ key: "small", limits: [adaptive({ target: "1s", max: 2, name: "own" })] }];
-  const { admitted, answer, limiter } = create({
-    overrides,
-    candidate: [adaptive({ target: "1s" })],
-  });
+  const { admitted } = create({ overrides });
   assert.equal(await admitted({ ...normal, key: "small" }), 2);
-  await answer(1, OVERLOAD);
-  assert.equal((await limiter.peek(normal)).candidate!.limit, 6);
 });
 
 test("a priority without an adaptive limit, and a check with one, are reported", async () => {

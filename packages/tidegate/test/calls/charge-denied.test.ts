@@ -25,20 +25,6 @@ test("the excess is a debt, of at most the limit", async () => {
   assert.equal((await limiter.check(request)).retryAfterMs, 11_000);
 });
 
-test("a candidate is charged too", async () => {
-  const { limiter, charge } = create({ candidate: upTo(4) });
-  await charge(5);
-  const { remaining, candidate } = await limiter.peek(request);
-  assert.deepEqual([remaining, candidate?.remaining], [5, 0]);
-});
-
-test("a candidate is charged even if another policy of the list denies", async () => {
-  const { limiter } = create({ candidate: upTo(4) });
-  await limiter.check([request, { policy: "small", key: "ann", cost: 2 }], { chargeDenied: true });
-  const { remaining, candidate } = await limiter.peek(request);
-  assert.deepEqual([remaining, candidate?.remaining], [9, 3]);
-});
-
 test("an override and own limits apply, and a shadow policy admits", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);

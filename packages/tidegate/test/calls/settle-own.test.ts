@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
+import { fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const ann = { policy: "ai", key: "ann", cost: 10 };
@@ -54,11 +54,4 @@ test("another limiter settles in its own store", async () => {
   const [one, other] = [create().limiter, create().limiter];
   assert.equal((await other.settle(await one.reserve(ann), 3)).settled, false);
   assert.equal((await one.peek(ann)).remaining, 90);
-});
-
-test("a candidate's permit asks for a settlement, but does not shorten the ttl", async () => {
-  const { limiter } = create({ candidate: [concurrency({ limit: 20, ttl: "1s" })] });
-  const { ttlMs, permitTtlMs } = await limiter.reserve(ann, { ttl: "30s" });
-  assert.deepEqual([ttlMs, permitTtlMs], [30_000, 30_000]);
-  assert.equal((await limiter.reserve({ ...ann, cost: 101 })).permitTtlMs, 0);
 });

@@ -54,16 +54,16 @@ test("each whole percentage is reached at its exact number of units", () => {
   }
 });
 
-test("the hook receives the crossing of each call once, and none of a candidate", async () => {
+test("the hook receives the crossing of each call once", async () => {
   const { used, telemetry } = listen();
   const clock = createManualClock();
   const limiter = createLimiter<string>({
-    policies: { api: API, tried: { ...API, candidate: [quota] } },
+    policies: { api: API },
     telemetry,
     clock,
   });
   await limiter.check({ ...k, cost: 80 });
-  limiter.checkNow({ policy: "tried", key: "k", cost: 81 });
+  limiter.checkNow({ ...k, key: "now", cost: 81 });
   await limiter.check([{ ...k, key: "list", cost: 82 }, k]);
   await limiter.schedule({ ...k, key: "work", cost: 83 }, () => {});
   clock.advanceMs(86_400_000);

@@ -1,4 +1,4 @@
-// Units where they meet shadow mode, blocks, plans, reloads and candidates. test/behaviour/combinations found these
+// Units where they meet shadow mode, blocks, plans and reloads. test/behaviour/combinations found these
 // cases, and also runs them on Redis.
 
 import assert from "node:assert/strict";
@@ -130,22 +130,6 @@ test("a reservation is settled after a reload has removed its plan", async () =>
   limiter.setPolicy("ai", { limits: [tokens] });
   assert.ok((await limiter.settle(reservation, { tokens: 20 })).settled);
   assert.deepEqual(await left(limiter), [80]);
-});
-
-test("the candidate's reservation is settled during an override", async () => {
-  const ai = { limits: [requests], candidate: [streams] };
-  const { limiter } = create(ai);
-  const reservation = await limiter.reserve(ann);
-  limiter.setPolicy("ai", { ...ai, overrides: [{ key: "ann", unlimited: true }] });
-  await limiter.settle(reservation);
-  limiter.setPolicy("ai", ai);
-  assert.equal((await limiter.peek(ann)).candidate?.remaining, 1);
-});
-
-test("schedule releases the candidate's permit if only shadow mode admitted the work", async () => {
-  const { limiter } = create({ limits: [tokens], shadow: true, candidate: [streams] });
-  const { shadow } = await limiter.schedule({ ...ann, cost: { tokens: 101 } });
-  assert.deepEqual([shadow, (await limiter.peek(ann)).candidate?.remaining], [true, 1]);
 });
 
 test("a list is extended although one of its slots was admitted without the store", async () => {

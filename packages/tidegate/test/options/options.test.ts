@@ -192,7 +192,7 @@ const table: Rejected[] = [
     'unknown option "onFailure" of policies.api; known are limits, plans, coordination, ' +
       "overrides, nearLimit, thresholds, " +
       "shadow, blockFor, idTtl, deadline, onStoreFailure, syncInterval, leaseFraction, " +
-      "maxOvershoot, partition, regions, candidate",
+      "maxOvershoot, partition, regions",
   ],
   [
     "limiter option unknown",

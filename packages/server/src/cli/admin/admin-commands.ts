@@ -75,8 +75,8 @@ function addPolicy(program: Command, add: Add): void {
   withRevision(add(policy, "set <policy>", "setPolicy"))
     .description("Add a policy, or change one. Counts and overrides stay.")
     .option("--limit <limit>", `replaces the limits, ${LIMIT}`, collect)
-    .option("--candidate <limit>", "a limit to count, but not enforce; repeat it for more", collect)
-    .option("--no-candidate", "remove the candidate")
+    .option("--shadow", "count requests, but deny none")
+    .option("--no-shadow", "enforce the limits")
     .option("--file <file>", "the whole policy in YAML, as below its name in the configuration");
   withRevision(add(policy, "revert <policy>", "revertPolicy")).description(
     "Return to the policy in the file; remove it if the file has none.",

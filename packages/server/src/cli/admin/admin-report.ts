@@ -16,9 +16,7 @@ import type {
 import { writeTable } from "../summary.ts";
 
 export function writeExplanation(explanation: Explanation): string {
-  const { summary, policy, key, plan, override, candidate, denial, node, revision, fileHash } =
-    explanation;
-  const outlook = candidate && `would ${candidate.allowed ? "admit" : "deny"} it`;
+  const { summary, policy, key, plan, override, denial, node, revision, fileHash } = explanation;
   const table = writeTable([
     ["Key", [`${quote(key)} in ${policy}`]],
     ["History", [...(explanation.gaps ?? []), explanation.historyNote ?? []].flat()],
@@ -28,7 +26,6 @@ export function writeExplanation(explanation: Explanation): string {
       "Override",
       override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
     ],
-    ["Candidate", outlook ? [outlook, ...sayLimits(candidate)] : []],
     ["Denial", denial ? sayDenial(denial) : []],
     ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
   ]);
@@ -65,23 +62,15 @@ function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {
-  const rows = policies.map(
-    ({ name, summary, coordination, candidateSummary, planSummaries, origin }) => {
-      const plans = Object.entries(planSummaries ?? {}).map(
-        ([plan, limits]) => `plan ${plan}: ${limits}`,
-      );
-      const candidate = candidateSummary === undefined ? [] : [`candidate: ${candidateSummary}`];
-      return [
-        name,
-        [
-          `${summary} (${coordination})`,
-          ...plans,
-          ...candidate,
-          ...(origin ? [sayOrigin(origin)] : []),
-        ],
-      ] as const;
-    },
-  );
+  const rows = policies.map(({ name, summary, coordination, planSummaries, origin }) => {
+    const plans = Object.entries(planSummaries ?? {}).map(
+      ([plan, limits]) => `plan ${plan}: ${limits}`,
+    );
+    return [
+      name,
+      [`${summary} (${coordination})`, ...plans, ...(origin ? [sayOrigin(origin)] : [])],
+    ] as const;
+  });
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;
 }
 

@@ -48,7 +48,7 @@ interface AdminOptions {
   readonly plan?: string;
   readonly only?: boolean;
   readonly limit?: readonly string[];
-  readonly candidate?: readonly string[] | false;
+  readonly shadow?: boolean;
   readonly file?: string;
   readonly unlimited?: boolean;
   readonly for?: string;
@@ -163,9 +163,9 @@ export class AdminActions {
   }
 
   async setPolicy(policy: string): Promise<string> {
-    const { file, limit, candidate } = this.#options;
-    if ((file ?? limit ?? candidate) === undefined)
-      throw new Error("pass --limit, --candidate, --no-candidate or --file");
+    const { file, limit, shadow } = this.#options;
+    if ((file ?? limit ?? shadow) === undefined)
+      throw new Error("pass --limit, --shadow, --no-shadow or --file");
     const base =
       file === undefined
         ? (await this.#get<PolicyList>("/policies")).policies.find(({ name }) => name === policy)
@@ -174,9 +174,7 @@ export class AdminActions {
     const definition = {
       ...base,
       ...(limit && { limits: limit.map(parseLimit) }),
-      ...(candidate !== undefined && {
-        candidate: candidate === false ? undefined : candidate.map(parseLimit),
-      }),
+      ...(shadow !== undefined && { shadow }),
     };
     return this.#change("PUT", pathOf(policy), { definition });
   }

@@ -67,7 +67,7 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
 }
 
 function commandOf(policy: string, { limit }: Rung): string {
-  return `tidegate policy set ${policy} --candidate "${writeLimit(limit)}" --reason "recommended from a log"`;
+  return `tidegate policy set ${policy}-trial --shadow --limit "${writeLimit(limit)}" --reason "recommended from a log"`;
 }
 
 function writeLadder(
@@ -97,13 +97,13 @@ function writeLadder(
       ? `None of these limits refuses ${bound}. Pass higher ones in --ladder, or raise --refuse.`
       : `${sayNumber(recommended)} per ${window} is the lowest of these limits that refuses ${bound}.\n` +
         `Look at its share of requests: busy callers may be your best customers.\n` +
-        `To count live traffic against it, and refuse nobody yet:\n\n  ${command}`;
+        `To try it on live traffic, create a shadow policy, and add that to the list that your callers check:\n\n  ${command}`;
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");
   return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;
 }
 
-/** Returns a limit as `--candidate` takes it. */
+/** Returns a limit as `--limit` takes it. */
 function writeLimit({ algorithm, ...options }: Limit): string {
   return [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
 }

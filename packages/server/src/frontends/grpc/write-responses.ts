@@ -74,7 +74,7 @@ function writeCrossing(crossing: Crossing): void {
 
 /** Writes a GetStatusResponse. */
 export function writeStatus(status: KeyStatus): void {
-  const { limits, plan, override, candidate } = status;
+  const { limits, plan, override } = status;
   writeDecision(status);
   for (const { name, limit, remaining, resetAfterMs, unit } of limits) {
     writer.nested(14, () => {
@@ -87,7 +87,6 @@ export function writeStatus(status: KeyStatus): void {
   }
   writer.string(16, plan);
   writer.string(17, override);
-  if (candidate !== undefined) writer.nested(18, () => writeStatus(candidate));
 }
 
 /** Writes a GetUsageResponse. */

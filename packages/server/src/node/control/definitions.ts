@@ -47,11 +47,10 @@ export function summarizeLimits(limits: readonly Limit[]): string {
   return limits.map(describeLimit).join("; ");
 }
 
-export function summarizePolicy({ limits, plans = {}, candidate, shadow }: PolicyOptions): string {
+export function summarizePolicy({ limits, plans = {}, shadow }: PolicyOptions): string {
   const remarks = [
     ...(shadow === true ? ["shadow"] : []),
     ...Object.entries(plans).map(([plan, own]) => `plan ${plan}: ${summarizeLimits(own)}`),
-    ...(candidate === undefined ? [] : [`candidate: ${summarizeLimits(candidate)}`]),
   ];
   return [summarizeLimits(limits), ...remarks.map((remark) => `(${remark})`)].join(" ");
 }

@@ -198,7 +198,6 @@ export class Recorder {
       keys: (settings.keys === "off" ? [] : trimKeys(tally, TALLY_KEYS).keys).map((one) => ({
         ...one,
         key: this.keyOf(one.key),
-        candidateDenied: undefined,
         sinceMs: one.denials && sinceMs,
       })),
     }));

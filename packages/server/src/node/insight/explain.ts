@@ -9,7 +9,7 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
-import { describeLimit, hasTrait, validateLimit, writtenLimits } from "tidegate/validation";
+import { describeLimit, hasTrait, writtenLimits } from "tidegate/validation";
 import { toIso } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
@@ -38,7 +38,7 @@ export async function explain(
   const { revision, fileHash } = policies;
   const { definition: options, overrides } = policies.byName.get(request.policy)!;
   const decision = await node.limiter.peek(request);
-  const { override: pattern, plan, ownLimits, candidate } = decision;
+  const { override: pattern, plan, ownLimits } = decision;
   const applied = pattern === undefined ? undefined : overrides.get(pattern);
   const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
@@ -82,13 +82,6 @@ export async function explain(
     onlyHeld: decision.onlyHeld,
     definitions: limits,
     override,
-    candidate:
-      candidate && isCounted(candidate)
-        ? outlookOf(
-            candidate,
-            options.candidate!.flatMap(validateLimit).map((definition) => ({ definition })),
-          )
-        : undefined,
     revision,
     fileHash,
     node: node.name,

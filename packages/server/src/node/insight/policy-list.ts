@@ -8,7 +8,7 @@ import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
   const { definition, change, overrides } = policies.byName.get(name)!;
-  const { limits, plans, candidate } = definition;
+  const { limits, plans } = definition;
   return {
     name,
     coordination: policies.coordinationOf(definition),
@@ -17,7 +17,6 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
     planSummaries:
       plans &&
       Object.fromEntries(Object.entries(plans).map(([plan, own]) => [plan, summarizeLimits(own)])),
-    candidateSummary: candidate && summarizeLimits(candidate),
     origin: originOf(change),
     overrideCount: overrides.size,
   };

@@ -20,7 +20,7 @@ export function showTraffic(tally: PolicyTally) {
   };
 }
 
-export function rankKeys(tally: PolicyTally, count: KeyCountName): RankedKey[] {
+function rankKeys(tally: PolicyTally, count: KeyCountName): RankedKey[] {
   return highestKeys(tally, count).map((one) => ({ ...showKey(one), count: one[count]! }));
 }
 

@@ -7,7 +7,7 @@ import { hasOutage } from "../readiness.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
 import { type NodeReport, REPORT_FORMAT, type ServiceNode } from "../service-node.ts";
 import { addTallies, emptyTally } from "../traffic/tally.ts";
-import { rankKeys, showTraffic } from "./show-traffic.ts";
+import { showTraffic } from "./show-traffic.ts";
 
 type IsShown = (policy: string) => boolean;
 
@@ -39,10 +39,9 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     reports.flatMap((one) => one.tallies),
     (one) => one.policy,
   );
-  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) => {
-    const tally = addTallies(tallies.get(policy) ?? [emptyTally(policy)]);
-    return { ...showTraffic(tally), mostCandidateDenied: rankKeys(tally, "candidateDenied") };
-  });
+  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) =>
+    showTraffic(addTallies(tallies.get(policy) ?? [emptyTally(policy)])),
+  );
   const traffic = await inSlices(steps, node.timers);
   if (unknownNodes.length > 0)
     degraded.push(

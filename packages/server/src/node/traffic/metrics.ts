@@ -70,7 +70,6 @@ function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCou
 const HAS_FEATURE: Readonly<Record<CountedFeature, (facts: PolicyFacts) => boolean>> = {
   soft: (facts) => facts.soft,
   shadow: (facts) => facts.shadow,
-  candidate: (facts) => facts.hasCandidate === true,
   store: isStored,
   lease: (facts) => facts.source === "lease",
 };

@@ -62,7 +62,6 @@ export interface PolicyFacts {
   readonly onStoreFailure: OnStoreFailure;
   /** Whether `maxOvershoot` lets the policy admit requests without a lease. */
   readonly lends: boolean;
-  readonly hasCandidate?: boolean;
 }
 
 /** The usual source of decisions, by coordination. */
@@ -81,7 +80,6 @@ export function factsOf(policy: PolicyOptions, coordination: CoordinationName): 
     shadow,
     onStoreFailure,
     lends: maxOvershoot > 0,
-    hasCandidate: policy.candidate !== undefined,
   };
 }
 
@@ -261,7 +259,7 @@ export class ServiceTelemetry implements Telemetry {
     for (const part of decision.parts ?? [decision]) {
       if (!part?.shadow) continue;
       this.count("shadow_denied", part.policy);
-      trafficOf(this.#find(part.policy)).wouldDeny("shadowDenied", part.key);
+      trafficOf(this.#find(part.policy)).wouldDeny(part.key);
     }
   }
 
@@ -288,13 +286,6 @@ export class ServiceTelemetry implements Telemetry {
     policy.counts.quota.denied += denied;
     if (allowed > 0) trafficOf(policy).allow(key, hashOf(key), allowed, allowed);
     if (denied > 0) trafficOf(policy).deny(key, hashOf(key), "(quota)", 1, denied);
-  }
-
-  candidateDecided(decision: Decision): void {
-    const { policy, key, allowed } = decision;
-    if (allowed || !isCounted(decision)) return;
-    this.count("candidate_denied", policy);
-    trafficOf(this.#find(policy)).wouldDeny("candidateDenied", key);
   }
 
   adapted(policy: string, _key: string, adaptation: Adaptation): void {

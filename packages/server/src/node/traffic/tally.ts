@@ -21,9 +21,8 @@ export interface KeyTally {
   readonly units: number;
   readonly allowed: number;
   readonly denied: number;
-  /** These two are absent if 0, to save bytes. */
+  /** Absent if 0, to save bytes. */
   readonly shadowDenied?: number | undefined;
-  readonly candidateDenied?: number | undefined;
   /** The units and the denials of both kinds, less what `trimKeys` has subtracted. */
   readonly useScore: number;
   readonly denialScore: number;
@@ -37,7 +36,6 @@ export interface PolicyTally {
   readonly allowed: number;
   readonly denied: number;
   readonly degraded: number;
-  readonly candidateDenied: number;
   readonly shadowDenied?: number;
   readonly deniedBy: readonly (readonly [limitName: string, count: number])[];
   /** The distinct keys, by sketchToText(). Empty for a policy without details. */
@@ -50,7 +48,7 @@ export function emptyTally(policy: string): PolicyTally {
 }
 
 export function noOutcomes() {
-  return { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0, shadowDenied: 0 };
+  return { allowed: 0, denied: 0, degraded: 0, shadowDenied: 0 };
 }
 
 /** Adds to the denials of a limit, or to those of all other limits if there are too many names. */
@@ -91,7 +89,6 @@ export function addTallies(all: readonly PolicyTally[]): PolicyTally {
     allowed: sumOf(all, (one) => one.allowed),
     denied: sumOf(all, (one) => one.denied),
     degraded: sumOf(all, (one) => one.degraded),
-    candidateDenied: sumOf(all, (one) => one.candidateDenied),
     shadowDenied: sumOf(all, (one) => one.shadowDenied ?? 0),
     deniedBy: [...deniedBy],
     sketch: sketchToText(unionOf(all.map(({ sketch }) => sketchFromText(sketch)))),
@@ -106,7 +103,6 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
     allowed: a.allowed + b.allowed,
     denied: a.denied + b.denied,
     shadowDenied: (a.shadowDenied ?? 0) + (b.shadowDenied ?? 0) || undefined,
-    candidateDenied: (a.candidateDenied ?? 0) + (b.candidateDenied ?? 0) || undefined,
     useScore: a.useScore + b.useScore,
     denialScore: a.denialScore + b.denialScore,
     denials: a.denials && b.denials ? vote(a.denials, b.denials) : (a.denials ?? b.denials),
@@ -135,7 +131,7 @@ export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTal
 }
 
 /** The counts by which keys are ranked. */
-export const KEY_COUNTS = ["denied", "units", "candidateDenied", "shadowDenied"] as const;
+export const KEY_COUNTS = ["denied", "units", "shadowDenied"] as const;
 export type KeyCountName = (typeof KEY_COUNTS)[number];
 
 /** Returns the keys with the highest count of a kind; by default as many as the answers show. */
@@ -148,10 +144,10 @@ export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 2
 
 /** Returns the figures that the status and the history both show. */
 export function totalsOf(tally: PolicyTally) {
-  const { allowed, denied, degraded, candidateDenied, shadowDenied = 0 } = tally;
+  const { allowed, denied, degraded, shadowDenied = 0 } = tally;
   const distinctKeys = tally.sketch === "" ? 0 : estimateOf(sketchFromText(tally.sketch));
   const deniedBy = Object.fromEntries(tally.deniedBy);
-  return { allowed, denied, degraded, candidateDenied, shadowDenied, deniedBy, distinctKeys };
+  return { allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys };
 }
 
 /** Each register becomes a character, from "0" upwards. */

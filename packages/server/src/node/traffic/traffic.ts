@@ -57,9 +57,9 @@ export class Traffic {
     this.#top.denied.deny(key, hash, limitName, cost, requests);
   }
 
-  wouldDeny(outcome: "candidateDenied" | "shadowDenied", key: string): void {
-    this.outcomes[outcome] += 1;
-    this.#top?.[outcome].add(key, hashOf(key), 1);
+  wouldDeny(key: string): void {
+    this.outcomes.shadowDenied += 1;
+    this.#top?.shadowDenied.add(key, hashOf(key), 1);
   }
 
   /** Returns the current interval; undefined if it has no requests. */
@@ -114,7 +114,6 @@ function tallyKeys(top: Rankings): KeyTally[] {
       allowed,
       denied,
       shadowDenied: shadowDenied || undefined,
-      candidateDenied: top.candidateDenied.find(key, hash).count || undefined,
       useScore: units,
       denialScore: denied + shadowDenied,
       denials,

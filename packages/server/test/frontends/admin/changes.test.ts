@@ -147,7 +147,7 @@ test("the export is a valid file with the same policies", async (context) => {
     },
   ];
   await node.call("PUT", "/policies/api", {
-    definition: { limits, candidate: bucket(3), blockFor: "1m" },
+    definition: { limits, plans: { pro: bucket(3) }, blockFor: "1m" },
   });
   for (const key of ["0123", "*: #", "null"])
     await node.override({ key, limits: bucket(2), for: "1d" });

@@ -107,11 +107,8 @@ test("protobufjs reads a written status with all its limits", () => {
           ...same,
           reset_after_ms: resetAfterMs,
         }));
-        const expected = { ...own, limits: written, plan, override, candidate: null };
-        assert.deepEqual(
-          decode("GetStatusResponse", bytesOf(writeStatus, { ...status, candidate: status })),
-          { ...expected, candidate: expected },
-        );
+        const expected = { ...own, limits: written, plan, override };
+        assert.deepEqual(decode("GetStatusResponse", bytesOf(writeStatus, status)), expected);
       },
     ),
     { numRuns: 200 },

@@ -125,9 +125,9 @@ test("a start deletes the files that are too old now, or all if the history is o
   await hasOnly([]);
 });
 
-test("a reader sees only its policies, with the denials of their candidates", async (context) => {
+test("a reader sees only its policies, with the denials of shadow mode", async (context) => {
   const { policies, access } = await createConfiguration({
-    policies: { ...POLICIES, api: { ...POLICIES.api, candidate: bucket(1) } },
+    policies: { ...POLICIES, api: { limits: bucket(1), shadow: true } },
     access: {
       callers: {
         all: { rights: ["check", "admin"], tokenHash: hashToken("all") },
@@ -147,7 +147,7 @@ test("a reader sees only its policies, with the denials of their candidates", as
   const { call } = adminOf(service.addresses.admin.port, "api");
   const seen = await call<History>("GET", "/history");
   assert.deepEqual(
-    seen.policies.map((one) => [one.policy, one.candidateDenied]),
+    seen.policies.map((one) => [one.policy, one.shadowDenied]),
     [["api", 1]],
   );
   assert.deepEqual(
@@ -301,7 +301,6 @@ test("a step keeps its size with many policies and long random keys", async () =
       allowed: 1,
       denied,
       degraded: 0,
-      candidateDenied: 0,
       deniedBy: [],
       sketch: "",
       keys,

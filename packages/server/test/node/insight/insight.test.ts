@@ -130,18 +130,22 @@ test("the id of a denial finds it an hour later, and does not show the key", asy
   await assert.rejects((await startNode(context)).explain({ id }), /404/);
 });
 
-test("metrics, explain and the status show the requests that a candidate would deny", async (context) => {
-  const candidate = [tokenBucket({ capacity: 2, refill: "1/d" })];
-  const node = await startNode(context, { policies: { api: { ...POLICIES.api!, candidate } } });
-  for (let count = 0; count < 5; count += 1) assert.equal((await node.check("a")).allowed, true);
+test("metrics, explain and the status show the requests that a shadow policy in a list would deny", async (context) => {
+  const trial = { limits: [tokenBucket({ capacity: 2, refill: "1/d" })], shadow: true };
+  const node = await startNode(context, { policies: { api: POLICIES.api!, trial } });
+  const http = createHttpClient(node.service.addresses.http.port);
+  const requests = ["api", "trial"].map((policy) => ({ policy, key: "a" }));
+  for (let count = 0; count < 5; count += 1)
+    assert.equal((await http("POST", "/v1/check", { requests })).status, 200);
   const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
-  assert.match(text, /^rate_limiter_candidate_denied_total\{policy="api"\} 3$/m);
-  assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "a" }), {
-    allowed: true,
-    candidate: { allowed: false },
-  });
+  assert.match(text, /^rate_limiter_shadow_denied_total\{policy="trial"\} 3$/m);
+  assert.match(
+    (await node.explain({ policy: "trial", key: "a" })).summary,
+    /only because of shadow mode/,
+  );
   assert.partialDeepStrictEqual((await node.status()).traffic, [
-    { allowed: 5, denied: 0, mostCandidateDenied: [{ key: "a", count: 3 }] },
+    { policy: "api", denied: 0, mostUsed: [{ key: "a", count: 5 }] },
+    { policy: "trial", denied: 0, mostShadowDenied: [{ key: "a", count: 3 }] },
   ]);
 });
 

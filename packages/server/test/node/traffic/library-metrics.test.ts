@@ -59,8 +59,6 @@ function sendEvents(telemetry: Telemetry): void {
   const trial = decisionWith({ policy: "trial", shadow: true });
   telemetry.decided!(trial, 1);
   telemetry.decided!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
-  for (const source of ["store", "fail-closed"] as const)
-    telemetry.candidateDecided!(decisionWith({ allowed: false, source }));
   const adaptation = { normal: 7, high: 9, targetMs: 1, unloadedMs: undefined, isStarved: false };
   telemetry.adapted!("api", "ada", adaptation);
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);

@@ -179,15 +179,6 @@ test("a refund of another node's units hides no later units", async () => {
   assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
 });
 
-test("a candidate with units counts on all nodes", async () => {
-  const candidate = [fixedWindow({ unit: "tokens", limit: 900, window: "1d" })];
-  const cluster = await createCluster({ api: { limits: day(100), candidate } });
-  const request = { policy: "api", key: "k", cost: { tokens: 30 } };
-  await cluster.nodes[0]!.limiter.check(request);
-  assert.deepEqual(await remaining(cluster, "api"), [99, 99, 99]);
-  assert.equal((await cluster.nodes[2]!.limiter.peek(request)).candidate?.remaining, 870);
-});
-
 test("refunded units are available at once on the node that refunded them", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const { limiter } = cluster.nodes[0]!;
@@ -351,8 +342,8 @@ test("a cost above the limit is always denied, and never counted", async () => {
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
 });
 
-test("a reset of a blocked key applies to all nodes, and to the candidate", async () => {
-  const api = { limits: day(10), candidate: day(20) };
+test("a reset of a blocked key applies to all nodes", async () => {
+  const api = { limits: day(10) };
   const cluster = await createCluster({ api });
   const request = { policy: "api", key: "k" };
   await take(cluster, 0, 6);
@@ -360,7 +351,6 @@ test("a reset of a blocked key applies to all nodes, and to the candidate", asyn
   await cluster.nodes[2]!.limiter.reset(request);
   await setOnAll(cluster, api);
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
-  assert.equal((await cluster.nodes[0]!.limiter.peek(request)).candidate?.remaining, 20);
 });
 
 test("a block keeps the counts of the override that it interrupts, until a reset", async () => {

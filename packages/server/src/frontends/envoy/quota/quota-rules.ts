@@ -24,13 +24,7 @@ export function matchQuota(
 /** With less for each Envoy, buckets are so small that much of the limit stays unused. */
 const LEAST_PER_SECOND = 2;
 const HINT = `below ${LEAST_PER_SECOND}/s per Envoy, a call per request fits better`;
-const ONLY_FOR_CHECKS = [
-  "blockFor",
-  "candidate",
-  "onStoreFailure",
-  "partition",
-  "thresholds",
-] as const;
+const ONLY_FOR_CHECKS = ["blockFor", "onStoreFailure", "partition", "thresholds"] as const;
 
 type Quotas = EnvoySettings & LimiterSettings;
 

@@ -1,7 +1,7 @@
 // The limits of each counted key. Peers send only counts, so each node finds the limits by itself, and caches them.
 
 import { isHash } from "../../../policy/counted-key.ts";
-import { CANDIDATE, type Policy } from "../../../policy/policy.ts";
+import type { Policy } from "../../../policy/policy.ts";
 import type { PolicyLookup } from "../../../ports/gossip-context.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
 import type { Store } from "../../../ports/store.ts";
@@ -27,9 +27,7 @@ export function lookUpIn(policies: PolicyLookup, isOwn: (store: Store) => boolea
     policyOf(count, key) {
       const name = withoutUnit(count);
       const suffix = count.slice(name.length);
-      const entry = name.endsWith(CANDIDATE)
-        ? policies.named(name.slice(0, -CANDIDATE.length))?.candidate
-        : policies.named(name);
+      const entry = policies.named(name);
       if (!entry || !isOwn(entry.store) || entry.units.get(suffix)?.isAdaptive) return undefined;
       if (key === undefined) return entry.units.get(suffix);
       const { fixed, limits } = policies.target(entry, { key });

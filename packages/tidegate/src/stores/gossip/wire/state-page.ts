@@ -15,13 +15,12 @@ import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { widthOf } from "../../../algorithms/state.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
-import { CANDIDATE } from "../../../policy/policy.ts";
 import { readLimits, writeLimits } from "../../rows/limit-text.ts";
 import type { KeyCount } from "../counts/counting-store.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
 
-/** A name, the mark of a candidate, a slash and a unit. */
-export const MAX_POLICY = 64 + CANDIDATE.length + 1 + 64;
+/** A name, a slash and a unit. */
+export const MAX_POLICY = 64 + 1 + 64;
 const MAX_LIMITS_TEXT = 400 * MAX_LIMITS;
 const MAX_CACHED_LIMITS = 1_000;
 /** A page of this many states takes about 5 ms to write or to apply. */

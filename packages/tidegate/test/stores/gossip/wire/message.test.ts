@@ -183,8 +183,8 @@ test("invalid versions, addresses, regions and names are rejected", () => {
     return messageOf([[node, 0]]);
   };
   readMessage(named("p".repeat(64), "k".repeat(200))());
-  readMessage(named(`${"p".repeat(64)}~candidate/${"u".repeat(64)}`, "k")());
-  refused(named(`${"p".repeat(65)}~candidate/${"u".repeat(64)}`, "k"));
+  readMessage(named(`${"p".repeat(64)}/${"u".repeat(64)}`, "k")());
+  refused(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
   refused(named("api", "k".repeat(201)));
   refused(() => messageOf([[nodeStateOf(one, "a".repeat(513)), 0]]));
   refused(() => messageOf([[nodeStateOf(one, "a", "r".repeat(65)), 0]]));

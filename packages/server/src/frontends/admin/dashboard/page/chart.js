@@ -22,7 +22,6 @@ const OUTCOMES = /** @type {const} */ ([
   ["allowed", "Admitted", "accent"],
   ["denied", "Denied", "bad"],
   ["degraded", "Degraded", "warn"],
-  ["candidateDenied", "Candidate would deny", "candidate"],
   ["shadowDenied", "Shadow would deny", "muted"],
 ]);
 

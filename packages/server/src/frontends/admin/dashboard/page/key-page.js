@@ -35,12 +35,11 @@ export function KeyPage({ query }) {
   /** @type {ReturnType<typeof useResource<Explanation>>} */
   const { data, problem } = useResource(`explain?${request}`, version);
   if (data === undefined) return html`<${PageHead} title="Key" /><${Loading} problem=${problem} />`;
-  const { policy, key, revision, override, candidate, denial, recent } = data;
+  const { policy, key, revision, override, denial, recent } = data;
   const limitName = recent?.limitName ?? (data.allowed ? undefined : data.limitName);
   const exceeded = data.limits.findIndex(({ name }) => name === limitName);
   const draft = { policy, key, revision, exceeded, limits: data.definitions };
   const existing = override?.key === key ? override : undefined;
-  const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "admit" : "deny"}</span>`;
   const buttons = html`
     <button class="primary" onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
     <button onClick=${() => open(overrideForm({ ...draft, isBlock: true }))}>Block</button>
@@ -57,7 +56,6 @@ export function KeyPage({ query }) {
         ${denial && html`<${PastDenial} denial=${denial} />`}
         <${Card} title="Limits" aside=${data.plan && `plan ${data.plan}`}><${Usage} outlook=${data} /><//>
         <${Override} explanation=${data} />
-        ${candidate && html`<${Card} title="Candidate" aside=${candidateBadge}><${Usage} outlook=${candidate} /><//>`}
       </div>
       <${Source} explanation=${data} />
     </div>`;

@@ -67,7 +67,6 @@ function PolicyCard({ policy: { name, coordination, summary, definition, overrid
   const lines = outcomeLines(past.history?.policies.filter(({ policy }) => policy === name) ?? []);
   const badges = html`
     ${definition.shadow && html`<span class="badge warn">shadow</span>`}
-    ${definition.candidate && html`<span class="badge candidate">candidate</span>`}
     ${overrideCount > 0 && html`<span class="badge">${plural(overrideCount, "override")}</span>`}
     <span class="badge">${coordination}</span>`;
   return html`<${Card} title=${html`<${PolicyLink} name=${name} />`} aside=${badges}>

@@ -1,4 +1,4 @@
-// A policy: its limits and candidate, its traffic, its top keys and its overrides.
+// A policy: its limits, its traffic, its top keys and its overrides.
 
 import { DENIAL_WORDS } from "#words";
 import { Chart, outcomeLines } from "./chart.js";
@@ -12,12 +12,12 @@ import {
   trafficFacts,
   useSearch,
 } from "./components.js";
-import { exact, percent, plural, withLocalTimes } from "./format.js";
+import { plural, withLocalTimes } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm } from "./key-forms.js";
 import { policyForms } from "./policy-forms.js";
-import { useMayChange, useService, useTraffic } from "./service.js";
+import { useMayChange, useService } from "./service.js";
 import { TopKeys } from "./top-keys.js";
 
 /** @import { OverrideEntry, PolicyEntry } from "../../../../node/resources.ts" */
@@ -28,26 +28,22 @@ export function PolicyPage({ query }) {
   const policy = useService().policies.find((entry) => entry.name === name);
   const past = useHistory({ policy: name });
   const traffic = past.traffic.find((one) => one.policy === name);
-  const live = useTraffic(name);
   if (policy === undefined) {
     return html`<${PageHead} title="Unknown policy" note="The overview lists all policies that you may see." />`;
   }
-  const candidateKeys = html`<${TopKeys} title="Candidate would deny" unit="last minute" tone="candidate"
-    policy=${name} keys=${live?.mostCandidateDenied} />`;
   const shadowKeys = html`<${TopKeys} title="Shadow would deny" unit="requests" tone="warn"
     policy=${name} keys=${traffic?.mostShadowDenied} total=${traffic?.shadowDenied} isHashed=${past.isHashed} />`;
   return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · ${past.note}" />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts([traffic], past.isPartial)} />
     <div class="columns"><${Charts} past=${past} /><${Events} past=${past} /></div>
-    <div class="columns"><${Limits} policy=${policy} /><${Candidate} policy=${policy} /></div>
+    <${Limits} policy=${policy} />
     <div class="columns">
       <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied}
         total=${traffic?.denied} isHashed=${past.isHashed} />
       ${traffic?.shadowDenied ? shadowKeys : undefined}
       <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed}
         isHashed=${past.isHashed} />
-      ${policy.definition.candidate && past.isLive && candidateKeys}
     </div>
     <${Overrides} key=${policy.name} policy=${policy} />`;
 }
@@ -69,31 +65,7 @@ function Limits({ policy }) {
   <//>`;
 }
 
-/** @param {{ policy: PolicyEntry }} props */
-function Candidate({ policy }) {
-  const { open, revision } = useService();
-  const { allowed = 0, denied = 0, candidateDenied = 0 } = useTraffic(policy.name) ?? {};
-  const mayChange = useMayChange()(policy.name);
-  const { tryCandidate, enforce, discard } = policyForms(policy, revision);
-  if (policy.definition.candidate === undefined) {
-    const button = html`<button onClick=${() => open(tryCandidate)}>Try a candidate</button>`;
-    return html`<${Card} title="Candidate" aside=${mayChange && button}>
-      <p class="muted">See the effect of other limits on real traffic before you enforce them.</p>
-    <//>`;
-  }
-  const buttons = html`<button onClick=${() => open(discard)}>Discard</button>
-    <button aria-label="Edit candidate" onClick=${() => open(tryCandidate)}>Edit</button>
-    <button class="primary" onClick=${() => open(enforce)}>Enforce</button>`;
-  const effect = `${plural(candidateDenied, "request")} (${percent(candidateDenied, allowed + denied)})`;
-  return html`<${Card} title="Candidate" aside=${mayChange && buttons}>
-    <div>
-      <p class="lead">${policy.candidateSummary}</p>
-      <p class="muted">In the last minute, it would have denied ${effect}. The limits denied ${exact(denied)}.</p>
-    </div>
-  <//>`;
-}
-
-const TONES = ["bad", "candidate", "warn", "good", "muted"];
+const TONES = ["bad", "violet", "warn", "good", "muted"];
 
 /** @param {{ past: import("./history.js").Past }} props */
 function Charts({ past: { history, perStep } }) {
