@@ -1,5 +1,4 @@
 // The samples in test/fixtures/formats: a folder for each version, with a file for each format.
-// 0.0 has formats that changed before the first release.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

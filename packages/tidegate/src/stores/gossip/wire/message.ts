@@ -29,9 +29,8 @@ export type MessageKind = "syn" | "ack" | "push";
 
 export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
-/** Version of the layout, and those that are read. A delta of version 2 has no `consistentFrom`. */
-const MESSAGE_VERSION = 3;
-export const READ_VERSIONS: readonly number[] = [2, MESSAGE_VERSION];
+/** Version of the layout. Messages of any other version are rejected. */
+export const MESSAGE_VERSION = 3;
 
 /** The start of a message. */
 export interface Header {

@@ -13,9 +13,9 @@ import {
   MAX_AGE_MS,
   MAX_READ_VERSION,
   MAX_REGION,
+  MESSAGE_VERSION,
   type Message,
   type PagePlace,
-  READ_VERSIONS,
   type ReceivedNames,
   type ReceivedRegister,
   type ReceivedWindow,
@@ -37,7 +37,7 @@ export function readMessage(bytes: Uint8Array, { skipsStates = false } = {}): Me
   });
   const deltas: Delta[] = [];
   let next = reader.byte();
-  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader, versionOf(bytes)!));
+  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader));
   if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
   const page = reader.left > 0 ? readPage(reader, skipsStates) : undefined;
   if (reader.left > 0 && !skipsStates) throw new MalformedMessage("data after the end marker");
@@ -52,7 +52,7 @@ export function versionOf(bytes: Uint8Array): number | undefined {
 function readHeader(reader: ByteReader): Header {
   if (reader.byte() !== MAGIC[0] || reader.byte() !== MAGIC[1])
     throw new MalformedMessage("not a message");
-  if (!READ_VERSIONS.includes(reader.byte())) throw new MalformedMessage("unsupported version");
+  if (reader.byte() !== MESSAGE_VERSION) throw new MalformedMessage("unsupported version");
   const kind = KINDS[reader.byte()];
   if (kind === undefined) throw new MalformedMessage("unknown kind");
   const flags = reader.byte();
@@ -77,7 +77,7 @@ function readWanted(reader: ByteReader): PagePlace | undefined {
   return from < 0 ? undefined : { from, listing: reader.number() };
 }
 
-function readDelta(reader: ByteReader, layout: number): Delta {
+function readDelta(reader: ByteReader): Delta {
   const instance = readInstance(reader);
   const hasLeft = reader.byte() === 1;
   const address = reader.text(MAX_ADDRESS);
@@ -107,7 +107,7 @@ function readDelta(reader: ByteReader, layout: number): Delta {
     to,
     isComplete,
     ageUs,
-    consistentFrom: layout === 2 ? to : Math.min(to + reader.number(), MAX_READ_VERSION),
+    consistentFrom: Math.min(to + reader.number(), MAX_READ_VERSION),
   };
 }
 

@@ -4,7 +4,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { GossipMessage, Telemetry, Warning } from "../../../ports/telemetry.ts";
 import type { Transport } from "../../../ports/transport.ts";
-import { READ_VERSIONS } from "./message.ts";
+import { MESSAGE_VERSION } from "./message.ts";
 import { versionOf } from "./read-message.ts";
 
 const SIGNATURE_BYTES = 32;
@@ -43,7 +43,7 @@ export function withSignatures(
     if (bytes.length > maxBytes) return "too-large";
     const version = versionOf(bytes);
     if (version === undefined) return "malformed";
-    if (!READ_VERSIONS.includes(version)) return "version";
+    if (version !== MESSAGE_VERSION) return "version";
     if (bytes.length < signatureBytes) return "unsigned";
     const message = bytes.subarray(0, bytes.length - signatureBytes);
     const signature = bytes.subarray(message.length);
