@@ -223,7 +223,7 @@ cases:
     - { warnings: {}, expect: { count: 0 } }
 
   a burst does not switch the limit off:
-    - open: { url: [slow], deadlineMs: 2000 }
+    - open: { url: [slow], timeoutMs: 2000 }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - { burst: { policy: api, count: 2000 }, expect: { admitted: 0 } }
     - { warnings: {}, expect: { count: 0 } }
@@ -263,8 +263,8 @@ cases:
     - { check: { policy: api }, expect: { source: fail-closed } }
     - { warnings: {}, expect: { count: 1 } }
 
-  the deadline covers the whole response:
-    - open: { url: [endless], deadlineMs: 200 }
+  the timeout covers the whole response:
+    - open: { url: [endless], timeoutMs: 200 }
     - { check: { policy: api }, expect: { source: fail-open } }
 
   a call that was not carried out goes to the next address:
@@ -279,7 +279,7 @@ cases:
     - { check: { policy: many }, expect: { source: local, remaining: 998 } }
 
   a frozen service opens the circuit, and closes it when it thaws:
-    - open: { url: [counted], deadlineMs: 500 }
+    - open: { url: [counted], timeoutMs: 500 }
     - { check: { policy: many }, eventually: true, expect: { source: local } }
     - service: freeze
     # On a starved machine, a client may take a timeout for its own overload, and deny.

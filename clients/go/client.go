@@ -25,7 +25,7 @@ type Options struct {
 	URLs             []string      // HTTP ports of the service; calls go to the first that is available
 	Token            string        // a token of the service
 	TLS              *tls.Config   // for a private authority or a client certificate
-	Deadline         time.Duration // for a whole call; default 250 ms
+	Timeout          time.Duration // for a whole call; default 250 ms
 	OnServiceFailure FailureMode   // replaces the onStoreFailure of all policies
 	ExpectedClients  int           // Local divides each limit by this number; default 1
 	Logger           *slog.Logger  // default slog.Default()
@@ -37,8 +37,8 @@ func (o Options) validate() error {
 		return mistake(`URLs must be addresses such as "http://127.0.0.1:8080", without a user or a query`)
 	case !validToken.MatchString(o.Token):
 		return mistake("Token must be printable ASCII without spaces; remove a line break at its end")
-	case o.Deadline < time.Millisecond || o.Deadline > time.Minute:
-		return mistake("Deadline must be from 1ms to 1m, got %v", o.Deadline)
+	case o.Timeout < time.Millisecond || o.Timeout > time.Minute:
+		return mistake("Timeout must be from 1ms to 1m, got %v", o.Timeout)
 	case !slices.Contains([]FailureMode{"", Allow, Deny, Local}, o.OnServiceFailure):
 		return mistake("OnServiceFailure must be Allow, Deny or Local, got %q", o.OnServiceFailure)
 	case o.ExpectedClients < 1:
@@ -56,7 +56,7 @@ type Client struct {
 
 // New returns a client. It connects at the first call.
 func New(options Options) (*Client, error) {
-	options.Deadline = cmp.Or(options.Deadline, 250*time.Millisecond)
+	options.Timeout = cmp.Or(options.Timeout, 250*time.Millisecond)
 	options.ExpectedClients = cmp.Or(options.ExpectedClients, 1)
 	options.Logger = cmp.Or(options.Logger, slog.Default())
 	if err := options.validate(); err != nil {
@@ -116,7 +116,7 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 		reservation, err := c.remote.decide(call{method, body})
 		if errors.Is(err, errOverload) {
 			c.remote.warn(`This process is too busy to make its calls in time. Some are denied with the source ` +
-				`"overload". Make fewer calls at once, or raise the Deadline of the client.`)
+				`"overload". Make fewer calls at once, or raise the Timeout of the client.`)
 		}
 		if errors.Is(err, ErrUnavailable) {
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))

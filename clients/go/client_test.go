@@ -85,7 +85,7 @@ func TestWrongOptionsAreNamed(t *testing.T) {
 	for name, options := range map[string]tidegate.Options{
 		"URLs":             {URLs: []string{"127.0.0.1:8080"}},
 		"Token":            {URLs: urls, Token: "secret\n"},
-		"Deadline":         {URLs: urls, Deadline: 250},
+		"Timeout":          {URLs: urls, Timeout: 250},
 		"OnServiceFailure": {URLs: urls, OnServiceFailure: "closed"},
 		"ExpectedClients":  {URLs: urls, ExpectedClients: -1},
 	} {

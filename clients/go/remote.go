@@ -103,7 +103,7 @@ func (r *remote) newAddress(url string) *address {
 					"fails. Check the Token or the certificate of the client.", "url", url, "error", *a.last.Load())
 			} else if from == gobreaker.StateClosed {
 				r.Logger.Warn("The Tidegate service is unavailable. Unless another address answers, limits are not "+
-					"enforced as configured. Check that it runs, and the URLs, Token and Deadline of the client.",
+					"enforced as configured. Check that it runs, and the URLs, Token and Timeout of the client.",
 					"url", url, "error", *a.last.Load())
 			} else if to == gobreaker.StateClosed {
 				hasClosed = true
@@ -163,7 +163,7 @@ func (r *remote) call(one call, granter *address, result any) (answer, error) {
 func (r *remote) send(calls []call, granter *address) (reply, error) {
 	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
 	body, err := json.Marshal(map[string]any{
-		"ready": true, "deadlineMs": r.Deadline.Milliseconds(), "catalogVersion": version, "calls": calls,
+		"ready": true, "timeoutMs": r.Timeout.Milliseconds(), "catalogVersion": version, "calls": calls,
 	})
 	if err != nil {
 		return reply{}, mistake("limits must have plain values: %v", err)
@@ -171,7 +171,7 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 	if len(body) > maxCallBytes {
 		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
 	}
-	longest := max(r.Deadline, time.Second)
+	longest := max(r.Timeout, time.Second)
 	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
 	lag := r.lag.read(longest)
 	started, hasFailed := time.Now(), false
@@ -195,11 +195,11 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 			continue
 		}
 		// The call has lost its time in this process. Only the failure of a call ahead of it can show an outage.
-		isLate := granter == nil && !hasFailed && now.Sub(started) > r.Deadline/2
+		isLate := granter == nil && !hasFailed && now.Sub(started) > r.Timeout/2
 		if isLate && (r.failedAt.Load().Before(started) || isOverloaded(a)) {
 			return reply{}, errOverload
 		}
-		deadline := started.Add(r.Deadline)
+		deadline := started.Add(r.Timeout)
 		if a.last.Load() == nil {
 			deadline = started.Add(longest)
 		}
@@ -229,7 +229,7 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 	return reply{}, r.outage()
 }
 
-// takeTurn needs no timeout: the calls ahead end by their own deadlines.
+// takeTurn needs no timeout: the calls ahead end within their own timeouts.
 func (r *remote) takeTurn() {
 	select {
 	case r.turns <- struct{}{}:

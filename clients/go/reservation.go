@@ -104,7 +104,7 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 }
 
 // Settle corrects the cost and releases the permits. A second call is harmless. It has no context, because the work of
-// a caller who has left must be charged too: the Deadline of the client bounds it. If the settlement is late or lost,
+// a caller who has left must be charged too: the Timeout of the client bounds it. If the settlement is late or lost,
 // the client logs a warning.
 func (r *Reservation) Settle(settlement Settlement) (Receipt, error) {
 	settlement.Used, settlement.UsedEach = copyOf(settlement.Used), slices.Clone(settlement.UsedEach)

@@ -44,7 +44,7 @@ func TestACallAvoidsAConnectionThatWasClosedWhileTheProcessWasFrozen(t *testing.
 		io.WriteString(w, `{"answers":[{"result":{"allowed":false,"source":"local"}}]}`)
 	}))
 	defer server.Close()
-	client, _ := New(Options{URLs: []string{server.URL}, Deadline: time.Minute})
+	client, _ := New(Options{URLs: []string{server.URL}, Timeout: time.Minute})
 	opened := make(chan frozenConnection, 2)
 	client.remote.transport.DialContext = func(_ context.Context, network, address string) (net.Conn, error) {
 		connection, _ := net.Dial(network, address)

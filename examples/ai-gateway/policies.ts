@@ -3,7 +3,7 @@
 import { calendarWindow, concurrency, tokenBucket } from "tidegate";
 
 /** Calls cost money, so none passes uncounted. Beside a model's answer, a second for Redis is short. */
-const STRICT = { onStoreFailure: "deny", deadline: "1s" } as const;
+const STRICT = { onStoreFailure: "deny", timeout: "1s" } as const;
 
 export const policies = {
   user: {

@@ -21,10 +21,10 @@ import { within } from "./timers.ts";
 import {
   BURST,
   CHECKS_PER_SECOND,
-  DEADLINE_MS,
   DemoTally,
   policiesFor,
   startTraffic,
+  TIMEOUT_MS,
 } from "./traffic.ts";
 
 export interface DemoOptions {
@@ -77,7 +77,7 @@ function introduceFaults({ nodes, seconds }: DemoOptions): string {
   return `
   ${paint("bold", "2. Redis fails.")} Three policies each get ${checks} checks per second, and allow ${checks / 2} \
 (after a burst of ${BURST * nodes}).
-     If Redis (the store) does not answer within ${DEADLINE_MS} ms, onStoreFailure of the policy does: allow, deny,
+     If Redis (the store) does not answer within ${TIMEOUT_MS} ms, onStoreFailure of the policy does: allow, deny,
      or local (each node enforces its share of the limit). A node whose circuit is open does not wait
      for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
 

@@ -8,7 +8,7 @@ import { redactRedisUrl } from "tidegate/validation";
 import { DemoError, sayDuration } from "./terminal.ts";
 import { within } from "./timers.ts";
 
-const CONNECT_DEADLINE_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 3_000;
 /** A faster failure is a refusal. A slower one may be due to a busy machine, and is retried. */
 const TIMEOUT_MS_MIN = 400;
 const ATTEMPTS = 3;
@@ -39,8 +39,8 @@ export async function openNodes(
     const startedMs = performance.now();
     const pings = Promise.all(limiters.map((limiter) => limiter.ping()));
     try {
-      if (await within(CONNECT_DEADLINE_MS, pings)) return limiters;
-      failure = `no answer within ${sayDuration(CONNECT_DEADLINE_MS)}`;
+      if (await within(CONNECT_TIMEOUT_MS, pings)) return limiters;
+      failure = `no answer within ${sayDuration(CONNECT_TIMEOUT_MS)}`;
     } catch (error) {
       failure = sayFailure((error as Error).message);
     }
@@ -56,7 +56,7 @@ export async function openNodes(
 /** Closes the nodes, but does not wait for a store that hangs. */
 export async function closeNodes(limiters: readonly Limiter[]): Promise<void> {
   const closing = Promise.allSettled(limiters.map((limiter) => limiter.close()));
-  await within(CONNECT_DEADLINE_MS, closing);
+  await within(CONNECT_TIMEOUT_MS, closing);
 }
 
 function sayFailure(message: string): string {

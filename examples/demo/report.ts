@@ -2,7 +2,7 @@
 
 import type { CircuitState } from "tidegate";
 import { paint, sayDuration, sayNumber } from "./terminal.ts";
-import { DEADLINE_MS, type DemoTally, MODES, TOLERANCE_MS } from "./traffic.ts";
+import { type DemoTally, MODES, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";
@@ -62,27 +62,30 @@ export function sayCircuits(states: readonly CircuitState[]): string {
   return away.length === states.length ? worst : `${worst} ${away.length}/${states.length}`;
 }
 
-/** Compares the time of all answers with the deadline. It blames the machine only for the stalls that were measured. */
+/** Compares the time of all answers with the timeout. It blames the machine only for the stalls that were measured. */
 export function sayVerdict({ answers, slowest, stalled, missed, ownMs }: DemoTally): string {
-  const deadline = `the deadline of ${DEADLINE_MS} ms`;
+  const timeout = `the timeout of ${TIMEOUT_MS} ms`;
   const lines = [
     `All ${sayNumber(answers)} checks got an answer. The slowest took ${sayDuration(slowest.tookMs)}.`,
   ];
   if (stalled + missed === 0) {
     lines.push(
-      paint("green", `Each kept ${deadline}, with ${TOLERANCE_MS} ms of tolerance for timers.`),
+      paint(
+        "green",
+        `Each stayed within ${timeout}, with ${TOLERANCE_MS} ms of tolerance for timers.`,
+      ),
     );
   }
   if (stalled > 0) {
     const stall = sayDuration(slowest.stalledMs);
     lines.push(
       `${paint("yellow", "This machine is busy")}: it did not run this process for ${stall} of that time.`,
-      `${sayNumber(stalled)} ("busy") came after ${deadline} only because of such stalls.`,
+      `${sayNumber(stalled)} ("busy") came after ${timeout} only because of such stalls.`,
     );
   }
   if (missed > 0) {
     const own = `without stalls, up to ${sayDuration(ownMs)}`;
-    lines.push(paint("red", `${sayNumber(missed)} ("LATE") missed ${deadline}: ${own}.`));
+    lines.push(paint("red", `${sayNumber(missed)} ("LATE") exceeded ${timeout}: ${own}.`));
   }
   return lines.map((line) => `  ${line}`).join("\n");
 }

@@ -7,7 +7,7 @@ import { DemoError, paint, sayNumber } from "./terminal.ts";
 const LIMIT = 100;
 const REQUESTS_PER_NODE = 150;
 /** The maximum for a policy. This part is about the count, and needs every answer from Redis. */
-const DEADLINE = "1s";
+const TIMEOUT = "1s";
 const ATTEMPTS = 4;
 /** Time for an open circuit to close again. */
 const RECOVERY_MS = 1_000;
@@ -16,7 +16,7 @@ const RECOVERY_MS = 1_000;
 export const SHARED: Readonly<Record<string, PolicyOptions>> = {
   shared: {
     limits: [slidingLog({ limit: LIMIT, window: "10m" })],
-    deadline: DEADLINE,
+    timeout: TIMEOUT,
     onStoreFailure: "deny",
   },
 };
@@ -58,7 +58,7 @@ async function race(
     await setTimeout(recoveryMs);
   }
   throw new DemoError(
-    `Redis did not answer a check within ${DEADLINE}, so the limit cannot be verified.\n` +
+    `Redis did not answer a check within ${TIMEOUT}, so the limit cannot be verified.\n` +
       "Use a Redis that is up, or try again when this machine is less busy.",
   );
 }

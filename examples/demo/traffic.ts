@@ -19,9 +19,9 @@ export const CHECKS_PER_SECOND = 20;
 /** The capacity of the limit, for each node. */
 export const BURST = 2;
 
-/** The default deadline of a policy. */
-export const DEADLINE_MS = 50;
-/** A deadline passes in five timers, and each may fire a millisecond or two late. */
+/** The default timeout of a policy. */
+export const TIMEOUT_MS = 50;
+/** A timeout passes in five timers, and each may fire a millisecond or two late. */
 export const TOLERANCE_MS = 10;
 
 /** The time of an answer. */
@@ -59,7 +59,7 @@ export class DemoTally {
     this.answers += 1;
     if (timing.tookMs > this.slowest.tookMs) this.slowest = timing;
     this.ownMs = Math.max(this.ownMs, timing.tookMs - timing.stalledMs);
-    const lateMs = timing.tookMs - DEADLINE_MS - TOLERANCE_MS;
+    const lateMs = timing.tookMs - TIMEOUT_MS - TOLERANCE_MS;
     if (lateMs > 0) this[lateMs <= timing.stalledMs ? "stalled" : "missed"] += 1;
   }
 }

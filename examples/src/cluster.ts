@@ -34,7 +34,7 @@ if (cluster.isPrimary) {
   await rm(directory, { recursive: true });
 } else {
   // No user waits for these requests, so an exact answer matters more than a fast one.
-  const limiter = createClient({ url: `unix:${process.env.SOCKET}`, deadline: "30s" });
+  const limiter = createClient({ url: `unix:${process.env.SOCKET}`, timeout: "30s" });
   let admitted = 0;
   for (let request = 0; request < REQUESTS; request += 1) {
     const { allowed } = await limiter.check({ policy: "api", key: "user:42" });

@@ -47,7 +47,7 @@ policies:
       # after at most 30 seconds.
       - { algorithm: concurrency, limit: 3, ttl: 30s }
 
-  # More options of a policy. If Redis does not answer within the deadline, onStoreFailure decides: allow, deny, or
+  # More options of a policy. If Redis does not answer within the timeout, onStoreFailure decides: allow, deny, or
   # local, which applies this node's share of the limits in its own memory.
   #
   # calls:
@@ -59,7 +59,7 @@ policies:
   #     - { key: "user:42", blocked: true, until: 2099-01-31T12:00:00Z }
   #   nearLimit: 90%
   #   shadow: true
-  #   deadline: 50ms
+  #   timeout: 50ms
   #   onStoreFailure: local
   #
   # A policy with coordination hybrid has three more settings, shown with their defaults. It needs a Redis.

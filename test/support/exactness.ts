@@ -21,12 +21,12 @@ const CONFIGURATION = `
 coordination: central
 policies:
   window:
-    deadline: 1s
+    timeout: 1s
     onStoreFailure: deny
     limits:
       - { algorithm: fixed-window, limit: ${LIMIT}, window: 1m }
   bucket:
-    deadline: 1s
+    timeout: 1s
     onStoreFailure: deny
     limits:
       - { algorithm: token-bucket, capacity: ${LIMIT}, refill: 10/s }
@@ -45,7 +45,7 @@ export interface ExactnessOptions {
 }
 
 /**
- * Results of a run, in units. The limit was exact if `admitted` equals `allowed`. If requests missed their deadline, as
+ * Results of a run, in units. The limit was exact if `admitted` equals `allowed`. If requests timed out, as
  * on a busy machine, Redis may have admitted some of the `unanswered` ones too.
  */
 export interface ExactnessResult {
@@ -62,7 +62,7 @@ export interface ExactnessResult {
   readonly account: string;
 }
 
-/** Resolves to whether the request was admitted; undefined if Redis missed the deadline. */
+/** Resolves to whether the request was admitted; undefined if Redis timed out. */
 type Check = (policy: string, key: string, cost?: number) => Promise<boolean | undefined>;
 
 /** Access to the two processes and their Redis. */

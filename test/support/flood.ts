@@ -1,4 +1,4 @@
-// One key floods a store at twice its capacity, beside 1,000 quiet keys. The store and all deadlines run on virtual
+// One key floods a store at twice its capacity, beside 1,000 quiet keys. The store and all timeouts run on virtual
 // time, so the result does not depend on the machine.
 
 import assert from "node:assert/strict";

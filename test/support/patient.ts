@@ -4,20 +4,20 @@
 import type { PolicyOptions } from "tidegate";
 import type { Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
-import { STEPS } from "../../packages/tidegate/src/stores/guarded/deadline.ts";
+import { STEPS } from "../../packages/tidegate/src/stores/guarded/timeout.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 
-/** The longest deadline, and the time limit of a Redis call. */
+/** The longest timeout, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;
-/** A deadline passes in steps, each with its own timer. */
+/** A timeout passes in steps, each with its own timer. */
 const DELAYS_MS = [LONGEST_MS, LONGEST_MS / STEPS];
 const FACTOR = 30;
 
 /**
- * Makes deadlines of 1 s last 30 s in this process. For tests in which no deadline should pass, and that use no other
+ * Makes timeouts of 1 s last 30 s in this process. For tests in which no call should time out, and that use no other
  * delay of exactly 1 s or 200 ms. Returns a function that undoes it.
  */
-export function extendDeadlines(): () => void {
+export function extendTimeouts(): () => void {
   const { after } = systemTimer;
   const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
   const patientTimer: Timer = { after: (delayMs, work) => after(extend(delayMs), work) };
@@ -25,7 +25,7 @@ export function extendDeadlines(): () => void {
   // The time to repeat a call, as after NOSCRIPT, is read from the clock.
   const { requireTime } = ScriptCalls.prototype;
   ScriptCalls.prototype.requireTime = function (call) {
-    requireTime.call(this, { ...call, deadlineMs: extend(call.deadlineMs) });
+    requireTime.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
   };
   return () => {
     Object.assign(systemTimer, { after });
@@ -33,7 +33,7 @@ export function extendDeadlines(): () => void {
   };
 }
 
-/** Returns policies with the longest deadline, which admit nothing after it. */
+/** Returns policies with the longest timeout, which admit nothing after it. */
 export function patient<Name extends string>(
   policies: Readonly<Record<Name, PolicyOptions>>,
 ): Record<Name, PolicyOptions> {
@@ -44,7 +44,7 @@ export function patient<Name extends string>(
   >;
 }
 
-/** Returns policy options with the longest deadline, which admit nothing after it. */
+/** Returns policy options with the longest timeout, which admit nothing after it. */
 export function patiently(options: PolicyOptions): PolicyOptions {
-  return { deadline: LONGEST_MS, onStoreFailure: "deny", ...options };
+  return { timeout: LONGEST_MS, onStoreFailure: "deny", ...options };
 }

@@ -70,9 +70,9 @@ export function limiterOf(limits: readonly Limit[], options?: Partial<PolicyOpti
   return createLimiter<string>({ clock, policies: { api: { limits, ...options } } });
 }
 
-/** Creates a limiter on a Redis, with a deadline that a busy machine meets. */
+/** Creates a limiter on a Redis, with a timeout that a busy machine meets. */
 export function sharedLimiterOf(t: TestContext, url: string, api: PolicyOptions): Limiter {
-  const policies = { api: { deadline: "1s", ...api } };
+  const policies = { api: { timeout: "1s", ...api } };
   const limiter = createLimiter<string>({ store: redisStore({ url }), policies, telemetry: {} });
   t.after(() => limiter.close());
   return limiter;

@@ -75,7 +75,7 @@ export const LAYERS: readonly Layer[] = [
       "stores/rows/row-batch.ts",
       "stores/rows/limit-text.ts",
       "stores/share-store.ts",
-      "stores/guarded/deadline.ts",
+      "stores/guarded/timeout.ts",
     ],
     packages: ["node:"],
   },

@@ -15,7 +15,7 @@ const POLICIES = `
 policies:
   api:
     limits: [{ algorithm: token-bucket, capacity: 1000000, refill: 10/s }]
-    deadline: 1s
+    timeout: 1s
     onStoreFailure: deny
 `;
 

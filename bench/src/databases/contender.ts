@@ -8,7 +8,7 @@ import { RateLimiterPostgres, RateLimiterSQLite } from "rate-limiter-flexible";
 import { createLimiter, type Limit, slidingLog, tokenBucket } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
 import { sqliteStore } from "tidegate/sqlite";
-import { extendDeadlines, patient } from "../../../test/support/patient.ts";
+import { extendTimeouts, patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, type Send } from "../process/load.ts";
 
@@ -20,7 +20,7 @@ const keyOf = (index: number) => `user:${1_000_000 + (index % Number(keyCount))}
 /** Large enough that nothing is denied. */
 const LIMIT = 1_000_000_000;
 const WARM_UP_CHECKS = 3_000;
-extendDeadlines();
+extendTimeouts();
 
 function withTidegate(limit: Limit): Send {
   const limiter = createLimiter({

@@ -46,10 +46,10 @@ process.on("message", (order: Order | "close") => {
 });
 send({ kind: "ready" });
 
-/** With a long deadline a busy machine does not look like a Redis outage, which is not measured here. */
+/** With a long timeout a busy machine does not look like a Redis outage, which is not measured here. */
 function policies(coordination: "local" | "central" | "hybrid") {
   const limits = [tokenBucket({ capacity, refill: `${refillPerSecond}/s` })];
-  const shared = { deadline: "1s", onStoreFailure: "deny" } as const;
+  const shared = { timeout: "1s", onStoreFailure: "deny" } as const;
   const options = { coordination, limits, ...(coordination === "local" ? {} : shared) };
   return Object.fromEntries(POLICIES.map((name) => [name, options]));
 }

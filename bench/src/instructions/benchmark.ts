@@ -4,7 +4,7 @@ import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createLimiter, manualClock } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../../test/support/eventually.ts";
-import { extendDeadlines, patient } from "../../../test/support/patient.ts";
+import { extendTimeouts, patient } from "../../../test/support/patient.ts";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { FLEXIBLE } from "../central/names.ts";
 import { barOf, show } from "../report/figures.ts";
@@ -27,7 +27,7 @@ export const instructionsBenchmark: Benchmark = {
   async *run() {
     const redis = await startCountedRedis();
     // Under valgrind, Redis is about fifty times slower.
-    const restoreDeadlines = extendDeadlines();
+    const restoreTimeouts = extendTimeouts();
     try {
       const peer = new RateLimiterRedis({
         storeClient: redis.client,
@@ -51,7 +51,7 @@ export const instructionsBenchmark: Benchmark = {
         }),
       };
     } finally {
-      restoreDeadlines();
+      restoreTimeouts();
       await redis.stop();
     }
   },
@@ -92,7 +92,7 @@ async function measure(
       for (let from = 0; from < KEYS.length; from += size)
         await Promise.all(KEYS.slice(from, from + size).map(ask));
     };
-    // The first calls load scripts, which may take longer than their deadline.
+    // The first calls load scripts, which may take longer than their timeout.
     await eventually(askAll);
     redis.instructions();
     for (let pass = 0; pass < PASSES; pass += 1) await askAll();

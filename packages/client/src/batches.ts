@@ -1,8 +1,8 @@
 // Sends the calls of one turn of the event loop together, to the first address that is available. Each call ends by
-// the deadline, and none is sent again if the service may have carried it out.
+// the timeout, and none is sent again if the service may have carried it out.
 
 import { type CheckRequest, TidegateError } from "tidegate";
-import { Deadline, fieldsOf, PendingCall, type Timing } from "tidegate/internal";
+import { fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";
 import { messageOf, requestError } from "tidegate/validation";
 import { CONNECT_MS, type Endpoint, RefusedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
@@ -15,7 +15,7 @@ interface OpenBatch {
   requests: number;
   bytes: number;
   readonly reply: Promise<BatchReply>;
-  /** Receive a reply that arrives after the deadline, or one without answers if it is lost. */
+  /** Receive a reply that arrives after the timeout, or one without answers if it is lost. */
   readonly late: ((reply: BatchReply) => void)[];
 }
 
@@ -45,22 +45,22 @@ export interface BatchContext {
 export class Batches {
   readonly #endpoints: readonly Endpoint[];
   readonly #context: BatchContext;
-  readonly #deadlineMs: number;
+  readonly #timeoutMs: number;
   readonly #inFlight = new Set<Promise<BatchReply>>();
   /** The batch that accepts further calls. */
   #open: OpenBatch | undefined;
   /** By address: the batches that try it first. */
   readonly #preferring = new Map<string, Batches>();
 
-  constructor(endpoints: readonly Endpoint[], context: BatchContext, deadlineMs: number) {
+  constructor(endpoints: readonly Endpoint[], context: BatchContext, timeoutMs: number) {
     this.#endpoints = endpoints;
     this.#context = context;
-    this.#deadlineMs = deadlineMs;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
    * Sends a call with this number of requests.
-   * @param late receives the answer if it arrives after the deadline, or an empty one if it is lost.
+   * @param late receives the answer if it arrives after the timeout, or an empty one if it is lost.
    * @throws TidegateError STORE_UNAVAILABLE without an answer in time; INVALID_REQUEST if the call is too large.
    */
   async send(
@@ -93,8 +93,7 @@ export class Batches {
   preferring(url: string | undefined): Batches {
     if (url === undefined || url === this.#endpoints[0]!.url) return this;
     const order = this.#endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
-    const batches =
-      this.#preferring.get(url) ?? new Batches(order, this.#context, this.#deadlineMs);
+    const batches = this.#preferring.get(url) ?? new Batches(order, this.#context, this.#timeoutMs);
     this.#preferring.set(url, batches);
     return batches;
   }
@@ -137,7 +136,7 @@ export class Batches {
     const reasons: string[] = [];
     let spentMs = 0;
     for (const [index, endpoint] of this.#endpoints.entries()) {
-      const leftMs = Math.max(this.#deadlineMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
+      const leftMs = Math.max(this.#timeoutMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
       if (leftMs <= 0) break;
       const { generation, reason } = endpoint.circuit;
       if (!endpoint.admit()) {
@@ -159,7 +158,7 @@ export class Batches {
         spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
         if (error instanceof RefusedError || batch.calls.length === 0) continue;
         // The address may have carried the calls out, so they are not sent again.
-        const restMs = this.#deadlineMs - spentMs;
+        const restMs = this.#timeoutMs - spentMs;
         if (restMs <= 0) break;
         const later = this.#endpoints.slice(index + 1);
         throw new UnavailableError(reasons, new Batches(later, this.#context, restMs));
@@ -168,12 +167,12 @@ export class Batches {
     throw new UnavailableError(reasons);
   }
 
-  #post(endpoint: Endpoint, batch: OpenBatch, deadlineMs: number): Promise<BatchReply> {
+  #post(endpoint: Endpoint, batch: OpenBatch, timeoutMs: number): Promise<BatchReply> {
     const { mirror, timing } = this.#context;
-    const deadline = new Deadline(deadlineMs, { ...timing, store: {} });
+    const timeout = new Timeout(timeoutMs, { ...timing, store: {} });
     const reply = endpoint.post(batch.calls, mirror.version);
     reply.catch((error) => error instanceof RefusedError || BATCHES.late(batch, { answers: [] }));
-    return new PendingCall(deadline, BATCHES, batch).wait(reply);
+    return new PendingCall(timeout, BATCHES, batch).wait(reply);
   }
 }
 

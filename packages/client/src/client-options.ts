@@ -22,7 +22,7 @@ export interface ClientOptions {
   /** Sent as `Authorization: Bearer TOKEN`. */
   readonly token?: string | undefined;
   /** Timeout of a call, "1ms" to "1m"; default "250ms". The first calls to an address have at least a second. */
-  readonly deadline?: string | number;
+  readonly timeout?: string | number;
   /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
   readonly onServiceFailure?: OnStoreFailure;
   /**
@@ -41,20 +41,20 @@ export interface ClientOptions {
   >;
   /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
-  /** Timer for schedule() and for pending settlements. Deadlines always run on real time. */
+  /** Timer for schedule() and for pending settlements. Timeouts always run on real time. */
   readonly timer?: Timer;
 }
 
 /** Checked options. */
 export interface ClientSettings extends ClientOptions {
   readonly urls: readonly string[];
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 const OPTIONS = [
   "url",
   "token",
-  "deadline",
+  "timeout",
   "onServiceFailure",
   "localFallback",
   "expectedClients",
@@ -63,13 +63,13 @@ const OPTIONS = [
   "fetch",
   "timer",
 ];
-const DEADLINE = { range: "from 1ms to 1m", mostMs: 60_000 };
+const TIMEOUT = { range: "from 1ms to 1m", mostMs: 60_000 };
 const MAX_URLS = 16;
 
 /** @throws TidegateError INVALID_OPTION */
 export function readSettings(options: ClientOptions): ClientSettings {
   validateOptions("createClient", options, OPTIONS);
-  const { token, deadline = "250ms", onServiceFailure, expectedClients = 1, fetch } = options;
+  const { token, timeout = "250ms", onServiceFailure, expectedClients = 1, fetch } = options;
   const urls = [options.url].flat();
   if (urls.length === 0 || urls.length > MAX_URLS)
     throw optionError("url", `1 to ${MAX_URLS} addresses`, urls.length);
@@ -89,7 +89,7 @@ export function readSettings(options: ClientOptions): ClientSettings {
   }
   validatePort("timer", options.timer, "after");
   validateFallback(options);
-  return { ...options, urls, deadlineMs: validateDuration("deadline", deadline, DEADLINE) };
+  return { ...options, urls, timeoutMs: validateDuration("timeout", timeout, TIMEOUT) };
 }
 
 function validateFallback(options: ClientOptions): void {

@@ -8,7 +8,7 @@ import { type BatchReply, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 import { type BatchTransport, createTransport, isUnsent } from "./transport.ts";
 
-/** Time to open a connection. A request goes on this long after its deadline, to keep its connection for the next. */
+/** Time to open a connection. A request goes on this long after its timeout, to keep its connection for the next. */
 export const CONNECT_MS = 1_000;
 
 /** The service has not carried out the batch, so another address may receive it. */
@@ -21,20 +21,20 @@ export class Endpoint {
   rejection: string | undefined;
   readonly circuit: Circuit;
   readonly url: string;
-  readonly #deadlineMs: number;
+  readonly #timeoutMs: number;
   readonly #timing: Timing;
   readonly #transport: BatchTransport;
   readonly #inFlight = new Set<AbortController>();
 
   constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: Telemetry) {
     this.url = url;
-    this.#deadlineMs = settings.deadlineMs;
+    this.#timeoutMs = settings.timeoutMs;
     this.#timing = timing;
     this.#transport = createTransport(url, settings);
     // An edge runtime would cancel the timer of a probe, and the circuit would stay open. There, calls are the probes.
     const store = { ping: async () => void (await this.post([])), isServerless: !IS_PROCESS };
     const options = { ...timing, random: systemRandom, store, telemetry };
-    this.circuit = new Circuit(url, settings.deadlineMs, options);
+    this.circuit = new Circuit(url, settings.timeoutMs, options);
   }
 
   /** Returns whether a batch may be sent now. */
@@ -79,7 +79,7 @@ export class Endpoint {
 
   async #request(body: string): ReturnType<BatchTransport["post"]> {
     const request = new AbortController();
-    const timeoutMs = this.#deadlineMs + CONNECT_MS;
+    const timeoutMs = this.#timeoutMs + CONNECT_MS;
     const cancel = this.#timing.timer.after(timeoutMs, () => request.abort());
     // A request that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(request);

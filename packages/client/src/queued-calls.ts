@@ -1,20 +1,14 @@
 // Keeps a burst of calls from making the service seem unavailable: beyond some hundred in flight, calls wait here.
 
 import { type CheckRequest, type Telemetry, TidegateError } from "tidegate";
-import {
-  CallQueue,
-  Deadline,
-  isUnavailable,
-  type QueuedKind,
-  type Timing,
-} from "tidegate/internal";
+import { CallQueue, isUnavailable, type QueuedKind, Timeout, type Timing } from "tidegate/internal";
 import type { Batches } from "./batches.ts";
 import { CONNECT_MS } from "./endpoint.ts";
 import type { BatchAnswer } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
-/** The client's default deadline is five times that of a policy, and the service must not get more at once for that. */
-const DEADLINE_RATIO = 5;
+/** The client's default timeout is five times that of a policy, and the service must not get more at once for that. */
+const TIMEOUT_RATIO = 5;
 
 export interface QueuedCall {
   readonly call: object;
@@ -23,7 +17,7 @@ export interface QueuedCall {
   readonly isChange: boolean;
   /** The address to try first. */
   readonly url: string | undefined;
-  /** Receives an answer that arrives after the deadline, or an empty one if it is lost. */
+  /** Receives an answer that arrives after the timeout, or an empty one if it is lost. */
   readonly late: ((answer: BatchAnswer) => void) | undefined;
 }
 
@@ -31,19 +25,19 @@ export class QueuedCalls {
   readonly #batches: Batches;
   readonly #queue: CallQueue;
   /** For calls that wait. */
-  readonly #deadline: Deadline;
-  /** For the others. Their batch has a deadline, which is longer for a new address. */
-  readonly #backstop: Deadline;
+  readonly #timeout: Timeout;
+  /** For the others. Their batch has a timeout, which is longer for a new address. */
+  readonly #backstop: Timeout;
 
-  constructor(batches: Batches, deadlineMs: number, timing: Timing, telemetry: Telemetry) {
+  constructor(batches: Batches, timeoutMs: number, timing: Timing, telemetry: Telemetry) {
     this.#batches = batches;
     this.#queue = new CallQueue({
-      shortestDeadlineMs: () => deadlineMs / DEADLINE_RATIO,
+      shortestTimeoutMs: () => timeoutMs / TIMEOUT_RATIO,
       shed: () => telemetry.shed?.(),
     });
     const store = { connecting: () => batches.connecting() };
-    this.#deadline = new Deadline(deadlineMs, { ...timing, store });
-    this.#backstop = new Deadline(2 * (deadlineMs + CONNECT_MS), { ...timing, store: {} });
+    this.#timeout = new Timeout(timeoutMs, { ...timing, store });
+    this.#backstop = new Timeout(2 * (timeoutMs + CONNECT_MS), { ...timing, store: {} });
   }
 
   /** Number of calls that were answered at full load. */
@@ -55,8 +49,8 @@ export class QueuedCalls {
   async send(call: QueuedCall): Promise<BatchAnswer> {
     // In an edge runtime, no request may wait for the calls of another.
     if (!IS_PROCESS) return this.#kind.send(call);
-    const deadline = this.#queue.isFull ? this.#deadline : this.#backstop;
-    return this.#queue.add(deadline, this.#kind, call, Math.max(call.requests.length, 1));
+    const timeout = this.#queue.isFull ? this.#timeout : this.#backstop;
+    return this.#queue.add(timeout, this.#kind, call, Math.max(call.requests.length, 1));
   }
 
   close(): Promise<void> {

@@ -47,7 +47,7 @@ export type RequestDenials = readonly (Decision | undefined)[];
 export interface CallHandlers<Result> {
   /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
   readonly fallback?: (denials: RequestDenials) => Promise<Result>;
-  /** Receives a result that arrives after the deadline; undefined if the call was sent, and none will arrive. */
+  /** Receives a result that arrives after the timeout; undefined if the call was sent, and none will arrive. */
   readonly late?: ((result: Result | undefined) => void) | undefined;
   /** The reservation that the call changes. The node that granted it may be the only one that has its permits. */
   readonly held?: Held;
@@ -87,8 +87,8 @@ export class Remote {
     });
     this.mirror = new Mirror(settings, this.telemetry);
     const context = { mirror: this.mirror, timing, busyAnswers: () => this.#calls.busyAnswers };
-    this.#batches = new Batches(endpoints, context, settings.deadlineMs);
-    this.#calls = new QueuedCalls(this.#batches, settings.deadlineMs, timing, this.telemetry);
+    this.#batches = new Batches(endpoints, context, settings.timeoutMs);
+    this.#calls = new QueuedCalls(this.#batches, settings.timeoutMs, timing, this.telemetry);
   }
 
   requireOpen(): void {

@@ -215,7 +215,7 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
       url: one,
     })),
     { token: "secret\n" },
-    { deadline: "2m" },
+    { timeout: "2m" },
     { onServiceFailure: "open" },
     { expectedClients: 0 },
     { fetch, url: "unix:/a" },
@@ -252,7 +252,7 @@ test("schedule() takes no place that is later than maxWait in a queue that the c
   const { url } = await serve(t, { access, policies });
   // With a local fallback, a client describes the limits of a request by itself.
   const open = () => {
-    const client = createClient({ url, token: "root", deadline: "1m", telemetry: {} });
+    const client = createClient({ url, token: "root", timeout: "1m", telemetry: {} });
     t.after(() => client.close());
     return client;
   };

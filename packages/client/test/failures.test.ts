@@ -149,7 +149,7 @@ test("a settlement is sent again until the service answers, and only the first o
   });
 });
 
-test("a burst of which the service answers only a part is overload, also with a long deadline", async (t) => {
+test("a burst of which the service answers only a part is overload, also with a long timeout", async (t) => {
   const { url } = await serve(t);
   const rest = Promise.withResolvers<Response>();
   let [batches, isOver] = [0, false];
@@ -240,12 +240,12 @@ for (const [onServiceFailure, source] of [
   ["allow", "fail-open"],
   ["deny", "fail-closed"],
 ] as const) {
-  test(`trap 14: a call ends by its deadline, and a later reservation is ended: ${source}`, async (t) => {
+  test(`trap 14: a call ends within its timeout, and a later reservation is ended: ${source}`, async (t) => {
     const { promise: answer, resolve } = Promise.withResolvers<Response>();
     const sent: string[] = [];
     const client = connect(t, {
       url: "http://slow",
-      deadline: "10ms",
+      timeout: "10ms",
       onServiceFailure,
       async fetch(_url, { body }) {
         sent.push(String(body));
@@ -306,7 +306,7 @@ test("the permit of an aborted call is released", async (t) => {
 
 test("trap 24: a wrong token causes an error and a warning at the first call", async (t) => {
   const { url } = await serve(t, { access: { callers: {} } });
-  const client = createClient({ url, token: "revoked", deadline: "1m" });
+  const client = createClient({ url, token: "revoked", timeout: "1m" });
   t.after(() => client.close());
   const rejected = assert.rejects(client.check(API), { code: "INVALID_REQUEST", field: "token" });
   const [[warning]] = await Promise.all([once(process, "warning"), rejected]);
@@ -320,7 +320,7 @@ test("each address has its own warning, so the loss of the last one is reported"
   const warn = t.mock.method(process, "emitWarning", () => {});
   const client = createClient({
     url: [`unix:${socketPath()}`, `unix:${socketPath()}`],
-    deadline: "1m",
+    timeout: "1m",
   });
   t.after(() => client.close());
   await client.check(API);

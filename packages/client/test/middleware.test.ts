@@ -25,7 +25,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
     const context = { after: (stop: unknown) => stops.push(stop as () => unknown) };
     const { url, access } = await startFrontends(context, { limiter }, options);
     access.update(ALL_RIGHTS);
-    clients.set(limiter, createClient({ url, deadline: "1m", timer: options.timer! }));
+    clients.set(limiter, createClient({ url, timeout: "1m", timer: options.timer! }));
   }
   return clients.get(limiter)!;
 }

@@ -48,9 +48,9 @@ export async function serve(
   return { ...started, port, url: `http://127.0.0.1:${port}` };
 }
 
-/** Creates a silent client with a deadline that a busy machine meets. */
+/** Creates a silent client with a timeout that a busy machine meets. */
 export function connect(t: TestContext, options: ClientOptions): Limiter {
-  const client = createClient({ deadline: "1m", telemetry: {}, localFallback, ...options });
+  const client = createClient({ timeout: "1m", telemetry: {}, localFallback, ...options });
   t.after(() => client.close());
   return client;
 }

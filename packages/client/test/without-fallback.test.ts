@@ -19,7 +19,7 @@ async function connectBoth(t: TestContext) {
     network.isUp ? fetch(to, init) : Promise.reject(new Error("the network is down"));
   const warnings: Warning[] = [];
   const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
-  const small = createClient({ url, deadline: "1m", fetch: send, telemetry });
+  const small = createClient({ url, timeout: "1m", fetch: send, telemetry });
   t.after(() => small.close());
   const full = connect(t, { url, fetch: send });
   await Promise.all([small.ping(), full.ping()]);

@@ -19,7 +19,7 @@ import {
 export interface QuotaNodeOptions {
   /** Differs from node to node, and after each restart. */
   readonly name: string;
-  /** Its calls must end by a deadline. */
+  /** Its calls must end within a timeout. */
   readonly log: ClaimLog;
   /** `now` returns a monotonic time in milliseconds. */
   readonly timer: Timer & { now(): number };

@@ -156,13 +156,12 @@ export const policyEntries = {
   overrides: optional(overrides, {
     description: "[other limits for some keys](policies.md), no limits, or a block",
   }),
-  deadline: optional(withUnit(option("deadline")), {
+  timeout: optional(withUnit(option("timeout")), {
     description: "[how long a check waits for the store](failures.md): `1ms` to `1s`",
     otherwise: "`50ms`",
   }),
   onStoreFailure: optional(word(FAILURE_ANSWERS), {
-    description:
-      "the answer if the store misses the deadline: [`allow`, `deny` or `local`](failures.md)",
+    description: "the answer if the store times out: [`allow`, `deny` or `local`](failures.md)",
     otherwise: "`allow`",
   }),
   syncInterval: optional(withUnit(option("syncInterval")), {

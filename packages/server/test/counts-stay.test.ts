@@ -49,7 +49,7 @@ test("no look frees a caller of CL.THROTTLE, and each shows the limit of its las
 
 test("no look changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
   const redis = await startRedis();
-  const cell = { ...policies.cell, deadline: "1s" };
+  const cell = { ...policies.cell, timeout: "1s" };
   const { open, http, service } = await startResp(context, {
     store: redis.url,
     policies: { cell },

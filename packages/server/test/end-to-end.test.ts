@@ -46,7 +46,7 @@ async function startFromFile(context: TestContext, store: string) {
   const { policies, defaultPolicy } = accepted(await load(FILE));
   // A busy machine may be late, and the policies would then admit without counting.
   const patient = Object.entries(policies).map(([name, policy]) => {
-    return [name, { ...policy, deadline: "1s" }] as const;
+    return [name, { ...policy, timeout: "1s" }] as const;
   });
   const settings = {
     policies: Object.fromEntries(patient),

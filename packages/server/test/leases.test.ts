@@ -13,9 +13,9 @@ import { createGrpcClient, createHttpClient } from "./service-support.ts";
 const LIMITS = `
 coordination: hybrid
 policies:
-  bucket: { deadline: 1s, onStoreFailure: deny, limits: [{ algorithm: token-bucket, capacity: 4000, refill: 200/s }] }
-  plan: { deadline: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 36500d }] }
-  blink: { deadline: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 200ms }] }
+  bucket: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: token-bucket, capacity: 4000, refill: 200/s }] }
+  plan: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 36500d }] }
+  blink: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 200ms }] }
 `;
 /** These leases last longer than the test. */
 const LONG_LEASES = `
@@ -23,17 +23,17 @@ policies:
   plan:
     coordination: hybrid
     syncInterval: 10s
-    deadline: 1s
+    timeout: 1s
     limits: [{ algorithm: fixed-window, limit: 1000, window: 36500d }]
   window:
     coordination: hybrid
     syncInterval: 10s
-    deadline: 1s
+    timeout: 1s
     limits: [{ algorithm: fixed-window, limit: 1000, window: 3s }]
   bucket:
     coordination: hybrid
     syncInterval: 10s
-    deadline: 1s
+    timeout: 1s
     limits: [{ algorithm: token-bucket, capacity: 1000, refill: 100/s }]
 `;
 
@@ -182,7 +182,7 @@ describe("services with leases", { skip: withoutRedis }, () => {
       }
     }
     assert.equal(all, leased, "the metrics count the decisions by leases");
-    // A busy machine may miss the deadline of a few.
+    // A busy machine may exceed the timeout of a few.
     assert.ok(leased >= 0.95 * decided, `${leased} of ${decided} were decided by leases`);
     assert.ok(waits > 0 && waits <= 0.05 * decided, `${waits} waited`);
   });

@@ -112,7 +112,7 @@ const FRONTENDS: Record<string, Frontend> = {
     },
 };
 
-/** Starts a service whose store and deadlines run on virtual time. */
+/** Starts a service whose store and timeouts run on virtual time. */
 async function start(context: TestContext, options: Partial<PolicyOptions>, timers = systemTimers) {
   const paced = createPacedStore();
   const { after } = systemTimer;

@@ -35,7 +35,7 @@ export const POLICIES: Configuration["policies"] = {
 
 /** The same, waiting for the store as long as any may, so that a call stays in flight. */
 export const PATIENT_POLICIES: Configuration["policies"] = Object.fromEntries(
-  Object.entries(POLICIES).map(([name, policy]) => [name, { ...policy, deadline: "1s" }]),
+  Object.entries(POLICIES).map(([name, policy]) => [name, { ...policy, timeout: "1s" }]),
 );
 
 /** A logger that keeps its lines. */

@@ -33,12 +33,12 @@ interface Readyz {
 
 /**
  * Starts a service with this store, in this process.
- * @param deadline longer than any stall of this machine, unless the test needs deadlines to pass.
+ * @param timeout longer than any stall of this machine, unless the test needs timeouts to pass.
  */
-async function serve(context: TestContext, store: string, deadline = "1s") {
+async function serve(context: TestContext, store: string, timeout = "1s") {
   const { policies: written } = accepted(await load(FILE));
   const policies = Object.fromEntries(
-    Object.entries(written).map(([name, policy]) => [name, { ...policy, deadline }]),
+    Object.entries(written).map(([name, policy]) => [name, { ...policy, timeout }]),
   );
   const started = await startTestService(context, { policies, store });
   const admin = createHttpClient(started.service.addresses.admin.port);

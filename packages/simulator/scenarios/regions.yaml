@@ -13,12 +13,12 @@ configurations:
     limits: &limits
       - { algorithm: token-bucket, capacity: 50, refill: 50/s }
     coordination: central
-    deadline: 250ms
+    timeout: 250ms
     onStoreFailure: local
   "hybrid":
     limits: *limits
     coordination: hybrid
-    deadline: 250ms
+    timeout: 250ms
     onStoreFailure: local
   "gossip":
     limits: *limits

@@ -202,7 +202,7 @@ test("nodes that are partitioned from the store use their failure policy, and th
 });
 
 test("nodes in another region have a longer latency to the store", async () => {
-  const { latencyMs } = await only({ central: { limits, deadline: "500ms" } }, [], {
+  const { latencyMs } = await only({ central: { limits, timeout: "500ms" } }, [], {
     nodes: { regions: { eu: 2, us: 2 } },
     network: { latencyMs: 1, jitterMs: 0, betweenRegions: { latencyMs: 50, jitterMs: 0 } },
     traffic: [{ rate: 50, keys: { count: 5 }, spread: "round-robin" }],

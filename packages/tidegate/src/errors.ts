@@ -86,7 +86,7 @@ export function formatPath(path: FieldPath): string {
  */
 export const OVERLOADED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",
-  "overloaded: more calls arrive than can be answered within their deadline; try again in 1 s",
+  "overloaded: more calls arrive than can be answered within their timeout; try again in 1 s",
 );
 
 /** Returns the message of an error, or the text of any other value that was thrown. */

@@ -97,7 +97,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
     let [inFlight, writes] = [Promise.resolve(), 0];
     const store = sqlStore({
       name: database.name,
-      deadlineMs: database.deadlineMs,
+      timeoutMs: database.timeoutMs,
       close: () => database.close?.(),
       transact(transaction) {
         const { work } = transaction;

@@ -56,7 +56,7 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
 
 const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
 
-const PATIENT = { deadline: "1s" };
+const PATIENT = { timeout: "1s" };
 
 /** A call may wait 5 ms for the next batch of leases. The clock stands still during a call, so that wait is skipped. */
 function withoutGaps(timer: Timer): Timer {
@@ -86,7 +86,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     await service.ready();
     const admin = adminOf(service.addresses.admin.port, TOKEN);
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
-    const client = createClient({ url, token: TOKEN, deadline: "1m", telemetry: {} });
+    const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: {} });
     const opened = openFrontends(service, TOKEN);
     const file = { ...first };
     let last = { id: "" };

@@ -28,7 +28,7 @@ import {
 export const SECRET = "the secret of the samples";
 const NOW_US = 1_000 * Date.parse(START);
 
-/** No deadline passes, however busy the machine is. */
+/** No call times out, however busy the machine is. */
 export function limiterOn(store: Store) {
   const [clock, timer] = [manualClock(new Date(START)), { after: () => () => {} }];
   const options = { clock, timer, telemetry: {}, coordination: "central" } as const;

@@ -274,7 +274,7 @@ test("the client ignores new fields of an answer, and warns about policies that 
   const codes: string[] = [];
   const client = createClient({
     url: "http://service",
-    deadline: "1m",
+    timeout: "1m",
     localFallback,
     onServiceFailure: "local",
     fetch: async () => new Response(responses[0]!.replaceAll("sliding-window", "new")),

@@ -52,7 +52,7 @@ export async function startWith(context: TestContext, files: DataFiles = {}, set
   const started = await startNode(context, configuration, { clock, timers });
   const node = { ...started, ...adminOf(started.service.addresses.admin.port, TOKEN) };
   const url = `http://127.0.0.1:${node.service.addresses.http.port}`;
-  const client = createClient({ url, deadline: "1m" });
+  const client = createClient({ url, timeout: "1m" });
   context.after(() => client.close());
   const history = () => node.call<History>("GET", "/history");
   /** Stops the service, and returns its files. */
@@ -193,7 +193,7 @@ export const clientCalls: StoredFormat<[request: string, response: string][]> = 
       calls.push([String(init.body), await response.clone().text()]);
       return response;
     };
-    const client = createClient({ url, deadline: "1m", fetch: fetchAndNote });
+    const client = createClient({ url, timeout: "1m", fetch: fetchAndNote });
     await writeStory(client);
     await expectStory(client);
     await client.close();
@@ -213,7 +213,7 @@ export const clientCalls: StoredFormat<[request: string, response: string][]> = 
 /** This client, and the responses of another version of the service. */
 export async function expectClientReads(responses: string[]): Promise<void> {
   const replay = async () => new Response(responses.shift());
-  const client = createClient({ url: "http://service", deadline: "1m", fetch: replay });
+  const client = createClient({ url: "http://service", timeout: "1m", fetch: replay });
   await writeStory(client);
   await expectStory(client);
   await client.close();

@@ -65,7 +65,7 @@ describe("under load from three nodes", { skip: withoutRedis }, () => {
       const run = await runFault(fault, nodes, {
         coordination,
         modes: MODES,
-        deadlineMs: 50,
+        timeoutMs: 50,
         beforeMs: 600,
         outageMs: 1_000,
         afterMs: 200,

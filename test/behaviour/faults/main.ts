@@ -23,7 +23,7 @@ const { values } = parse();
 const OPTIONS: RunOptions = {
   coordination: coordinationOf(values.coordination ?? "central"),
   modes: MODES,
-  deadlineMs: 50,
+  timeoutMs: 50,
   beforeMs: 2_500,
   outageMs: 4_000,
   afterMs: 1_500,
@@ -126,7 +126,7 @@ function writeTables(tables: ReadonlyMap<string, readonly Row[]>): void {
     return `### ${coordination}\n\n${NODES} nodes, ${asked} checks.\n\n${tableOf(rows)}\n`;
   });
   const where =
-    `Deadline ${OPTIONS.deadlineMs} ms, Node ${process.versions.node}, ` +
+    `Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
     `${cpus().length} × ${cpu?.model.trim() ?? "CPU"}.`;
   writeFileSync(PAGE, `${before}${BEGIN}\n\n${where}\n\n${sections.join("\n")}\n${END}${after}`);
 }

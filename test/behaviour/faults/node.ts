@@ -56,10 +56,10 @@ interface Opened {
 
 let opened: Opened | undefined;
 
-function policiesOf({ coordination, modes, deadlineMs }: Setup): Record<string, PolicyOptions> {
+function policiesOf({ coordination, modes, timeoutMs }: Setup): Record<string, PolicyOptions> {
   return Object.fromEntries(
     modes.flatMap((mode) => {
-      const shared = { coordination, deadline: deadlineMs, onStoreFailure: mode };
+      const shared = { coordination, timeout: timeoutMs, onStoreFailure: mode };
       // The refill is too slow to return a unit during a run.
       const pool = { ...shared, limits: [tokenBucket({ capacity: POOL_LIMIT, refill: "1/d" })] };
       const sum = { ...shared, limits: [tokenBucket({ capacity: SUM_LIMIT, refill: "1/h" })] };
@@ -109,8 +109,8 @@ function open(setup: Setup): void {
     leased({ kind, units }) {
       opened!.unitsLeased += kind === "granted" ? units : -units;
     },
-    circuitChanged({ node, deadlineMs, state }) {
-      circuits.push({ atMs: monotonicMs(), circuit: `${node} ${deadlineMs}`, state });
+    circuitChanged({ node, timeoutMs, state }) {
+      circuits.push({ atMs: monotonicMs(), circuit: `${node} ${timeoutMs}`, state });
     },
     storeCalled(operation) {
       if (opened?.load.phase === "away") calls[operation] = (calls[operation] ?? 0) + 1;

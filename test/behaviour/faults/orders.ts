@@ -22,8 +22,8 @@ export interface Setup {
   readonly connection: Connection;
   readonly coordination: FaultCoordination;
   readonly modes: readonly OnStoreFailure[];
-  /** Deadline of every policy, in milliseconds. */
-  readonly deadlineMs: number;
+  /** Timeout of every policy, in milliseconds. */
+  readonly timeoutMs: number;
   /** Number of nodes. */
   readonly nodes: number;
 }
@@ -89,7 +89,7 @@ export interface ModeReport {
   admitted: Record<string, number>;
   /** Remaining units of SUM_KEY in the store at the end. */
   sumRemaining: number;
-  /** Units admitted by the store after the deadline, as reported to telemetry. */
+  /** Units admitted by the store after the timeout, as reported to telemetry. */
   late: number;
   /** Time of the last check admitted by a lease while the store was away; NaN if there was none. */
   lastLeaseAtMs: number;

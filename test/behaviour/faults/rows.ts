@@ -21,7 +21,7 @@ export interface Row {
   readonly longestMs: number;
   /** Longest delay of a node's event loop. */
   readonly stallMs: number;
-  /** By how much 99.9 % of the decisions exceeded the deadline at most; 0 if they did not. */
+  /** By how much 99.9 % of the decisions exceeded the timeout at most; 0 if they did not. */
   readonly beyondMs: number;
   /** Part of the decisions by source while the store was away. */
   readonly degraded: Readonly<Record<string, number>>;
@@ -63,7 +63,7 @@ export function rowsOf(run: Run): Row[] {
       asked: reports.reduce((sum, { asked }) => sum + asked, 0),
       longestMs: durations.at(-1) ?? 0,
       stallMs: Math.max(...run.reports.map(({ stallMs }) => stallMs)),
-      beyondMs: Math.max(p999 - options.deadlineMs, 0),
+      beyondMs: Math.max(p999 - options.timeoutMs, 0),
       degraded: sharesOf(run, mode),
       wrong: [...wrongAnswers(run, mode), ...wrongNodes(run)],
       probesPerSecond: probes * perSecond,
@@ -131,7 +131,7 @@ export function lineOf(row: Row, startedMs: number): string {
   const seconds = ((monotonicMs() - startedMs) / 1_000).toFixed(0);
   return (
     `[${seconds} s] ${title}, ${mode}: ${asked} asked, longest ${longestMs.toFixed(1)} ms, p99.9 ` +
-    `${beyondMs.toFixed(1)} ms beyond the deadline, ${shares.join(", ")}; back after ` +
+    `${beyondMs.toFixed(1)} ms beyond the timeout, ${shares.join(", ")}; back after ` +
     `${recoveredMs.toFixed(0)} ms, ${row.takenUnanswered} taken late, ` +
     `${row.probesPerSecond.toFixed(1)} probes/s${wrong.map((one) => `\n    WRONG: ${one}`).join("")}`
   );

@@ -11,7 +11,7 @@ import { type FaultCoordination, monotonicMs, type NodeReport, POOL_KEYS } from 
 export interface RunOptions {
   readonly coordination: FaultCoordination;
   readonly modes: readonly OnStoreFailure[];
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** Duration of the load before the fault: long enough for the nodes to discover each other. */
   readonly beforeMs: number;
   readonly outageMs: number;
@@ -46,13 +46,13 @@ const SAMPLES = 10;
 
 /** Runs a fault. Throws only if the suite itself fails; errors of the nodes are part of the result. */
 export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions): Promise<Run> {
-  const { coordination, modes, deadlineMs } = options;
+  const { coordination, modes, timeoutMs } = options;
   const unhandledBefore = nodes.unhandled.length;
   const scene = await fault.open();
   try {
     if (fault.fromTheStart === true) await scene.begin(nodes);
     const { connection } = scene;
-    await nodes.open({ connection, coordination, modes, deadlineMs, nodes: nodes.all.length });
+    await nodes.open({ connection, coordination, modes, timeoutMs, nodes: nodes.all.length });
     if (fault.fromTheStart !== true) {
       await nodes.phase("before");
       await pass(options.beforeMs);

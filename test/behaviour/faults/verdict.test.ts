@@ -63,7 +63,7 @@ function judged(changes: Changes = {}): string[] {
     options: {
       coordination: changes.coordination ?? "central",
       modes: ["local"],
-      deadlineMs: 50,
+      timeoutMs: 50,
       beforeMs: 0,
       outageMs: 0,
       afterMs: 0,

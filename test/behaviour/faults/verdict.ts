@@ -222,7 +222,7 @@ function wrongShards({ isAway }: Run, mode: OnStoreFailure, reports: readonly Mo
       healthy.all += all;
     }
   }
-  // A busy machine that stalls for longer than a deadline degrades some decisions.
+  // A busy machine that stalls for longer than a timeout degrades some decisions.
   return healthy.degraded > healthy.all / 2
     ? [`${healthy.degraded} of ${healthy.all} answers degraded on nodes that were there`]
     : [];

@@ -10,14 +10,14 @@ import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { eventually } from "../../support/eventually.ts";
-import { extendDeadlines, patiently } from "../../support/patient.ts";
+import { extendTimeouts, patiently } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const api = patiently({ limits: [tokenBucket({ capacity: 3, refill: "1/d" })] });
 
 describe("any client", { skip: withoutRedis }, () => {
   let redis: RedisServer;
-  after(extendDeadlines());
+  after(extendTimeouts());
   before(async () => {
     redis = await startRedis();
   });
@@ -83,7 +83,7 @@ describe("any client", { skip: withoutRedis }, () => {
         assert.partialDeepStrictEqual(decision, { source: "store", remaining });
     };
     await limiter.check({ policy: "api", key: "first" });
-    assert.deepEqual(texts.toSorted(), [0, 1, 2], "before the first deadline begins");
+    assert.deepEqual(texts.toSorted(), [0, 1, 2], "before the first timeout begins");
     await checkEach(2);
     assert.equal(texts.length, 3);
     texts = [];

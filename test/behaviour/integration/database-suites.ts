@@ -34,7 +34,7 @@ const HISTORIES = {
 function withoutSweep(database: () => RowDatabase, clock: Clock): RowDatabase {
   return {
     name: "the database",
-    deadlineMs: 1_000,
+    timeoutMs: 1_000,
     transact(transaction) {
       const { work } = transaction;
       transaction.work = (texts) => ({ ...work(texts, clock.now()), sweep: 0 });

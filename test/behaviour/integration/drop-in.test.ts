@@ -24,7 +24,7 @@ import {
 import { eventually } from "../../support/eventually.ts";
 import { fc } from "../../support/fast-check.ts";
 import { freePort } from "../../support/free-port.ts";
-import { extendDeadlines } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 /** No window ends during a test. */
@@ -84,7 +84,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
 
   for (const [name, start] of Object.entries(NODES)) {
     test(`${name} admits exactly its limit on three nodes`, async (t) => {
-      t.after(extendDeadlines());
+      t.after(extendTimeouts());
       const node = (prefix: string) => start(t, { store: redisStore({ url: redis.url }), prefix });
       const urls = [await node("a"), await node("a"), await node("a")];
       const responses = await Promise.all(
@@ -112,7 +112,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   }
 
   test("a Nest module starts again with the same storage, also beside another application", async (t) => {
-    t.after(extendDeadlines());
+    t.after(extendTimeouts());
     const storage = nestThrottlerStorage({
       store: redisStore({ url: redis.url }),
       prefix: "again",
@@ -136,7 +136,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   });
 
   test("the first hit of a key starts its window, also after a refund and after a restart", async (t) => {
-    t.after(extendDeadlines());
+    t.after(extendTimeouts());
     const store = expressRateLimitStore({ store: redisStore({ url: redis.url }), prefix: "first" });
     t.after(store.shutdown);
     await store.shutdown();
@@ -153,7 +153,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   });
 
   test("express-rate-limit removes successful hits, reads a count and resets it", async (t) => {
-    t.after(extendDeadlines());
+    t.after(extendTimeouts());
     const store = expressRateLimitStore({ store: redisStore({ url: redis.url }) });
     t.after(store.shutdown);
     const limit = rateLimit({

@@ -9,7 +9,7 @@ import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendDeadlines, patiently } from "../../support/patient.ts";
+import { extendTimeouts, patiently } from "../../support/patient.ts";
 import {
   type RedisCluster,
   type RedisServer,
@@ -36,7 +36,7 @@ export function ioredisOptions(
   let Cluster: typeof Ioredis.Cluster;
   let redis: RedisServer;
   let cluster: RedisCluster;
-  after(extendDeadlines());
+  after(extendTimeouts());
   before(async () => {
     ({ Redis, Cluster } = await load());
     [redis, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
@@ -223,7 +223,7 @@ export function ioredisOptions(
     t.after(() => proxy.stop());
     const request = requestsOf(t, 1)[0]!;
     assert.equal((await limiter.check(request)).source, "store");
-    // So the long text does not count against the deadline of the check.
+    // So the long text does not count against the timeout of the check.
     assert.equal(Buffer.concat(pieces).toString().split(request.key).length, 2);
   });
 

@@ -22,7 +22,7 @@ export function leasesContract(open: () => Store, suite: number): void {
   let runs = 0;
   const policyOf = (limits: readonly Limit[]): Policy => {
     runs += 1;
-    return createPolicy(`leases${suite}-${runs}`, { limits, deadline: "1s" });
+    return createPolicy(`leases${suite}-${runs}`, { limits, timeout: "1s" });
   };
   const leasable = (limit: number) => {
     return limitsOf(limit).filter(({ algorithm }) => LEASABLE.includes(algorithm));

@@ -110,16 +110,16 @@ test("a failing object has a circuit of its own, which later calls close without
   );
 });
 
-test("the default deadline is 500 ms", async () => {
+test("the default timeout is 500 ms", async () => {
   const fetch = () => Promise.reject(new Error("overloaded"));
-  const deadlines: number[] = [];
+  const timeouts: number[] = [];
   const limiter = createLimiter({
     store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
     policies: { api: { limits } },
-    telemetry: { circuitChanged: ({ deadlineMs }) => deadlines.push(deadlineMs) },
+    telemetry: { circuitChanged: ({ timeoutMs }) => timeouts.push(timeoutMs) },
   });
   for (let count = 0; count < 10; count += 1) await limiter.check({ policy: "api", key: "k" });
-  assert.equal(deadlines[0], 500);
+  assert.equal(timeouts[0], 500);
 });
 
 test("wrong options are refused, and a failing object gives the policy's answer", async () => {

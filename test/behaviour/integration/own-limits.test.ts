@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type CheckRequest, createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const limitsOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
@@ -29,7 +29,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
   test(`${coordination}: own limits decide, and keep the count if they change`, {
     skip,
   }, async (context) => {
-    context.after(extendDeadlines());
+    context.after(extendTimeouts());
     const redis = coordination === "local" ? undefined : await startRedis();
     const limiter = createLimiter({
       ...(redis && { store: redisStore({ url: redis.url }) }),

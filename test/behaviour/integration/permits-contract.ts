@@ -23,7 +23,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     const { limiter, policy, request, left } = limiterOf([permitsNamed("jobs")]);
     const old = await limiter.reserve(request);
     for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
-      limiter.setPolicy(policy, { limits, deadline: "1s" });
+      limiter.setPolicy(policy, { limits, timeout: "1s" });
       await limiter.reserve({ ...request, cost: 6 });
     }
     assert.equal(await left(), 4);
@@ -33,7 +33,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   test("permits stay held if another concurrency limit is put before theirs", async () => {
     const { limiter, policy, request } = limiterOf([log, permitsNamed()]);
     const permit = await limiter.reserve(request);
-    limiter.setPolicy(policy, { limits: [permitsNamed(), permitsNamed()], deadline: "1s" });
+    limiter.setPolicy(policy, { limits: [permitsNamed(), permitsNamed()], timeout: "1s" });
     assert.equal((await limiter.settle(permit)).settled, true);
   });
 

@@ -7,8 +7,8 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 
-const DEADLINE_MS = 200;
-const api = { limits: [fixedWindow({ limit: 1_000_000, window: "24h" })], deadline: DEADLINE_MS };
+const TIMEOUT_MS = 200;
+const api = { limits: [fixedWindow({ limit: 1_000_000, window: "24h" })], timeout: TIMEOUT_MS };
 
 test("a long turn leaves time to send a lost script again", {
   skip: withoutRedis,
@@ -18,12 +18,12 @@ test("a long turn leaves time to send a lost script again", {
   const limiter = createLimiter({ store, policies: { api }, telemetry: {} });
   context.after(() => limiter.close().then(() => server.stop()));
   const check = async () => (await limiter.check({ policy: "api", key: "k" })).source;
-  // A busy machine may miss a deadline, so it tries again. Without the store's care, every try fails.
+  // A busy machine may time out, so it tries again. Without the store's care, every try fails.
   await eventually(async () => {
     assert.equal(await check(), "store");
     await server.client.script("FLUSH");
     const sources = Promise.all(Array.from({ length: 200 }, check));
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, DEADLINE_MS + 50);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, TIMEOUT_MS + 50);
     assert.deepEqual(new Set(await sources), new Set(["store"]));
   });
 });

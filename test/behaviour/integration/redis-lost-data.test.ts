@@ -8,11 +8,11 @@ import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { eventually } from "../../support/eventually.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 const LOST = "TIDEGATE_REDIS_LOST_DATA";
 const UNSAVED = "TIDEGATE_REDIS_NOT_PERSISTENT";

@@ -1,5 +1,5 @@
 // A Redis that hangs, fails over, or cannot be reached, without a failure policy: every call settles within its
-// deadline, the queue is bounded, and calls that timed out do not run later. With one server, a Cluster, and Sentinels.
+// timeout, the queue is bounded, and calls that timed out do not run later. With one server, a Cluster, and Sentinels.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -26,15 +26,15 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 const options = { skip: withoutRedis };
 const LIMIT = 1_000_000;
 const limits = [fixedWindow({ limit: LIMIT, window: "24h" })];
-const policies = { api: { limits, deadline: "1s" } };
-/** The deadline is one second; the rest is for a busy machine. */
-const DEADLINE_MS = 2_500;
+const policies = { api: { limits, timeout: "1s" } };
+/** The timeout is one second; the rest is for a busy machine. */
+const TIMEOUT_MS = 2_500;
 
 const open = (store: RedisStoreOptions): Limiter =>
   createLimiter({ store: bareStore(redisStore(store)), policies });
 
 /** Asserts that `work` rejects with STORE_UNAVAILABLE and this message within `withinMs`. */
-async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = DEADLINE_MS) {
+async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = TIMEOUT_MS) {
   const started = performance.now();
   await assert.rejects(work, (error: Error & { code?: string }) => {
     assert.equal(error.code, "STORE_UNAVAILABLE", String(error));
@@ -44,7 +44,7 @@ async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs =
   assertWithin(started, withinMs);
 }
 
-function assertWithin(started: number, withinMs = DEADLINE_MS): void {
+function assertWithin(started: number, withinMs = TIMEOUT_MS): void {
   const took = performance.now() - started;
   assert.ok(took < withinMs, `it took ${took} ms of ${withinMs}`);
 }
@@ -143,7 +143,7 @@ describe("a Redis that hangs", options, () => {
     const charged = LIMIT - 1 - remaining;
     const asked = first.asked + second.asked;
     const slowestMs = Math.max(first.slowestMs, second.slowestMs);
-    assert.ok(slowestMs < DEADLINE_MS, `${slowestMs} ms`);
+    assert.ok(slowestMs < TIMEOUT_MS, `${slowestMs} ms`);
     assert.ok(charged < asked / 2, `${charged} of ${asked} were charged`);
     await limiter.close();
     await server.stop();

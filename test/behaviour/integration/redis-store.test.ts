@@ -13,7 +13,7 @@ import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import {
   type RedisCluster,
   type RedisServer,
@@ -43,9 +43,9 @@ describe("Redis store", { skip: withoutRedis }, () => {
   let server: RedisServer;
   let limiter: Limiter;
   const operations: string[] = [];
-  let resetDeadlines: () => void;
+  let resetTimeouts: () => void;
   before(async () => {
-    resetDeadlines = extendDeadlines();
+    resetTimeouts = extendTimeouts();
     server = await startRedis();
     limiter = createLimiter({
       store: bareStore(redisStore({ url: server.url })),
@@ -57,7 +57,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     await limiter.check({ policy: "api", key: "warm" });
   });
   after(async () => {
-    resetDeadlines();
+    resetTimeouts();
     await limiter.close();
     await server.stop();
   });
@@ -139,7 +139,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     operations.length = 0;
     await limiter.reset({ policy: "api", key: "s" });
     await server.client.script("FLUSH");
-    // As on a busy machine: longer than a deadline that is not extended.
+    // As on a busy machine: longer than a timeout that is not extended.
     await server.client.client("PAUSE", 1_200);
     const asks = Array.from({ length: 120 }, () => limiter.check({ policy: "api", key: "s" }));
     const decisions = await Promise.all(asks);
@@ -358,7 +358,7 @@ import { createLimiter, fixedWindow } from "tidegate";
     import { redisStore } from "tidegate/redis";
     const store = redisStore({ url: "rediss://localhost:${tlsPort}" });
     const policies = {
-      api: { limits: [fixedWindow({ limit: 5, window: "1h" })], deadline: "1s" },
+      api: { limits: [fixedWindow({ limit: 5, window: "1h" })], timeout: "1s" },
     };
     const limiter = createLimiter({ store, policies });
     const answer = await limiter.check({ policy: "api", key: "a" });

@@ -18,7 +18,7 @@ import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const policies = {
@@ -37,7 +37,7 @@ const policies = {
   },
 };
 
-extendDeadlines();
+extendTimeouts();
 
 describe("work in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;

@@ -68,7 +68,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     const name = redisKey("tidegate", "api", "k");
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     for (let turn = 0; turn < 50; turn += 1) {
-      // A busy machine may miss the deadline. Then there is no promise.
+      // A busy machine may time out. Then there is no promise.
       if ((await sourceOf(limiter)) !== "store") continue;
       const copy = await replica.client.getBuffer(name);
       assert.deepEqual(copy, await master.client.getBuffer(name));

@@ -14,12 +14,12 @@ import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { eventually } from "../../support/eventually.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
-extendDeadlines();
+extendTimeouts();
 
 function createFile(): string {
   const folder = temporaryFolder("sqlite");
@@ -106,7 +106,7 @@ test("a busy file blocks neither the event loop nor a look, and a killed writer 
   assert.deepEqual([source, remaining], ["store", 98]);
 });
 
-test("while a writer is stopped, the policy answers at the deadline", async (context) => {
+test("while a writer is stopped, the policy answers at the timeout", async (context) => {
   const file = createFile();
   const reasons: unknown[] = [];
   const limiter = createLimiter({
@@ -119,25 +119,25 @@ test("while a writer is stopped, the policy answers at the deadline", async (con
   const writer = await startWriter(context, file);
   writer.kill("SIGSTOP");
   while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fail-open");
-  assert.match(`${reasons[0]}`, /deadline of 250 ms/);
+  assert.match(`${reasons[0]}`, /timeout of 250 ms/);
   writer.kill("SIGKILL");
   await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
 });
 
-test("the default deadline is 250 ms, and local policies get none", async (context) => {
+test("the default timeout is 250 ms, and local policies get none", async (context) => {
   const file = createFile();
-  const deadlines: number[] = [];
+  const timeouts: number[] = [];
   const limiter = createLimiter({
     store: sqliteStore({ file }),
     policies: { api: { limits }, own: { limits, coordination: "local" } },
-    telemetry: { circuitChanged: ({ deadlineMs }) => deadlines.push(deadlineMs) },
+    telemetry: { circuitChanged: ({ timeoutMs }) => timeouts.push(timeoutMs) },
   });
   context.after(() => limiter.close());
   await limiter.check(request);
   query(file, "DROP TABLE tidegate_counts");
   await eventually(async () => {
     assert.equal((await limiter.check(request)).source, "fail-open");
-    assert.equal(deadlines[0], 250);
+    assert.equal(timeouts[0], 250);
   });
 });
 
@@ -163,7 +163,7 @@ test("a full disk fails calls with its reason, and counts only those that were a
   const program = `
     import { createLimiter } from "tidegate";
     import { sqliteStore } from "tidegate/sqlite";
-    const policies = { api: { limits: ${JSON.stringify(limits)}, deadline: "1s", onStoreFailure: "deny" } };
+    const policies = { api: { limits: ${JSON.stringify(limits)}, timeout: "1s", onStoreFailure: "deny" } };
     const limiter = createLimiter({ store: sqliteStore({ file: process.argv[1] }), policies, telemetry: {} });
     let admitted = 0;
     while ((await limiter.check({ policy: "api", key: "k" })).allowed) admitted += 1;

@@ -5,14 +5,14 @@ import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 import { sqliteStore } from "tidegate/sqlite";
 import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
-import { extendDeadlines } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { onlyLong, sized } from "../../support/size.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { equalsMemory, onDatabase, raceWithKills } from "./database-suites.ts";
 import { storeContract } from "./store-contract.ts";
 
 const folder = temporaryFolder("sqlite");
-extendDeadlines();
+extendTimeouts();
 
 storeContract(
   "SQLite",

@@ -4,7 +4,7 @@ import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
 import { type RedisClient, redisStore } from "tidegate/redis";
-import { extendDeadlines } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
@@ -12,7 +12,7 @@ import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 const options = { skip: withoutRedis };
 const ofClients = { skip: onlyLong || withoutRedis };
 
-extendDeadlines();
+extendTimeouts();
 
 storeContract(
   "memory",

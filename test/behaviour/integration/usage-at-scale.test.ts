@@ -78,7 +78,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
 test("trap 44: a client reads 20,000 customers at once, and rejects without the service", async (context) => {
   const { service } = await startTestService(context, { policies: { api: quota } });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
-  const client = createClient({ url, deadline: "5s", telemetry: {} });
+  const client = createClient({ url, timeout: "5s", telemetry: {} });
   context.after(() => client.close());
   await charge(client);
   await readAll(client);

@@ -16,7 +16,7 @@ const AGE = "36500d";
 
 /**
  * Ttl of the permits of `expiring` and `guarded`, if they are not extended. A third of it, after which a holder extends
- * its permit, must not be 1 s: see extendDeadlines().
+ * its permit, must not be 1 s: see extendTimeouts().
  */
 export const TTL_MS = 3_300;
 

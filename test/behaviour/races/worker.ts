@@ -12,12 +12,12 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import type { Answer, Ask, WorkerCalls } from "../../support/worker-calls.ts";
 import { BUDGETS, policies, QUOTAS, SHARED } from "./policies.ts";
 
 process.on("disconnect", () => process.exit());
-extendDeadlines();
+extendTimeouts();
 let limiter = await connect();
 /** Functions that end the running work, by its name. */
 const endings = new Map<string, () => void>();

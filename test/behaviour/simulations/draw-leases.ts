@@ -39,7 +39,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
     coordination: "hybrid",
     syncInterval: random.pick([10, 50, 100, 100, 300, 1_000]),
     leaseFraction: random.pick([0, 0.1, 0.25, 0.25, 1]),
-    deadline: random.pick([5, 50, 50, 500]),
+    timeout: random.pick([5, 50, 50, 500]),
     onStoreFailure: random.pick(["allow", "deny", "local"]),
     maxOvershoot: lends ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
   } satisfies PolicyOptions;

@@ -142,7 +142,7 @@ function drawConfigurations(
     limits,
     ...weights,
     onStoreFailure: random.pick(["allow", "deny", "local"] as const),
-    deadline: random.pick([5, 50, 500]),
+    timeout: random.pick([5, 50, 500]),
   } as const;
   const all: Record<string, ConfigurationOptions> = {
     local: { limits, coordination: "local" },

@@ -36,7 +36,7 @@ export async function runSeed(seed: number): Promise<Finding> {
       if (!held) wrong.push(`${name}, ${check}: ${detail}${when}`);
     }
     wrong.push(...unusualExcesses(scenario, name, verdicts));
-    wrong.push(...deadlineProblems(scenario, name, counts));
+    wrong.push(...timeoutProblems(scenario, name, counts));
     const answered = Object.values(counts.sources).reduce((sum, count) => sum + count, 0);
     const known = answered + counts.lostRequests + counts.unansweredRequests;
     if (known !== requests) wrong.push(`${name}: of ${requests} requests ${known} are known`);
@@ -50,23 +50,23 @@ export async function runSeed(seed: number): Promise<Finding> {
   };
 }
 
-/** Checks that no request waits longer than the deadline, and that a store in time answers all of them. */
-function deadlineProblems(
+/** Checks that no request waits longer than the timeout, and that a store in time answers all of them. */
+function timeoutProblems(
   { nodes, network = {}, faults = [], configurations }: Scenario,
   name: string,
   { latencyMs, sources }: Pick<ConfigurationReport, "latencyMs" | "sources">,
 ): string[] {
-  const { deadline } = configurations[name]!;
-  if (typeof deadline !== "number") return [];
+  const { timeout } = configurations[name]!;
+  if (typeof timeout !== "number") return [];
   const problems: string[] = [];
   const isPaused = faults.some(({ fault }) => fault === "pause");
-  if (!isPaused && latencyMs.max > deadline) {
-    problems.push(`${name}: an answer took ${latencyMs.max} ms, with a deadline of ${deadline} ms`);
+  if (!isPaused && latencyMs.max > timeout) {
+    problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
   }
   const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
   const { latencyMs: travelMs = 0.25, jitterMs = 0.1, loss = 0 } = network;
   // A check may wait for a store call in flight, and for two of its own.
-  const isNear = nodes.regions === undefined && 8 * (travelMs + 10 * jitterMs) <= deadline;
+  const isNear = nodes.regions === undefined && 8 * (travelMs + 10 * jitterMs) <= timeout;
   const isInTime = isCalm && isNear && loss === 0;
   const instead = (["fail-open", "fail-closed", "fallback"] as const).filter((one) => sources[one]);
   if (isInTime && instead.length > 0) problems.push(`${name}: not in time: ${instead.join(", ")}`);

@@ -36,7 +36,7 @@ export interface Disturbance {
 
 /** A crash loses the last second at most. */
 const CRASH_MS = 1_000;
-/** A call that takes this long shows a stall in which a lease may have missed its deadline. */
+/** A call that takes this long shows a stall in which a lease may have timed out. */
 const STALL_MS = 500;
 
 const sumOf = (bookings: readonly Booking[]) => bookings.reduce((sum, { units }) => sum + units, 0);

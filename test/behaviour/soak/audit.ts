@@ -76,7 +76,7 @@ export class Auditor {
         ? admin.call("DELETE", `/policies/${policy}/overrides`, { key })
         : admin.override({ key, limits: totalOf(limit), revision }, policy);
     await change().catch(async (error) => {
-      // On a busy machine, the primary may miss its deadline, and may still store the change. So repeat that.
+      // On a busy machine, the primary may time out, and may still store the change. So repeat that.
       assert.match(error.message, /^503 .*no answer within/);
       await eventually(async () => {
         const { revision } = await admin.overrides();

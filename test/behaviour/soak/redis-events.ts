@@ -18,7 +18,7 @@ export async function startFailingRedis(random: SeededRandom) {
   let { master, replica } = watched;
   await replica.client.config("SET", "repl-diskless-sync-delay", "0");
 
-  /** Shorter or longer than the deadline of a second. */
+  /** Shorter or longer than the timeout of a second. */
   const pause: SoakEvent = async () => {
     process.kill(master.pid, "SIGSTOP");
     await pass(random.between(300, 3_000));

@@ -98,7 +98,7 @@ export class Services {
     };
     const { frontends, close } = openFrontends({ addresses }, TOKEN);
     const url = `http://127.0.0.1:${http}`;
-    const client = createClient({ url, token: TOKEN, deadline: "10s", telemetry: {} });
+    const client = createClient({ url, token: TOKEN, timeout: "10s", telemetry: {} });
     this.#members.set(place, {
       place,
       process: started,
@@ -163,7 +163,7 @@ export class Services {
 
   #policies(): object {
     const audited = (coordination: string) => ({
-      ...(this.store && { coordination, deadline: "1s", onStoreFailure: "deny" }),
+      ...(this.store && { coordination, timeout: "1s", onStoreFailure: "deny" }),
       limits: totalOf(SMALL_LIMIT),
       overrides: [{ key: "sum:*", limits: totalOf(this.fileLimit) }],
     });

@@ -15,7 +15,7 @@ import { AUDITED, type Member, PLACES, type Services } from "./services.ts";
 const CALLERS = 4;
 const PAUSE_MS = 25;
 const TTL_MS = 2_000;
-/** Far above every deadline, so that only a call that hangs takes this long. */
+/** Far above every timeout, so that only a call that hangs takes this long. */
 const HANG_MS = 30_000;
 /** The errors of calls that need Redis while it is away. */
 const STORE_ERRORS = /STORE_UNAVAILABLE|"status":503|^503 |store could not decide/;

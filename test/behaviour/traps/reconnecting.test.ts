@@ -16,7 +16,7 @@ import { createManualTimer } from "../../../packages/tidegate/test/support/manua
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import {
   type RedisServer,
   startRedis,
@@ -26,7 +26,7 @@ import {
 import { startWatched } from "../../support/sentinel.ts";
 import { onlyLong } from "../../support/size.ts";
 
-after(extendDeadlines());
+after(extendTimeouts());
 
 const request = { policy: "api", key: "a" };
 

@@ -85,7 +85,7 @@ describe("a first check", { skip: withoutRedis }, () => {
         const cluster = isCluster ? await startRedisCluster() : undefined;
         const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;
         context.after(() => (cluster ?? server).stop());
-        // A busy machine may still miss a deadline after that. So one of several attempts must succeed.
+        // A busy machine may still time out after that. So one of several attempts must succeed.
         await eventually(async () => {
           const gate = await startGate(context, server.port);
           const limiter = createLimiter({

@@ -126,7 +126,7 @@ async function take(run: Run, step: Step): Promise<Fields> {
 function optionsOf({ url = ["service"], token = "all-rights", ...rest }: Fields): Fields {
   for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
   const urls = (url as string[]).map((name) => addresses.urls[name]);
-  return { url: urls, token: token ?? undefined, deadlineMs: 20_000, ...rest };
+  return { url: urls, token: token ?? undefined, timeoutMs: 20_000, ...rest };
 }
 
 /** Returns the status, headers and body of a response of the application. */

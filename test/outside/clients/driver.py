@@ -56,7 +56,7 @@ class Driver(logging.Handler):
     def emit(self, record):
         self.count += "too busy" not in record.msg
 
-    async def do_open(self, url, deadlineMs, token=None, onServiceFailure=None, expectedClients=1, **files):
+    async def do_open(self, url, timeoutMs, token=None, onServiceFailure=None, expectedClients=1, **files):
         await self.blocks.aclose()
         if self.client:
             self.client.close()
@@ -68,7 +68,7 @@ class Driver(logging.Handler):
             url,
             token=token,
             ssl=context,
-            deadline=deadlineMs / 1000,
+            timeout=timeoutMs / 1000,
             on_service_failure=onServiceFailure,
             expected_clients=expectedClients,
         )

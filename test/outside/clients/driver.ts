@@ -33,11 +33,11 @@ function fetchWith(files: Record<string, string | undefined>) {
 
 // biome-ignore lint/suspicious/noExplicitAny: the table gives the fields.
 const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
-  async open({ deadlineMs, ca, cert, key, ...options }) {
+  async open({ timeoutMs, ca, cert, key, ...options }) {
     await client?.close();
     warnings = 0;
     const fetch = ca && fetchWith({ ca, cert, key });
-    client = createClient({ ...options, deadline: deadlineMs, fetch, localFallback });
+    client = createClient({ ...options, timeout: timeoutMs, fetch, localFallback });
   },
   ping: () => client.ping(),
   check: ({ id, ...request }) => client.check(request.requests ?? request, { id }),

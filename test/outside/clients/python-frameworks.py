@@ -28,7 +28,7 @@ django_app = get_wsgi_application()
 from rest_framework.decorators import api_view
 from rest_framework.response import Response
 
-client = Client(os.environ["URL"], deadline=20)
+client = Client(os.environ["URL"], timeout=20)
 limit = rate_limit(client, policy="jobs", key=lambda request: request.path)
 urlpatterns = [
     path("cached", cache_page(60)(limit(lambda _: HttpResponse("tide")))),

@@ -33,7 +33,7 @@ async def post(app, path, user):
 
 
 class Calls(unittest.TestCase):
-    client = Client(URL, deadline=20)
+    client = Client(URL, timeout=20)
 
     def test_the_calls_of_the_page(self):
         client, call_model = self.client, lambda: 300
@@ -59,11 +59,11 @@ class Calls(unittest.TestCase):
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
         queued.since = time.monotonic() - 1.1
         with self.assertLogs("tidegate_client") as logs:
-            decision = Client(URL, deadline=1).check("api", "busy")
+            decision = Client(URL, timeout=1).check("api", "busy")
         self.assertEqual([one.message for one in logs.records], [_client.SHED])
         self.assertEqual((decision.allowed, decision.source, decision.problem["status"]), (False, "overload", 503))
 
-    def test_an_answer_that_has_arrived_is_read_after_the_deadline(self):
+    def test_an_answer_that_has_arrived_is_read_after_the_timeout(self):
         ours, theirs = socket.socketpair()
         with ours, theirs, _connections.Reader(ours, end=0) as reader:
             theirs.send(b"late")
@@ -74,7 +74,7 @@ class Calls(unittest.TestCase):
         """In a flood, the calls ahead may all end as overload, without an answer or a failure."""
 
         def check_behind(ending):
-            client, since = Client(URL, deadline=1), time.monotonic() - 2
+            client, since = Client(URL, timeout=1), time.monotonic() - 2
             client._own.remote._addresses[0].is_new = False
             with mock.patch.object(client._own.remote, "_post", side_effect=ending):
                 client.check("api", "ahead")
@@ -85,7 +85,7 @@ class Calls(unittest.TestCase):
         self.assertEqual(check_behind(TimeoutError()), "fail-open")
 
     def test_a_timeout_in_a_burst_is_a_denial_if_others_are_answered(self):
-        client = Client(URL, deadline=20)
+        client = Client(URL, timeout=20)
         client.ping()
 
         def post(*_):
@@ -97,7 +97,7 @@ class Calls(unittest.TestCase):
         client._own.remote._post = post
         self.assertEqual(client.check("api", "unlucky").source, "overload")
 
-    def test_a_lookup_that_hangs_ends_with_the_deadline(self):
+    def test_a_lookup_that_hangs_ends_with_the_timeout(self):
         over = threading.Event()
         with mock.patch("socket.getaddrinfo", lambda *_: over.wait() and []), self.assertLogs("tidegate_client"):
             self.assertEqual(Client(URL).check("api", "lookup").source, "fail-open")
@@ -120,7 +120,7 @@ class Calls(unittest.TestCase):
         self.assertEqual(self.client.usage("llm", "slow").limits[0].used, 300)
 
     def test_a_late_or_lost_settlement_is_logged(self):
-        client = Client(URL, deadline=20)
+        client = Client(URL, timeout=20)
         with self.assertLogs("tidegate_client") as logs:
             with client.reserve("jobs", "late"):
                 client.reset("jobs", "late")
@@ -130,7 +130,7 @@ class Calls(unittest.TestCase):
         self.assertEqual([one.message for one in logs.records], [_keeper.GONE, _keeper.GIVEN_UP])
 
     def test_a_job_gets_its_turn_beside_the_backlog_of_another_client(self):
-        other, done = Client(URL, deadline=20), threading.Event()
+        other, done = Client(URL, timeout=20), threading.Event()
 
         def work():
             while not done.is_set():
@@ -148,7 +148,7 @@ class Calls(unittest.TestCase):
         self.assertTrue(turn)
 
     def test_wrong_options_are_rejected_at_once(self):
-        wrong = {"url": "localhost:80", "token": "a\n", "deadline": 250, "on_service_failure": 1, "expected_clients": 0}
+        wrong = {"url": "localhost:80", "token": "a\n", "timeout": 250, "on_service_failure": 1, "expected_clients": 0}
         for name, value in wrong.items():
             self.assertRaisesRegex(ValueError, name, Client, **{"url": URL, name: value})
         for name, value in {"trust_proxy": True, "ipv6_prefix": 8, "misspelt": 1, "key": "a", "skip": post}.items():
@@ -199,7 +199,7 @@ class Calls(unittest.TestCase):
 class Tasks(unittest.IsolatedAsyncioTestCase):
     """Each test has another event loop, and all share the client."""
 
-    client = AsyncClient(URL, deadline=20)
+    client = AsyncClient(URL, timeout=20)
 
     async def test_the_route_of_the_page(self):
         client = self.client
@@ -297,7 +297,7 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await post(app, "/", None), (200, ["async", 6]))
 
     async def test_a_blocked_event_loop_is_no_outage(self):
-        client = AsyncClient(URL, deadline=2)
+        client = AsyncClient(URL, timeout=2)
         task = asyncio.create_task(client.check("api", "blocked"))
         await asyncio.sleep(0)
         time.sleep(2.1)

@@ -16,7 +16,7 @@ from tidegate_client import AsyncClient, Client, TidegateError
 from tidegate_client._remote import MAX_IN_FLIGHT
 
 URL = os.environ["URL"]
-client = Client(URL, deadline=20)
+client = Client(URL, timeout=20)
 
 
 def wait_for_permit(key):
@@ -35,7 +35,7 @@ class Mishaps(unittest.TestCase):
         self.assertEqual((decision.allowed, decision.source), (True, "local"))
 
     def test_a_settlement_that_is_interrupted_is_sent_again(self):
-        own = Client(URL, deadline=20)
+        own = Client(URL, timeout=20)
         with (
             own.reserve("jobs", "interrupted") as reservation,
             mock.patch.object(own._own.remote, "_post", side_effect=KeyboardInterrupt),
@@ -46,7 +46,7 @@ class Mishaps(unittest.TestCase):
         self.assertTrue(client.check("jobs", "interrupted"))
 
     def test_a_wrong_settlement_that_is_sent_again_still_releases_its_permit(self):
-        own = Client(URL, deadline=20)
+        own = Client(URL, timeout=20)
         with own.reserve("jobs", "wrong") as reservation:
             with mock.patch.object(own._own.remote, "_post", side_effect=OSError("cut")):
                 self.assertTrue(own.settle(reservation, outcome="misspelt").pending)
@@ -56,7 +56,7 @@ class Mishaps(unittest.TestCase):
         program = """if True:
             import os, tidegate_client
             tidegate_client._keeper.RESEND_SECONDS = 3600
-            client = tidegate_client.Client(os.environ["URL"], deadline=20)
+            client = tidegate_client.Client(os.environ["URL"], timeout=20)
             with client.reserve("jobs", "exit") as reservation:
                 client._own.remote._post = lambda *_: os.stat("")
                 assert client.settle(reservation).pending
@@ -81,7 +81,7 @@ class Mishaps(unittest.TestCase):
         wait_for_permit("collected")
 
     def test_a_short_list_of_costs_releases_all_permits_in_an_outage(self):
-        own = Client(URL, deadline=20, on_service_failure="local")
+        own = Client(URL, timeout=20, on_service_failure="local")
         own.ping()
         own._own.remote._post = mock.Mock(side_effect=OSError("cut"))
         with own.reserve([{"policy": "api", "key": "short"}, {"policy": "jobs", "key": "short"}]) as reservation:
@@ -89,14 +89,14 @@ class Mishaps(unittest.TestCase):
         self.assertTrue(own.check("jobs", "short"))
 
     def test_a_client_that_is_dropped_closes_its_connections(self):
-        (own := Client(URL, deadline=20)).ping()
+        (own := Client(URL, timeout=20)).ping()
         ((connection, _),) = own._own.remote._addresses[0].connections._idle
         del own
         gc.collect()
         self.assertIsNone(connection.sock)
 
     def test_a_burst_that_hangs_after_its_first_answers_is_denied(self):
-        own = AsyncClient(URL, deadline=60)
+        own = AsyncClient(URL, timeout=60)
         own._sync.ping()
         remote = own._sync._own.remote
         in_flight, answered, post = threading.Barrier(MAX_IN_FLIGHT), threading.Event(), remote._post
@@ -117,7 +117,7 @@ class Mishaps(unittest.TestCase):
         self.assertEqual(own._sync.check("api", "hangs").source, "local")
 
     def test_the_settlement_of_a_cancelled_task_is_charged(self):
-        own = AsyncClient(URL, deadline=20)
+        own = AsyncClient(URL, timeout=20)
 
         def slowly(reservation, used, **options):
             time.sleep(0.2 if used else 0)

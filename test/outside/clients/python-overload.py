@@ -21,7 +21,7 @@ class Provider(BaseHTTPRequestHandler):
 
 server, silent = HTTPServer(("127.0.0.1", 0), Provider), socket.create_server(("127.0.0.1", 0))
 threading.Thread(target=server.serve_forever, daemon=True).start()
-client = Client(os.environ["URL"], deadline=20)
+client = Client(os.environ["URL"], timeout=20)
 
 
 def outcome(work):

@@ -29,7 +29,7 @@ from rest_framework.throttling import UserRateThrottle
 from rest_framework.views import APIView
 
 URL = os.environ["URL"]
-client = Client(URL, deadline=20)
+client = Client(URL, timeout=20)
 
 
 def statuses(paths, limiter=None, url=URL, **options):
@@ -40,7 +40,7 @@ def statuses(paths, limiter=None, url=URL, **options):
     if limiter:
         app.get("/items/{id}")(limiter.limit("2/hour")(item))
     else:
-        limit = rate_limit(AsyncClient(url, deadline=20), policy="throttle", **options)
+        limit = rate_limit(AsyncClient(url, timeout=20), policy="throttle", **options)
         app.get("/items/{id}", dependencies=[Depends(limit)])(item)
     return [TestClient(app, raise_server_exceptions=False).get(f"/items/{one}").status_code for one in paths]
 

@@ -12,7 +12,7 @@ import {
 } from "../../../packages/server/test/node/history/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendDeadlines } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import {
   admin,
@@ -27,7 +27,7 @@ import {
   visit,
 } from "./dashboard-browser.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 const STEP_MS = 600_000;
 const card = (page: Page, name: string) =>
@@ -41,8 +41,8 @@ async function recordDay(t: TestContext) {
   const { timers, jump } = createClock(at("09:00", 1));
   const daily = { name: "daily", algorithm: "sliding-log", limit: 500, window: "1d" } as const;
   const policies = {
-    api: { limits: [daily], deadline: "1s" },
-    login: { limits: [daily], deadline: "1s", onStoreFailure: "deny" },
+    api: { limits: [daily], timeout: "1s" },
+    login: { limits: [daily], timeout: "1s", onStoreFailure: "deny" },
   } as const;
   const start = () =>
     startRecording(t, { store: `redis://127.0.0.1:${proxy.port}`, policies }, timers);

@@ -19,7 +19,7 @@ import {
   visit,
 } from "./dashboard-browser.ts";
 
-const onRedis = (url: string) => `${POLICIES}    deadline: 1s\nstore: ${url}\n`;
+const onRedis = (url: string) => `${POLICIES}    timeout: 1s\nstore: ${url}\n`;
 
 /** Each function returns the files of three nodes. */
 const FILES = {

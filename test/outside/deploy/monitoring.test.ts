@@ -139,7 +139,7 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
   // A busy machine may be late, and the policy would admit all.
-  settings.policies.api.deadline = "1s";
+  settings.policies.api.timeout = "1s";
   const tls = join(ROOT, "test/fixtures/tls/nodes");
   settings.peers = {
     members: peers.map((port) => `127.0.0.1:${port}`),

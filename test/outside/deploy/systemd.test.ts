@@ -67,7 +67,7 @@ StandardError=file:/output
 
 const [PACK, ...ON_SERVER] = codeBlocks("docs/operations.md")
   .filter(({ language, flags }) => language === "sh" && flags.test?.includes("systemd"))
-  // The steps run as root. The check is repeated, because Redis may miss its deadline on a busy machine.
+  // The steps run as root. The check is repeated, because Redis may time out on a busy machine.
   .map(({ code }) =>
     code.replaceAll("sudo ", "").replace(/^tidegate check.*/m, "until $&; do :; done"),
   );

@@ -32,8 +32,8 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
     store: redisStore({ url }),
     gossip: gossip({ transport, secret: "a secret that the nodes of this test share" }),
     policies: {
-      central: { limits, deadline: "1s" },
-      hybrid: { limits, deadline: "1s", coordination: "hybrid" },
+      central: { limits, timeout: "1s" },
+      hybrid: { limits, timeout: "1s", coordination: "hybrid" },
       gossip: { limits, coordination: "gossip" },
       load: { limits: [adaptive({ target: "1s" })], coordination: "local" },
     },

@@ -135,7 +135,7 @@ for (const page of ["docs/redis.md", "docs/drop-in.md", "packages/tidegate/npm-r
         "check.mjs",
         `import { createLimiter, tokenBucket } from "tidegate";
         import { redisStore } from "tidegate/redis";
-        const api = { deadline: "1s", limits: [tokenBucket({ capacity: 100, refill: "1/m" })] };
+        const api = { timeout: "1s", limits: [tokenBucket({ capacity: 100, refill: "1/m" })] };
         const limiter = createLimiter({ store: redisStore({ url: "${redis.url}" }), policies: { api } });
         console.log((await limiter.check({ policy: "api", key: "ada" })).source);
         await limiter.close();`,

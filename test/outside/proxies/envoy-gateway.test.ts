@@ -137,12 +137,12 @@ test("quotas and metadata of xDS work as those of a file", async (t) => {
   assert.deepEqual(await ask(), [429, undefined]);
 });
 
-test("the page names the default admin port, and a timeout above its deadline", () => {
+test("the page names the default admin port, and a timeout for Envoy above that of the policies", () => {
   assert.match(forward!, / 8082\n$/);
   const { rateLimit, provider } = parse(values!).config.envoyGateway;
   const [{ name, value }] = provider.kubernetes.rateLimitDeployment.container.env;
   const { settings, warnings } = translateVariables({ [name]: value });
-  const deadline = valueAt(settings, "envoy.fileDefaults.deadline") as string;
+  const storeTimeout = valueAt(settings, "envoy.fileDefaults.timeout") as string;
   assert.deepEqual(warnings, []);
-  assert.ok(parseDuration("timeout", rateLimit.timeout) > parseDuration("deadline", deadline));
+  assert.ok(parseDuration("timeout", rateLimit.timeout) > parseDuration("timeout", storeTimeout));
 });

@@ -199,7 +199,7 @@ test("limits apply again after the service was frozen or killed, and while Redis
   const redis = await startRedis();
   const yaml = `${CONFIGURATION}store: ${redis.url}`.replace(
     "users: {",
-    "users: { deadline: 1s, onStoreFailure: deny,",
+    "users: { timeout: 1s, onStoreFailure: deny,",
   );
   let service = await startTidegate(yaml);
   // The address stays, although the second process has another port.
@@ -227,7 +227,7 @@ test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wro
   const redis = await startRedis();
   const yaml = `${CONFIGURATION}store: ${redis.url}`.replace(
     /(users|teams): \{/g,
-    "$1: { deadline: 1s,",
+    "$1: { timeout: 1s,",
   );
   const service = await startTidegate(yaml);
   const envoy = await startProxy(service.grpcPort);

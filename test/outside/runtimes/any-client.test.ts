@@ -13,7 +13,7 @@ import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy, type Weather } from "../../support/fault-proxy.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis, startRedisCluster } from "../../support/redis-server.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 import { startRestFront, TOKEN } from "./rest-front.ts";
@@ -31,7 +31,7 @@ const load = createRequire(join(project, "package.json"));
 const save = (name: string, code: string) => writeFileSync(join(project, name), code);
 
 before(() => install([BUN, ...WORKERD], LIBRARIES));
-after(extendDeadlines());
+after(extendTimeouts());
 
 interface Setup {
   readonly runtime: "node" | "bun" | "workerd";
@@ -139,7 +139,7 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
   });
   await t.test("sends a lost script again", async () => {
     await onAll("SCRIPT", "FLUSH");
-    // As on a busy machine: longer than a deadline that is not stretched.
+    // As on a busy machine: longer than a timeout that is not stretched.
     await onAll("CLIENT", "PAUSE", "1200");
     assert.partialDeepStrictEqual(await check("flushed"), { source: "store", remaining: 9 });
     assert.deepEqual(await call("warnings"), []);

@@ -15,7 +15,7 @@ import { equalsMemory } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
-import { extendDeadlines } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { SEED } from "../../support/seed.ts";
 import { isRelease } from "../../support/size.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
@@ -71,7 +71,7 @@ const [clocked] = await serveIsolates(join(ROOT, "test/support/clocked-objects.t
 after(() => {
   for (const end of ends) end();
 });
-extendDeadlines();
+extendTimeouts();
 
 async function call<Answer = Decision>(isolate: number, name: string, ...args: unknown[]) {
   const init = { method: "POST", body: JSON.stringify(args) };
@@ -101,7 +101,7 @@ test("the example admits three requests, over two isolates", async () => {
   cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
   const own = await serveIsolates(`example/${wrangler.main}`, 2);
   let addresses = 0;
-  // On a busy machine, a check may miss its deadline.
+  // On a busy machine, a check may time out.
   await eventually(async () => {
     const headers = { "cf-connecting-ip": `198.51.100.${++addresses}` };
     const statuses = [];

@@ -185,7 +185,7 @@ test("Chromium runs a bundle of the library and one of the client", async (t) =>
   assert.deepEqual(await evaluate("library.mjs", "bundle.useLibrary()"), library);
   await page.goto(`${serviceUrl}/healthz`);
   const check =
-    'bundle.createClient({ url: origin, deadline: "1m" }).check({ policy: "api", key: "page" })';
+    'bundle.createClient({ url: origin, timeout: "1m" }).check({ policy: "api", key: "page" })';
   assert.partialDeepStrictEqual(await evaluate("tidegate-client", check), {
     source: "local",
     remaining: 1,

@@ -19,7 +19,7 @@ test("wrangler bundles and serves the example", { skip: onlyRelease }, async (t)
   assert.match(await run(bin("wrangler"), "deploy", "--dry-run"), /COUNTS \(TidegateCounts\)/);
   const get = await serve(t, bin("wrangler"), (port) => ["dev", "--local", `--port=${port}`]);
   let addresses = 0;
-  // On a busy machine, a check may miss its deadline.
+  // On a busy machine, a check may time out.
   await eventually(async () => {
     const address = `198.51.100.${++addresses}`;
     const statuses = [];

@@ -11,7 +11,7 @@ import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { eventually } from "../../support/eventually.ts";
-import { extendDeadlines, patiently } from "../../support/patient.ts";
+import { extendTimeouts, patiently } from "../../support/patient.ts";
 import { createPool, startPostgres } from "../../support/postgres-server.ts";
 
 const server = await startPostgres(["fsync=off"]);
@@ -51,7 +51,7 @@ test("wrong options are refused", () => {
 });
 
 test("eight nodes create the table at once, and counts go beyond 2^31", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   const nodes = Array.from({ length: 8 }, () => open(context, { table: "created" }).limiter);
   const sources = await Promise.all(nodes.map((limiter) => take(limiter, "k", 2 ** 31)));
   assert.deepEqual(new Set(sources), new Set(["store"]));
@@ -59,7 +59,7 @@ test("eight nodes create the table at once, and counts go beyond 2^31", async (c
 });
 
 test("the longest key and id fit the index, and unused rows leave nothing behind", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   const { limiter } = open(context, { table: "long" });
   const text = (length: number) =>
     String.fromCharCode(...Array.from({ length }, (_, at) => 0x100 + ((at * 7_919) % 0xd000)));
@@ -72,7 +72,7 @@ test("the longest key and id fit the index, and unused rows leave nothing behind
 });
 
 test("a role that lacks a right is told which, and four rights are enough", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   await server.query("CREATE ROLE app LOGIN");
   const ping = () => open(context, { role: "app", table: "migrated" }).limiter.ping();
   await assert.rejects(ping(), /the table migrated is missing.*postgresSchema\(\)/);
@@ -85,7 +85,7 @@ test("a role that lacks a right is told which, and four rights are enough", asyn
 });
 
 test("a running pg_dump delays no check, not even that of a new node", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   await server.query(`INSERT INTO tidegate_counts
     SELECT 'filler' || n, repeat('x', 1000), 1e12 FROM generate_series(1, 20000) n`);
   // Nobody reads its output, so it stays in the middle of the table.
@@ -101,7 +101,7 @@ test("a running pg_dump delays no check, not even that of a new node", async (co
 
 for (const size of [1, 3, 20]) {
   test(`${size} busy keys: a check adds one version of its row, and survives its deletion`, async (context) => {
-    context.after(extendDeadlines());
+    context.after(extendTimeouts());
     const table = `busy_${size}`;
     const { limiter } = open(context, { table });
     const keys = Array.from({ length: size }, (_, index) => `k${index}`);
@@ -121,7 +121,7 @@ for (const size of [1, 3, 20]) {
 }
 
 test("nodes that lock the same rows, old and new ones, count exactly and never deadlock", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   const nodes = Array.from({ length: 4 }, () => open(context, { table: "mixed" }).limiter);
   const counts = new Map<string, number>();
   const run = async (limiter: Limiter, node: number) => {
@@ -198,7 +198,7 @@ for (const [way, earlier] of Object.entries({ upsert: 1, "FOR UPDATE": 5 })) {
 }
 
 test("a damaged row fails only its own check", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   const { limiter } = open(context, { table: "damaged" });
   const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
   const takeAll = () => Promise.all(keys.map((key) => take(limiter, key)));
@@ -210,7 +210,7 @@ test("a damaged row fails only its own check", async (context) => {
 });
 
 test("expired rows are deleted in small steps", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   await server.query(`${postgresSchema("old")}
     INSERT INTO old SELECT 'k:gone:' || n, 'x', n FROM generate_series(1, 1000) n`);
   const { limiter } = open(context, { table: "old" });
@@ -223,7 +223,7 @@ test("expired rows are deleted in small steps", async (context) => {
 });
 
 test("a node that freezes with a lock loses it, and its check counts once afterwards", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   const { limiter: other, pool } = open(context, {});
   await take(other, "frozen");
   const database = new InPostgres(pool, "tidegate_counts");
@@ -246,7 +246,7 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
 
 for (const [statement, source] of Object.entries({ BEGIN: "store", COMMIT: "fail-closed" })) {
   test(`a check counts once if the answer to its ${statement} is lost`, async (context) => {
-    context.after(extendDeadlines());
+    context.after(extendTimeouts());
     const { limiter, pool } = open(context, {});
     await limiter.ping();
     let lost = 0;
@@ -265,14 +265,14 @@ for (const [statement, source] of Object.entries({ BEGIN: "store", COMMIT: "fail
   });
 }
 
-test("the circuit opens and closes, and the default deadline is 250 ms", async (context) => {
+test("the circuit opens and closes, and the default timeout is 250 ms", async (context) => {
   const { pool } = open(context, { role: "late" });
   const changes: string[] = [];
   const limiter = createLimiter({
     store: postgresStore({ pool }),
     policies: { api },
     telemetry: {
-      circuitChanged: ({ state, deadlineMs }) => changes.push(`${state} ${deadlineMs}`),
+      circuitChanged: ({ state, timeoutMs }) => changes.push(`${state} ${timeoutMs}`),
     },
   });
   context.after(() => limiter.close());
@@ -313,7 +313,7 @@ test("frozen: the policy answers, the pool does not fill, and no check counts la
 });
 
 test("crashed and restarted: the policy answers, and all counts are back", async (context) => {
-  context.after(extendDeadlines());
+  context.after(extendTimeouts());
   const { limiter } = open(context, {});
   const { limiter: idle } = open(context, {});
   for (const node of [limiter, idle]) assert.equal(await take(node, "crash", 5), "store");

@@ -13,14 +13,14 @@ import {
   raceWithKills,
 } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
-import { extendDeadlines } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
 import { SEED } from "../../support/seed.ts";
 import { isRelease } from "../../support/size.ts";
 
 const HISTORIES = isRelease ? 100 : 5;
 
-extendDeadlines();
+extendTimeouts();
 // The store must not depend on these defaults.
 const server = await startPostgres([
   "fsync=off",

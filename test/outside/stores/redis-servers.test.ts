@@ -18,7 +18,7 @@ import { systemTimers } from "../../../packages/server/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/server/src/node/cluster/through-redis.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
-import { extendDeadlines, patient } from "../../support/patient.ts";
+import { extendTimeouts, patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis } from "../../support/redis-server.ts";
 import { envoy, server, startProgram, twemproxy } from "./redis-proxies.ts";
 
@@ -41,7 +41,7 @@ const policies = patient({
 
 let shards: RedisServer[];
 let prefixes = 0;
-after(extendDeadlines());
+after(extendTimeouts());
 before(async () => {
   shards = await Promise.all([1, 2, 3].map(() => startRedis()));
 });

@@ -72,16 +72,16 @@ test("a line shows the answers per second and their most frequent source", () =>
   assert.match(say("12 s", "up", 1, ["half-open"]), / half-open {5}58/);
 });
 
-const KEPT = /Each kept the deadline of 50 ms/;
+const KEPT = /Each stayed within the timeout of 50 ms/;
 const BUSY = /This machine is busy/;
-const MISSED = /missed the deadline of 50 ms/;
+const MISSED = /exceeded the timeout of 50 ms/;
 const verdicts: readonly (readonly [
   string,
   readonly [number, number][],
   readonly RegExp[],
   string,
 ])[] = [
-  ["at the deadline", [[60, 0]], [KEPT], " ms"],
+  ["at the timeout", [[60, 0]], [KEPT], " ms"],
   ["in time in spite of a stall", [[40, 30]], [KEPT], " ms"],
   ["late by a stall", [[200, 145]], [BUSY], " busy"],
   ["late without a stall", [[61, 0]], [MISSED], " LATE"],

@@ -89,7 +89,7 @@ test("on Redis, the page shows the true count, or none during an outage", {
     () => /(\S+)\/login\/(\S+)/.exec(said) ?? assert.fail(said),
   );
   const { call, page } = visit(url!, token!);
-  // On a busy machine, a request may miss its deadline, and pass without a count.
+  // On a busy machine, a request may time out, and pass without a count.
   await eventually(async () => {
     for (let time = 0; time < 10; time += 1) await call("/api/forecast");
     assert.match(await page(), /([89]\d|100) of 100 used/);

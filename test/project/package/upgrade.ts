@@ -21,7 +21,7 @@ ${POLICIES.map(
   ${coordination}:
     coordination: ${coordination}
     onStoreFailure: deny
-    deadline: 1s
+    timeout: 1s
     limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: 1/50m }]`,
 ).join("")}`;
 

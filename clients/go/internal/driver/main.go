@@ -27,7 +27,7 @@ type step struct {
 	MaxWaitMs                                              *time.Duration
 	URL                                                    []string
 	OnServiceFailure                                       tidegate.FailureMode
-	DeadlineMs, TTLMs, DurationMs                          time.Duration
+	TimeoutMs, TTLMs, DurationMs                           time.Duration
 	ExpectedClients, Count, TrustProxy, IPv6Prefix         int
 	Cost, Used                                             json.RawMessage
 }
@@ -180,7 +180,7 @@ func open(s step) (err error) {
 		URLs:             s.URL,
 		Token:            s.Token,
 		TLS:              config,
-		Deadline:         s.DeadlineMs * time.Millisecond,
+		Timeout:          s.TimeoutMs * time.Millisecond,
 		OnServiceFailure: s.OnServiceFailure,
 		ExpectedClients:  s.ExpectedClients,
 		Logger:           slog.New(slog.NewTextHandler(warnings, nil)),

@@ -61,9 +61,9 @@ func Start(t *testing.T) *Service {
 	t.Cleanup(s.Close)
 	var err error
 	s.Client, err = tidegate.New(tidegate.Options{
-		URLs:     []string{s.URL},
-		Deadline: time.Minute,
-		Logger:   slog.New(slog.NewTextHandler(&s.Log, nil)),
+		URLs:    []string{s.URL},
+		Timeout: time.Minute,
+		Logger:  slog.New(slog.NewTextHandler(&s.Log, nil)),
 	})
 	Equal(t, err, nil)
 	return s

@@ -63,7 +63,7 @@ class AsyncClient:
         *,
         token: str | None = None,
         ssl: SSLContext | None = None,
-        deadline: float = 0.25,
+        timeout: float = 0.25,
         on_service_failure: OnFailure | None = None,
         expected_clients: int = 1,
     ) -> None:
@@ -72,7 +72,7 @@ class AsyncClient:
             url,
             token=token,
             ssl=ssl,
-            deadline=deadline,
+            timeout=timeout,
             on_service_failure=on_service_failure,
             expected_clients=expected_clients,
         )

@@ -44,7 +44,7 @@ HTTP_OVERLOAD = 429, 503, 504, 529
 UNUSED = {"used": 0, "outcome": "other"}
 SHED = (
     'This process is too busy to make its calls in time. Some are denied with the source "overload". Make fewer calls '
-    "at once, or raise the deadline of the client."
+    "at once, or raise the timeout of the client."
 )
 
 
@@ -67,7 +67,7 @@ class Client:
         *,
         token: str | None = None,
         ssl: SSLContext | None = None,
-        deadline: float = 0.25,
+        timeout: float = 0.25,
         on_service_failure: OnFailure | None = None,
         expected_clients: int = 1,
     ) -> None:
@@ -77,14 +77,14 @@ class Client:
             raise ValueError('url must be an address such as "http://127.0.0.1:8080" without a user, or a list of them')
         if token is not None and not re.fullmatch("[!-~]+", token):
             raise ValueError("token must be printable ASCII without spaces; remove a line break at its end")
-        if not 0 < deadline <= 60:
-            raise ValueError(f"deadline must be above 0 and at most 60 seconds, got {deadline!r}")
+        if not 0 < timeout <= 60:
+            raise ValueError(f"timeout must be above 0 and at most 60 seconds, got {timeout!r}")
         if on_service_failure not in (None, *get_args(OnFailure)):
             raise ValueError(f"on_service_failure must be one of {get_args(OnFailure)}, got {on_service_failure!r}")
         if expected_clients < 1:
             raise ValueError(f"expected_clients must be at least 1, got {expected_clients!r}")
         self._create: Callable[[], Process] = lambda: Process(
-            Remote(urls, token, ssl, deadline), Fallback(on_service_failure, expected_clients)
+            Remote(urls, token, ssl, timeout), Fallback(on_service_failure, expected_clients)
         )
         self._processes: dict[int, Process] = {}
 

@@ -1,4 +1,4 @@
-"""HTTP with one deadline for a whole request. The HTTP libraries time each read, and no lookup of a name."""
+"""HTTP with one timeout for a whole request. The HTTP libraries time each read, and no lookup of a name."""
 
 import io
 import socket
@@ -107,7 +107,7 @@ class Connections:
             return opened.result(least if time.monotonic() > end + least / 2 else 0)
         except Exception as error:
             opened.add_done_callback(lambda late: None if late.exception() else self._keep(late.result()))
-            raise NotSentError(str(error) or "no connection within the deadline") from error
+            raise NotSentError(str(error) or "no connection within the timeout") from error
 
 
 class Reader(io.RawIOBase):
@@ -132,7 +132,7 @@ class Reader(io.RawIOBase):
             self._sock.settimeout(0)
             return self._sock.recv_into(buffer)
         except (BlockingIOError, ssl.SSLWantReadError):
-            raise TimeoutError("no answer within the deadline") from None
+            raise TimeoutError("no answer within the timeout") from None
 
     def close(self) -> None:
         self._file.close()

@@ -18,7 +18,7 @@ MAX_FAILURES = 5
 OVERLOADED = "the client has more calls than it can make in time"
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another address answers, limits are not enforced as "
-    "configured. Check that the service runs, and the url, token and deadline of the client."
+    "configured. Check that the service runs, and the url, token and timeout of the client."
 )
 REJECTED = (
     "The Tidegate service at %s rejects the client (%s). Unless another address answers, every call fails. Check the "
@@ -75,13 +75,13 @@ class Address:
 
 
 class Remote:
-    def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, deadline: float) -> None:
+    def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, timeout: float) -> None:
         self.catalog: Json | None = None
         headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._addresses = [Address(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
         self._turns = threading.Semaphore(MAX_IN_FLIGHT)
         self._lock = threading.RLock()
-        self._deadline = deadline
+        self._timeout = timeout
         self._answered_at = self._failed_at = self._crowded_at = 0.0
         self._rejection = ""
 
@@ -96,7 +96,7 @@ class Remote:
         """`first` is for a settlement or an extension: the address that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
         version = self.catalog["version"] if self.catalog else ""
-        batch = {"ready": True, "deadlineMs": round(self._deadline * 1000), "catalogVersion": version, "calls": calls}
+        batch = {"ready": True, "timeoutMs": round(self._timeout * 1000), "catalogVersion": version, "calls": calls}
         try:
             # The service would reject the whole batch for an infinite number, and that would open the circuit.
             data = json.dumps(batch, allow_nan=False)
@@ -104,21 +104,21 @@ class Remote:
             raise TidegateError(f"a call must have only plain values and finite numbers: {error}") from None
         if len(data) > MAX_BYTES:
             raise TidegateError(f"a call must have at most {MAX_BYTES} bytes in JSON, got {len(data)}")
-        # The wait needs no timeout: the calls ahead end by their own deadlines. A settlement does not wait, because a
-        # flood would then keep permits from returning.
+        # The wait needs no timeout: the calls ahead end within their own timeouts. A settlement does not wait, because
+        # a flood would then keep permits from returning.
         with nullcontext() if first else self._turns:
             waited = 0 if first else monotonic() - started
-            if waited > self._deadline / 10 or not self._has_free_turn():
+            if waited > self._timeout / 10 or not self._has_free_turn():
                 self._crowded_at = monotonic()
             for address in sorted(self._addresses, key=lambda one: one.url != first):
                 with self._lock:
                     if not address.admit():
                         continue
-                deadline = max(self._deadline, 1 if address.is_new else 0)
+                timeout = max(self._timeout, 1 if address.is_new else 0)
                 # A late call shows no outage if others were answered while it waited, or if none has failed.
-                if waited > deadline / 2 and (self._answered_at > started or self._failed_at <= started):
+                if waited > timeout / 2 and (self._answered_at > started or self._failed_at <= started):
                     raise OverloadError(OVERLOADED)
-                if (end := started + deadline) <= monotonic() and self._failed_at > started:
+                if (end := started + timeout) <= monotonic() and self._failed_at > started:
                     break
                 try:
                     answers = self._post(address, data, len(calls), end)
@@ -160,7 +160,7 @@ class Remote:
             log.warning(REJECTED if is_mistake else UNAVAILABLE, address.url, error)
 
     def _post(self, address: Address, data: str, count: int, end: float) -> list[Json]:
-        status, text = address.connections.post("/v1/batch", data.encode(), end, self._deadline / 2)
+        status, text = address.connections.post("/v1/batch", data.encode(), end, self._timeout / 2)
         reply = json.loads(text) if text.startswith(b"{") else {}
         if status == 200 and isinstance(answers := reply.get("answers"), list) and len(answers) == count:
             self.catalog = reply.get("catalog", self.catalog)

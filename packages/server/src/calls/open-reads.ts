@@ -1,4 +1,4 @@
-// Bounds the keys whose usage is being read. Reads have no deadline while they wait for their turn, and go on after
+// Bounds the keys whose usage is being read. Reads have no timeout while they wait for their turn, and go on after
 // their caller has gone. So a caller that never waits for its answers could fill the memory.
 
 import type { Limiter } from "tidegate";

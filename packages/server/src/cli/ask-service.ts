@@ -8,7 +8,7 @@ import { sayDuration } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
 import { distrustError, readCredentials } from "./credentials.ts";
 
-const DEADLINE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const PROBE = { headers: {}, tls: { rejectUnauthorized: false } };
 
 export interface ServiceRequest {
@@ -42,7 +42,7 @@ export async function askService(
     throw new CommandError(`--url must be ${right}, got "${redactText(url)}"`);
   }
   const credentials = isProbe ? PROBE : readCredentials(context);
-  const signal = AbortSignal.timeout(DEADLINE_MS);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
   const body = json && JSON.stringify(json);
   // Without a length, Node sends the body of a DELETE request unframed.
   const content = body && {
@@ -61,7 +61,7 @@ export async function askService(
     return { url: base, status, ok: status < 300, text, body: parseJson(text) };
   } catch (error) {
     if (signal.aborted)
-      throw new CommandError(`${base} did not answer within ${sayDuration(DEADLINE_MS)}`);
+      throw new CommandError(`${base} did not answer within ${sayDuration(TIMEOUT_MS)}`);
     throw distrustError(base, error as Error) ?? connectionError(base, error as Error);
   }
 }

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { parse } from "yaml";
 import { eventually } from "../../../../test/support/eventually.ts";
-import { extendDeadlines } from "../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
 import { createConfiguration } from "../../src/configuration.ts";
 import { bucket, startNode } from "../frontends/admin/support.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../service-support.ts";
 import { runHere } from "./support.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 async function startOutage(context: TestContext) {
   const redis = await startRedis();

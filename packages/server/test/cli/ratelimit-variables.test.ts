@@ -31,8 +31,8 @@ const SETTINGS: [variables: string, path: string, expected: unknown][] = [
   ["GRPC_SERVER_TLS_CERT=cert", "tls", undefined],
   ["LOG_LEVEL=WARNING", "log.level", "warn"],
   ["SHADOW_MODE=True NEAR_LIMIT_RATIO=0.5", "envoy.fileDefaults", { shadow: true, nearLimit: 0.5 }],
-  ["REDIS_TIMEOUT=200ms", "envoy.fileDefaults", { deadline: "200ms" }],
-  ["REDIS_TIMEOUT=0m.5s1500us", "envoy.fileDefaults", { deadline: "502ms" }],
+  ["REDIS_TIMEOUT=200ms", "envoy.fileDefaults", { timeout: "200ms" }],
+  ["REDIS_TIMEOUT=0m.5s1500us", "envoy.fileDefaults", { timeout: "502ms" }],
   ["", "drain", { delay: "5s" }],
   ["TRACING_ENABLED=true OTEL_EXPORTER_OTLP_ENDPOINT=http://c:1", "tracing.url", "http://c:1"],
   [
@@ -65,7 +65,7 @@ test("variables become settings", () => {
 test("REDIS_TIMEOUT is a second at most", () => {
   for (const REDIS_TIMEOUT of ["10s", "0"]) {
     const { settings, warnings } = translateVariables({ REDIS_TIMEOUT });
-    assert.equal(valueAt(settings, "envoy.fileDefaults.deadline"), "1000ms");
+    assert.equal(valueAt(settings, "envoy.fileDefaults.timeout"), "1000ms");
     assert.match(warnings.join(), /^REDIS_TIMEOUT is too long: a check waits 1000 ms/);
   }
 });

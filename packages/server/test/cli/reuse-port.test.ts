@@ -16,7 +16,7 @@ import { adminOf, bucket } from "../frontends/admin/support.ts";
 import { createHttpClient } from "../service-support.ts";
 import { runHere, start } from "./support.ts";
 
-const api = { limits: bucket(1_000), deadline: "1s" };
+const api = { limits: bucket(1_000), timeout: "1s" };
 const adaptive = { algorithm: "adaptive", target: "100ms" };
 
 for (const [settings, message] of [

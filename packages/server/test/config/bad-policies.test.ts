@@ -58,16 +58,16 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     '1:34: policies.api.coordination must be local, central, hybrid or gossip, got "hibrid"; did you mean hybrid?',
   ],
   [
-    "deadline without a store",
-    policy(`{ coordination: local, deadline: 20ms, limits: [${LIMIT}] }`),
-    '1:51: policies.api.deadline must be left out for coordination "local", which uses no store, got "20ms"',
+    "timeout without a store",
+    policy(`{ coordination: local, timeout: 20ms, limits: [${LIMIT}] }`),
+    '1:51: policies.api.timeout must be left out for coordination "local", which uses no store, got "20ms"',
   ],
   [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
     '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, ' +
       "thresholds, shadow, " +
-      "blockFor, idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
+      "blockFor, idTtl, overrides, timeout, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
       "regions, overridesFile",
   ],
   [
@@ -119,14 +119,14 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     '4:12: policies.api.idTtl must be a duration of at most 1d, got "25h"',
   ],
   [
-    "deadline without unit",
-    setting("deadline: 50"),
-    '4:15: policies.api.deadline must be a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d", got 50',
+    "timeout without unit",
+    setting("timeout: 50"),
+    '4:15: policies.api.timeout must be a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d", got 50',
   ],
   [
-    "deadline too long",
-    setting("deadline: 2s"),
-    '4:15: policies.api.deadline must be a duration of at most 1s, got "2s"',
+    "timeout too long",
+    setting("timeout: 2s"),
+    '4:15: policies.api.timeout must be a duration of at most 1s, got "2s"',
   ],
   [
     "onStoreFailure misspelt",

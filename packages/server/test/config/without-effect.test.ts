@@ -110,7 +110,7 @@ test("other changes that do less than they seem to tell so", async (context) => 
     put({ blockFor: 15 }),
     /400 definition.blockFor must be a duration with its unit/,
   );
-  assert.match((await put({ deadline: "20ms" })).summary, /ignores deadline/);
+  assert.match((await put({ timeout: "20ms" })).summary, /ignores timeout/);
 });
 
 const REDIS = "store: redis://127.0.0.1:6379\n";
@@ -124,8 +124,8 @@ for (const [text, environment, warning] of [
   [until(9999), {}, /^$/],
   [replacing(""), {}, /^replaces has no effect: .*"edge" has no rule with the policy "api"$/],
   [replacing(", descriptors: [{ key: b, policy: api }]"), {}, /^$/],
-  [policy("deadline: 20ms"), {}, /^policies.api: .*"local" .* ignores deadline$/],
-  [REDIS + policy("deadline: 20ms"), {}, /^$/],
+  [policy("timeout: 20ms"), {}, /^policies.api: .*"local" .* ignores timeout$/],
+  [REDIS + policy("timeout: 20ms"), {}, /^$/],
   // Clients follow it while the service is unavailable.
   [policy("onStoreFailure: deny"), {}, /^$/],
   [policy("coordination: local, onStoreFailure: deny"), {}, /^$/],

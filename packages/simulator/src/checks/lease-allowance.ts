@@ -34,12 +34,12 @@ export function leastRemaining(
   return Math.floor(Math.min(...remaining));
 }
 
-/** Whether all answers of the store arrive well within the deadline. */
+/** Whether all answers of the store arrive well within the timeout. */
 export function isCalm({ scenario, configuration }: Subject): boolean {
   const { network, faults, regions } = scenario;
   const isOrderly = faults.every(({ fault }) => fault === "restart" || fault === "reload");
   const slowestMs = network.latencyMs + 10 * network.jitterMs;
-  const isInTime = network.loss === 0 && 8 * slowestMs <= configuration.policy.deadlineMs;
+  const isInTime = network.loss === 0 && 8 * slowestMs <= configuration.policy.timeoutMs;
   return isOrderly && isInTime && new Set(regions).size === 1;
 }
 

@@ -16,7 +16,7 @@ export interface QuotaProcessOptions {
   readonly sent: () => void;
 }
 
-const DEADLINE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 
 export class QuotaProcess {
   /** Undefined while the process is down. */
@@ -80,7 +80,7 @@ export class QuotaProcess {
     const log: ClaimLog = (text, after) =>
       new Promise((resolve, reject) => {
         const fail = () => reject(new Error("the store does not answer"));
-        const cancel = loop.after(store.state === "store-refuses" ? 1 : DEADLINE_MS, fail);
+        const cancel = loop.after(store.state === "store-refuses" ? 1 : TIMEOUT_MS, fail);
         const execute = async () => {
           const page = await this.#options.log(text, after);
           this.#travel("answers", () => {

@@ -135,8 +135,8 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     /^configurations.a.partition must be full or share, got "half"/,
   ],
   [
-    { configurations: { a: { limits, coordination: "gossip", deadline: "50ms" } } },
-    "configurations.a.deadline",
+    { configurations: { a: { limits, coordination: "gossip", timeout: "50ms" } } },
+    "configurations.a.timeout",
     /must be left out for coordination "gossip", which uses no store/,
   ],
   [
@@ -169,9 +169,9 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     /must be left out: it applies to coordination "hybrid", not to "central"/,
   ],
   [
-    { configurations: { a: { limits, deadline: "2s" } } },
-    "configurations.a.deadline",
-    /^configurations.a.deadline must be a duration of at most 1s, got "2s"/,
+    { configurations: { a: { limits, timeout: "2s" } } },
+    "configurations.a.timeout",
+    /^configurations.a.timeout must be a duration of at most 1s, got "2s"/,
   ],
   [
     { configurations: { a: { limits: [] } } },
@@ -281,7 +281,7 @@ test("all problems are reported together", () => {
     seed: 0.5,
     nodes: { count: 0 },
     network: { loss: -1 },
-    configurations: { a: { limits, deadline: "2s", onStoreFailure: "maybe" as "deny" } },
+    configurations: { a: { limits, timeout: "2s", onStoreFailure: "maybe" as "deny" } },
   });
   assert.ok("problems" in result);
   assert.deepEqual(
@@ -290,7 +290,7 @@ test("all problems are reported together", () => {
       "seed",
       "nodes.count",
       "network.loss",
-      "configurations.a.deadline",
+      "configurations.a.timeout",
       "configurations.a.onStoreFailure",
     ],
   );

@@ -16,7 +16,7 @@ export const systemTimer: Timer = {
       const timer = setTimeout(work, delayMs);
       return () => {
         // Without unref(), Node drops its list of timers with this delay, and the next check must make a new one.
-        // With it, the empty list stays until the delay is over, so it is only for delays as short as a deadline.
+        // With it, the empty list stays until the delay is over, so it is only for delays as short as a timeout.
         if (delayMs <= 1_000) timer.unref?.();
         clearTimeout(timer);
       };

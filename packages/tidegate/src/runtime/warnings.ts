@@ -13,8 +13,8 @@ const QUIET_US = 10_000_000;
 const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
   message:
-    'More calls arrive than can be decided within their deadline. Some are denied with the source "overload", those ' +
-    "of the busiest keys first. Make fewer calls at once, or raise the deadline.",
+    'More calls arrive than can be decided within their timeout. Some are denied with the source "overload", those ' +
+    "of the busiest keys first. Make fewer calls at once, or raise the timeout.",
 };
 
 const TEXTS = {
@@ -35,7 +35,7 @@ export const SERVICE_TEXTS = {
   unavailable: (node: string, reason: string | undefined) =>
     `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
     "enforced as configured: the fallback decides, and by default admits all requests; but if the token was never " +
-    "accepted, every call fails. Check that the service runs, and the url, token and deadline of the client.",
+    "accepted, every call fails. Check that the service runs, and the url, token and timeout of the client.",
 };
 
 export function memoryFull(policy: string): Warning {
@@ -66,7 +66,7 @@ export function createWarningTelemetry(
   warn = emitWarning,
   texts = TEXTS,
 ): Telemetry {
-  /** Circuits that are not closed, by node and deadline. */
+  /** Circuits that are not closed, by node and timeout. */
   const open = new Set<string>();
   let isReported = false;
   let quietUntil = Number.NEGATIVE_INFINITY;
@@ -78,8 +78,8 @@ export function createWarningTelemetry(
       shedQuietUntil = clock.steady() + QUIET_US;
       warn(OVERLOADED);
     },
-    circuitChanged({ node, deadlineMs, state, reason }) {
-      const circuit = `${deadlineMs} ${node}`;
+    circuitChanged({ node, timeoutMs, state, reason }) {
+      const circuit = `${timeoutMs} ${node}`;
       if (state === "closed") {
         open.delete(circuit);
         if (open.size > 0 || !isReported) return;

@@ -191,7 +191,7 @@ const table: Rejected[] = [
     () => createLimiter({ policies: { api: { ...api, onFailure: "deny" } as never } }),
     'unknown option "onFailure" of policies.api; known are limits, plans, coordination, ' +
       "overrides, nearLimit, thresholds, " +
-      "shadow, blockFor, idTtl, deadline, onStoreFailure, syncInterval, leaseFraction, " +
+      "shadow, blockFor, idTtl, timeout, onStoreFailure, syncInterval, leaseFraction, " +
       "maxOvershoot, partition, regions",
   ],
   [
@@ -200,15 +200,15 @@ const table: Rejected[] = [
     'unknown option "stores" of createLimiter; did you mean "store"?',
   ],
   [
-    "deadline of 0",
-    () => createLimiter({ policies: { api: { ...api, deadline: 0 } } }),
-    'policies.api.deadline must be a duration such as "500ms", "10s", "1m", "2h" or "1d", ' +
+    "timeout of 0",
+    () => createLimiter({ policies: { api: { ...api, timeout: 0 } } }),
+    'policies.api.timeout must be a duration such as "500ms", "10s", "1m", "2h" or "1d", ' +
       "from 1ms to 36500d in whole milliseconds, got 0",
   ],
   [
-    "deadline too long",
-    () => createLimiter({ policies: { api: { ...api, deadline: "2s" } } }),
-    'policies.api.deadline must be a duration of at most 1s, got "2s"',
+    "timeout too long",
+    () => createLimiter({ policies: { api: { ...api, timeout: "2s" } } }),
+    'policies.api.timeout must be a duration of at most 1s, got "2s"',
   ],
   [
     "failure policy unknown",

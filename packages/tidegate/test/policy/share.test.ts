@@ -86,7 +86,7 @@ test("a share of a policy keeps its name and settings; the share of one node is 
     fixedWindow({ limit: 100, window: "1m", name: "minute" }),
     tokenBucket({ capacity: 10, refill: "1/s", name: "burst" }),
   ];
-  const policy = createPolicy("api", { limits, nearLimit: "75%", shadow: true, deadline: "20ms" });
+  const policy = createPolicy("api", { limits, nearLimit: "75%", shadow: true, timeout: "20ms" });
   assert.equal(shareOfPolicy(policy, 1), policy);
   const share = shareOfPolicy(policy, 4);
   assert.deepEqual(share.limitNames, ["minute", "burst"]);
@@ -96,7 +96,7 @@ test("a share of a policy keeps its name and settings; the share of one node is 
   );
   assert.deepEqual(share.nearRemaining, [6, 0]);
   assert.deepEqual(
-    [share.name, share.shadow, share.deadlineMs, share.width],
+    [share.name, share.shadow, share.timeoutMs, share.width],
     ["api", true, 20, policy.width],
   );
   assert.notEqual(share.identity, policy.identity);

@@ -9,8 +9,8 @@ function createTelemetry() {
   const clock = createManualClock();
   const codes: string[] = [];
   const telemetry = createWarningTelemetry(withSteady(clock), ({ code }) => void codes.push(code));
-  const change = (state: CircuitState, node = "", deadlineMs = 50) => {
-    telemetry.circuitChanged!({ node, deadlineMs, state, reason: "refused" });
+  const change = (state: CircuitState, node = "", timeoutMs = 50) => {
+    telemetry.circuitChanged!({ node, timeoutMs, state, reason: "refused" });
   };
   return { clock, codes, change };
 }

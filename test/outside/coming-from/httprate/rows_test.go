@@ -28,7 +28,7 @@ func theirs(key string, options ...httprate.Option) limit {
 }
 
 func ours(url, key string, own options) limit {
-	client, _ := tidegate.New(tidegate.Options{URLs: []string{url}, Deadline: time.Minute})
+	client, _ := tidegate.New(tidegate.Options{URLs: []string{url}, Timeout: time.Minute})
 	own.Key = func(*http.Request) string { return key }
 	return client.Middleware(own)
 }

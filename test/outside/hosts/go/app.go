@@ -49,7 +49,7 @@ func limit(policy string, next http.Handler) http.Handler {
 	if policy == "" {
 		return next
 	}
-	client := must(tidegate.New(tidegate.Options{URLs: []string{os.Getenv("TIDEGATE_URL")}, Deadline: time.Minute}))
+	client := must(tidegate.New(tidegate.Options{URLs: []string{os.Getenv("TIDEGATE_URL")}, Timeout: time.Minute}))
 	return client.Middleware(tidegate.MiddlewareOptions{Policy: policy})(next)
 }
 

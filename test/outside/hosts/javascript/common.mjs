@@ -19,7 +19,7 @@ const policies = {
 export const OPTIONS = {
   limiter:
     settings.limiter === "client"
-      ? createClient({ url: url.origin, deadline: "1m" })
+      ? createClient({ url: url.origin, timeout: "1m" })
       : createLimiter({ policies }),
   key: () => settings.key,
   ...(settings.kind === "refund"

@@ -2,7 +2,7 @@
 
 import { concurrency, createLimiter, slidingLog, tokenBucket } from "tidegate";
 
-// Timers last 30 times as long, so that a busy machine misses no deadline; except while a test wants that.
+// Timers last 30 times as long, so that a busy machine causes no timeout; except while a test wants that.
 let factor = 30;
 const { setTimeout } = globalThis;
 globalThis.setTimeout = (work, ms = 0) => setTimeout(work, ms < 100 ? ms : factor * ms);
@@ -18,7 +18,7 @@ performance.now = () => {
 };
 Date.now = () => Math.floor(startDate + performance.now());
 
-const bucket = { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], deadline: "1s" };
+const bucket = { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], timeout: "1s" };
 const warnings = [];
 const limiter = createLimiter({
   store,

@@ -27,7 +27,7 @@ const binding = {
   },
 };
 const limits = [fixedWindow({ limit: 600, window: "36500d" })];
-const patient = { deadline: "1s", onStoreFailure: "deny" };
+const patient = { timeout: "1s", onStoreFailure: "deny" };
 const limiter = createLimiter({
   store: durableObjectStore({ binding, waitUntil, objects: 2 }),
   policies: {

@@ -6,11 +6,11 @@ import { createClient } from "tidegate-client";
 import { useLibrary } from "./library.mjs";
 
 const [key, redis, ...urls] = process.argv.slice(2);
-const api = { limits: [tokenBucket({ capacity: 2, refill: "1/1d" })], deadline: "1s" };
+const api = { limits: [tokenBucket({ capacity: 2, refill: "1/1d" })], timeout: "1s" };
 const limiters = [
   createLimiter({ policies: { api }, store: redisStore({ url: redis }) }),
   // The first address refuses the connection.
-  ...urls.map((url) => createClient({ url: ["http://127.0.0.1:2", url], deadline: "1m" })),
+  ...urls.map((url) => createClient({ url: ["http://127.0.0.1:2", url], timeout: "1m" })),
 ];
 const decisions = [];
 for (const limiter of limiters) {

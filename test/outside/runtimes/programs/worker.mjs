@@ -7,7 +7,7 @@ import { rateLimit } from "tidegate/hono";
 import { createClient } from "tidegate-client";
 import { useLibrary } from "./library.mjs";
 
-const limiter = createClient({ url: SERVICE_URL, deadline: "1m" });
+const limiter = createClient({ url: SERVICE_URL, timeout: "1m" });
 const hello = () => new Response("hello");
 const inMemory = createLimiter({
   policies: { short: { limits: [concurrency({ limit: 1, ttl: "2s" })] } },

@@ -6,8 +6,8 @@ import { redisStore } from "tidegate/redis";
 async function main() {
   const limiter = createLimiter({
     store: redisStore({ url: process.env.REDIS_URL }),
-    // Other tests may keep the machine busy, so the deadline is generous.
-    policies: { api: { deadline: "1s", limits: [fixedWindow({ limit: 1, window: "36500d" })] } },
+    // Other tests may keep the machine busy, so the timeout is generous.
+    policies: { api: { timeout: "1s", limits: [fixedWindow({ limit: 1, window: "36500d" })] } },
   });
   const key = String(process.pid);
   const decisions = [];

@@ -76,8 +76,8 @@ assert.match(readFileSync(fileURLToPath(proto), "utf8"), /service RateLimiter/);
 console.log("proto");
 
 if (process.env.REDIS_URL !== undefined) {
-  // Other tests may keep the machine busy, so the deadline is generous.
-  const patient = { api: { ...policies.api, deadline: "1s" } };
+  // Other tests may keep the machine busy, so the timeout is generous.
+  const patient = { api: { ...policies.api, timeout: "1s" } };
   const store = redisStore({ url: process.env.REDIS_URL });
   const shared = createLimiter({ policies: patient, store });
   const first = await shared.check({ policy: "api", key: "a" });

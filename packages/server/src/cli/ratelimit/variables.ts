@@ -1,7 +1,7 @@
 // The variables of envoyproxy/ratelimit, and the setting of each. docs/coming-from/envoy-ratelimit.md lists them.
 
 import { posix } from "node:path";
-import { MAX_DEADLINE_MS, show } from "tidegate/validation";
+import { MAX_TIMEOUT_MS, show } from "tidegate/validation";
 import { merge } from "../../base/merge.ts";
 import type { Environment } from "../../config/environment.ts";
 
@@ -182,13 +182,13 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   ...ifOn("REDIS_TLS_SKIP_HOSTNAME_VERIFICATION", "set TIDEGATE_REDIS_TLS_NAME to its name"),
   ...ifOn("REDIS_PERSECOND", "all limits are counted in the Redis of REDIS_URL"),
   REDIS_TIMEOUT: {
-    to: "envoy.fileDefaults.deadline",
+    to: "envoy.fileDefaults.timeout",
     as(text, _, warn) {
       // In Go, 0 is no timeout.
       const ms = millisecondsOf(text) || Number.POSITIVE_INFINITY;
-      if (ms > MAX_DEADLINE_MS)
-        warn(`is too long: a check waits ${MAX_DEADLINE_MS} ms for Redis at most`);
-      return `${Math.min(ms, MAX_DEADLINE_MS)}ms`;
+      if (ms > MAX_TIMEOUT_MS)
+        warn(`is too long: a check waits ${MAX_TIMEOUT_MS} ms for Redis at most`);
+      return `${Math.min(ms, MAX_TIMEOUT_MS)}ms`;
     },
   },
   CACHE_KEY_PREFIX: { to: "redis.prefix" },

@@ -127,7 +127,7 @@ const quota = section(
   QUOTA,
 );
 
-const { deadline, onStoreFailure, shadow, nearLimit } = policyEntries;
+const { timeout, onStoreFailure, shadow, nearLimit } = policyEntries;
 
 const entries = {
   domains: optional(named(text(), domain, `{ edge: ${DOMAIN} }`), {
@@ -142,10 +142,9 @@ const entries = {
     description: "[a control plane that sends such limits](envoy-gateway.md#settings)",
   }),
   fileDefaults: optional(
-    section({ deadline, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),
+    section({ timeout, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),
     {
-      description:
-        "`deadline`, `onStoreFailure`, `shadow` and `nearLimit` for the policies of both",
+      description: "`timeout`, `onStoreFailure`, `shadow` and `nearLimit` for the policies of both",
     },
   ),
   quotas: optional(list(quota, `a list of rules such as [${QUOTA}]`), {

@@ -16,7 +16,7 @@ import { headersOf, isDecision, type LimiterRoute } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
 
-/** With a shorter deadline, a client would take the wait for a permit for an outage, and might admit the request. */
+/** With a shorter timeout, a client would take the wait for a permit for an outage, and might admit the request. */
 const PATIENT_MS = 200;
 
 type AnyCall = ServiceCall<CallInput, Promise<unknown>>;
@@ -41,9 +41,9 @@ const batchBody = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
   ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
-  deadlineMs: optionalOf(
+  timeoutMs: optionalOf(
     v.number("a number"),
-    `The caller's deadline. From ${PATIENT_MS} on, admit waits up to 50 ms for a permit`,
+    `The caller's timeout. From ${PATIENT_MS} on, admit waits up to 50 ms for a permit`,
   ),
 });
 
@@ -97,11 +97,11 @@ async function run(
   context: FrontendContext,
   caller: Caller,
   { method, body }: v.InferOutput<typeof batchItem>,
-  { ready = false, deadlineMs = 0 }: Omit<v.InferOutput<typeof batchBody>, "calls">,
+  { ready = false, timeoutMs = 0 }: Omit<v.InferOutput<typeof batchBody>, "calls">,
 ): Promise<v.InferOutput<typeof batchAnswer>> {
   const { limiter, unexpected } = context;
   try {
-    const call = method === "admit" ? admission(limiter, body, deadlineMs) : METHODS.get(method);
+    const call = method === "admit" ? admission(limiter, body, timeoutMs) : METHODS.get(method);
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
@@ -126,12 +126,12 @@ async function run(
   }
 }
 
-function admission(limiter: Limiter, body: unknown, deadlineMs: number): AnyCall {
+function admission(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
   try {
     const request = body as CheckRequest;
     const { limits } = limiter.describe(request.policy ?? "", request.key, request);
     if (!hasTrait(limits, "holdsPermits")) return CALLS.check;
-    return deadlineMs < PATIENT_MS ? CALLS.reserve : RESERVE_SOON;
+    return timeoutMs < PATIENT_MS ? CALLS.reserve : RESERVE_SOON;
   } catch {
     // The check reports the mistake, after it has tested the rights.
     return CALLS.check;

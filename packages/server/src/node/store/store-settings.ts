@@ -180,13 +180,13 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
 }
 
 /**
- * Returns a sentence if a policy has a deadline for a store, and its coordination uses none. `onStoreFailure` has an
+ * Returns a sentence if a policy has a timeout for a store, and its coordination uses none. `onStoreFailure` has an
  * effect even then: clients follow it while the service is unavailable.
  */
 export function sayUnusedOptions(
   options: PolicyOptions,
   coordination: CoordinationName,
 ): string | undefined {
-  if (!options.deadline || needsStore(coordination)) return undefined;
-  return `coordination "${coordination}" uses no store, and ignores deadline`;
+  if (!options.timeout || needsStore(coordination)) return undefined;
+  return `coordination "${coordination}" uses no store, and ignores timeout`;
 }

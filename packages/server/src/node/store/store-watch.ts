@@ -6,13 +6,13 @@ import type { Timers } from "../../base/timers.ts";
 /** Interval between pings. */
 export const PING_EVERY_MS = 1_000;
 /** Time after which a ping without an answer marks the store as unavailable. */
-export const PING_DEADLINE_MS = 1_000;
+export const PING_TIMEOUT_MS = 1_000;
 /** Time after which a ping without an answer is abandoned and the next one is sent. */
 const PING_ABANDONED_MS = 5_000;
 /** Tells reasons apart, such as WRONGPASS, OOM or TLS. Timeouts and errors of the network are one reason. */
 const REPLY_CODE = /\b(?!E[A-Z]{3})[A-Z]{3,}\b/;
 
-/** "unknown" until the first ping succeeds, fails or misses its deadline. */
+/** "unknown" until the first ping succeeds, fails or times out. */
 export type StoreState = "unknown" | "reachable" | "unavailable";
 
 export type StoreWatch = Readonly<ReturnType<typeof watchStore>>;
@@ -78,8 +78,8 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
     const sentMs = timers.now();
     if (pending !== undefined && sentMs - pending.sentMs < PING_ABANDONED_MS) return pending.answer;
     lastPing += 1;
-    const answer = withDeadline(send(lastPing), timers, () => {
-      become("unavailable", new Error(`no answer within ${PING_DEADLINE_MS} ms`));
+    const answer = withTimeout(send(lastPing), timers, () => {
+      become("unavailable", new Error(`no answer within ${PING_TIMEOUT_MS} ms`));
     });
     pending = { answer, sentMs };
     return pending.answer;
@@ -95,15 +95,15 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
   return watch;
 }
 
-/** Resolves to the answer of a ping; after the deadline, calls `missed` and resolves to false. */
-function withDeadline(
+/** Resolves to the answer of a ping; after the timeout, calls `missed` and resolves to false. */
+function withTimeout(
   answer: Promise<boolean>,
   timers: Timers,
   missed: () => void,
 ): Promise<boolean> {
   return new Promise((resolve) => {
-    let cancel = timers.after(PING_DEADLINE_MS, () => {
-      // After a pause of the process, the deadline fires before the answer in the socket is read. So read it first.
+    let cancel = timers.after(PING_TIMEOUT_MS, () => {
+      // After a pause of the process, the timeout fires before the answer in the socket is read. So read it first.
       cancel = timers.after(1, () => {
         missed();
         resolve(false);

@@ -182,7 +182,7 @@ test("a node that joins gets all overrides, and a change keeps the leases of oth
   context.after(() => redis.stop());
   const own = {
     coordination: "hybrid",
-    deadline: "1s",
+    timeout: "1s",
     limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "1/s" }],
     syncInterval: "10s",
   };

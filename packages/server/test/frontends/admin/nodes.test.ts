@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import {
   startRedis,
   startRedisCluster,
@@ -12,22 +12,22 @@ import {
 } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
-import { DEADLINE_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
+import { TIMEOUT_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { WRITE_BACK_MS } from "../../../src/node/control/shared-log.ts";
 import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode } from "./support.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 type Node = Awaited<ReturnType<typeof startNode>>;
 const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };
 
-/** On a busy machine, a peer may miss its deadline. A change is then refused as uncertain. */
+/** On a busy machine, a peer may time out. A change is then refused as uncertain. */
 const timers: Timers = {
   ...systemTimers,
-  after: (ms, work) => systemTimers.after(ms === DEADLINE_MS ? 30 * ms : ms, work),
+  after: (ms, work) => systemTimers.after(ms === TIMEOUT_MS ? 30 * ms : ms, work),
 };
 
 /** Returns a function that starts three nodes. */

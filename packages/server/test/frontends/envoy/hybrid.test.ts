@@ -6,7 +6,7 @@ import { createHttpClient } from "../../service-support.ts";
 import { serveFiles } from "./support.ts";
 
 const LIMITS = "[{ algorithm: fixed-window, limit: 100000, window: 36500d }]";
-const POLICY = `{ deadline: 1s, syncInterval: 10s, limits: ${LIMITS} }`;
+const POLICY = `{ timeout: 1s, syncInterval: 10s, limits: ${LIMITS} }`;
 
 test("with hybrid, a request with several descriptors is decided from leases", {
   skip: withoutRedis,

@@ -3,7 +3,7 @@ import { type TestContext, test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { onlyLong, sized } from "../../../../../test/support/size.ts";
 import { hashToken } from "../../../src/access/token.ts";
@@ -95,9 +95,9 @@ const SHARED = {
 for (const [name, settings] of Object.entries(SHARED)) {
   const skip = settings.includes("REDIS") && withoutRedis;
   test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
-    context.after(extendDeadlines());
+    context.after(extendTimeouts());
     const redis = settings.includes("REDIS") ? await startRedis() : undefined;
-    const failure = settings.includes("store") ? ", deadline: 1s, onStoreFailure: local" : "";
+    const failure = settings.includes("store") ? ", timeout: 1s, onStoreFailure: local" : "";
     const yaml = `
 policies: { user: { ${limits(10_000)}${failure} } }
 envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }

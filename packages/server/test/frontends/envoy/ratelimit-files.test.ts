@@ -221,10 +221,7 @@ for (const [files, expected] of [
   [inLimit("unit: day, name: a, replaces: [{ name: a }]"), "the name of another limit"],
   [inSection("files: b.yaml"), 'tidegate.yaml:5:17: "b.yaml" cannot be read'],
   [inSection("files: a.yaml, domains: { edge: {} }"), "keep one of them"],
-  [
-    inSection("files: a.yaml, fileDefaults: { deadline: 1h }"),
-    "envoy.fileDefaults.deadline must be",
-  ],
+  [inSection("files: a.yaml, fileDefaults: { timeout: 1h }"), "envoy.fileDefaults.timeout must be"],
   [inSection("fileDefaults: { shadow: true }"), "needs envoy.files"],
   [inSection("domains: { edge: { shareCounts: true } }"), "shareCounts needs overridePolicy"],
   [inRule("policy: apo"), 'got "apo"; did you mean api'],

@@ -100,14 +100,14 @@ test("a thin client gets headers, denials and plain limits, and admit holds only
   assert.deepEqual([catalog.limits.ai[""][0].limit, catalog.limits.ai.pro[0].limit], [100, 1_000]);
 });
 
-test("admit waits for a permit, unless the deadline of the client is too short for that", async (t) => {
+test("admit waits for a permit, unless the timeout of the client is too short for that", async (t) => {
   const { http } = await serve(t);
   const admit = { method: "admit", body: JOB };
-  const run = async (deadlineMs: number, calls: object[]) =>
-    JSON.parse((await http("POST", "/v1/batch", { calls, deadlineMs })).text).answers[0].result;
-  for (const deadlineMs of [50, 250]) {
-    const held = await run(deadlineMs, [admit]);
-    const next = await run(deadlineMs, [admit, { method: "settle", body: held }]);
-    assert.equal(next.allowed, deadlineMs === 250);
+  const run = async (timeoutMs: number, calls: object[]) =>
+    JSON.parse((await http("POST", "/v1/batch", { calls, timeoutMs })).text).answers[0].result;
+  for (const timeoutMs of [50, 250]) {
+    const held = await run(timeoutMs, [admit]);
+    const next = await run(timeoutMs, [admit, { method: "settle", body: held }]);
+    assert.equal(next.allowed, timeoutMs === 250);
   }
 });

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import {
   createManualStore,
   createManualTimers,
@@ -12,7 +12,7 @@ import {
 } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 test("replies keep their order, and another command waits for those before it", async (context) => {
   const store = createManualStore();

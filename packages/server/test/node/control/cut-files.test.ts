@@ -154,6 +154,6 @@ test("the blocks of a renamed policy are reported until it returns, or they are 
 
 test("a reload logs the warnings of a changed file, once", async (context) => {
   const { reload, log } = await serve(context, POLICIES);
-  for (const _ of [1, 2]) await reload(POLICIES.replace("limits", "deadline: 9ms, limits"));
-  assert.equal(JSON.stringify(log.lines).match(/ignores deadline/g)?.length, 1);
+  for (const _ of [1, 2]) await reload(POLICIES.replace("limits", "timeout: 9ms, limits"));
+  assert.equal(JSON.stringify(log.lines).match(/ignores timeout/g)?.length, 1);
 });

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { fc } from "../../../../../test/support/fast-check.ts";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";
 import { bucket, startNode } from "../../frontends/admin/support.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 const KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
 

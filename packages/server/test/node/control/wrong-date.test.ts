@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
@@ -13,7 +13,7 @@ import { startNode } from "../../frontends/admin/support.ts";
 import { PATIENT_POLICIES as policies } from "../../service-support.ts";
 import { gossipOf } from "../peers/support.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 const HOUR_MS = 3_600_000;
 

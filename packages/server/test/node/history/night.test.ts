@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import {
   startRedis,
   startRedisCluster,
@@ -18,7 +18,7 @@ import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { gossipOf } from "../peers/support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
-extendDeadlines();
+extendTimeouts();
 
 test("a night in Redis outlasts an outage and all nodes", {
   skip: withoutRedis,

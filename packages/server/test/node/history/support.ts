@@ -1,4 +1,4 @@
-// Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and deadlines stay in real time.
+// Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and timeouts stay in real time.
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";

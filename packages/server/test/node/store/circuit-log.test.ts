@@ -11,7 +11,7 @@ function logOf() {
   const circuitLog = createCircuitLog(log, timers, "redis://redis:6379");
   const circuits = new StoreCircuits(timers, (change) => circuitLog.changed(change));
   const change = (state: CircuitState, reason?: string, node = "") => {
-    circuits.change({ node, deadlineMs: 50, state, reason });
+    circuits.change({ node, timeoutMs: 50, state, reason });
   };
   const lines = () => log.lines.filter(({ level }) => level !== "debug");
   return { log, timers, circuitLog, change, lines };

@@ -14,8 +14,8 @@ function circuitsOf() {
   const changes: NodeChange[] = [];
   const timestamp = () => `2027-01-31T12:00:${String(second).padStart(2, "0")}.000Z`;
   const circuits = new StoreCircuits({ timestamp }, (change) => changes.push(change));
-  const change = (node: string, deadlineMs: number, state: State, reason?: string) => {
-    circuits.change({ node, deadlineMs, state, reason });
+  const change = (node: string, timeoutMs: number, state: State, reason?: string) => {
+    circuits.change({ node, timeoutMs, state, reason });
   };
   return {
     circuits,
@@ -39,9 +39,9 @@ test("a node has the worst state of its circuits", () => {
     [1_000, "closed", "open"],
     [50, "closed", "closed"],
   ];
-  for (const [deadlineMs, state, worst] of steps) {
-    change("", deadlineMs, state);
-    assert.equal(circuits.stateOf(""), worst, `${deadlineMs} ${state}`);
+  for (const [timeoutMs, state, worst] of steps) {
+    change("", timeoutMs, state);
+    assert.equal(circuits.stateOf(""), worst, `${timeoutMs} ${state}`);
   }
   assert.deepEqual(
     changes.map(({ before, state }) => `${before} > ${state}`),

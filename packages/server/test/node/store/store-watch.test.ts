@@ -74,7 +74,7 @@ test("each reason of an outage is reported once, whatever details change", async
   assert.deepEqual(reasons().slice(3), [undefined, "WRONGPASS"]);
 });
 
-test("an answer that arrives together with the deadline counts", async () => {
+test("an answer that arrives together with the timeout counts", async () => {
   const { timers, pings, changes } = createWatch();
   timers.advance(1_000);
   pings[0]!.resolve();

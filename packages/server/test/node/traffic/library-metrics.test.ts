@@ -45,8 +45,8 @@ function watch() {
   return { meter, telemetry: telemetry as Required<Telemetry>, warnings, scrape };
 }
 
-const change = (node: string, state: CircuitState, deadlineMs = 50) => {
-  return { node, deadlineMs, state, reason: "no answer" };
+const change = (node: string, state: CircuitState, timeoutMs = 50) => {
+  return { node, timeoutMs, state, reason: "no answer" };
 };
 
 function sendEvents(telemetry: Telemetry): void {

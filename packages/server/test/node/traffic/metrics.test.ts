@@ -252,7 +252,7 @@ test("store failures have a series from the start, only for possible modes", asy
   telemetry.decided(decisionWith({ source: "fail-open", policy: "nope" }));
   telemetry.answeredLate(decisionWith({ policy: "login" }));
   telemetry.answeredLate(decisionWith({ policy: "nope" }));
-  telemetry.circuitChanged({ node: "", deadlineMs: 50, state: "open", reason: "refused" });
+  telemetry.circuitChanged({ node: "", timeoutMs: 50, state: "open", reason: "refused" });
   assert.deepEqual(await failureSeries(telemetry), {
     ...start,
     'rate_limiter_store_circuit_state{node=""}': 2,
@@ -261,7 +261,7 @@ test("store failures have a series from the start, only for possible modes", asy
     'rate_limiter_degraded_total{policy="search",mode="local"}': 1,
     'rate_limiter_late_answers_total{policy="login"}': 1,
   });
-  telemetry.circuitChanged({ node: "", deadlineMs: 50, state: "half-open", reason: undefined });
+  telemetry.circuitChanged({ node: "", timeoutMs: 50, state: "half-open", reason: undefined });
   const state = 'rate_limiter_store_circuit_state{node=""}';
   assert.equal((await failureSeries(telemetry))[state], 1);
 });

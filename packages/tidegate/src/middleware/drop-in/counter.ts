@@ -20,7 +20,7 @@ export interface DropInOptions {
   /** Separates the counts of limiters that have the same numbers. It must be equal on all nodes. Default "". */
   readonly prefix?: string;
   /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
-  readonly deadline?: string | number;
+  readonly timeout?: string | number;
   /** If the store does not answer: "error", the default, passes STORE_UNAVAILABLE to the library; "allow" admits. */
   readonly onStoreFailure?: "error" | "allow";
 }
@@ -57,16 +57,16 @@ export class Counter {
     validateOptions(`the store for ${name}`, options, [
       "store",
       "prefix",
-      "deadline",
+      "timeout",
       "onStoreFailure",
     ]);
-    const { store, prefix = "", deadline = "1s", onStoreFailure = "error" } = options;
+    const { store, prefix = "", timeout = "1s", onStoreFailure = "error" } = options;
     if (store === undefined) throw optionError("store", "a store made by redisStore()", store);
     if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
     validateWord("onStoreFailure", onStoreFailure, ["error", "allow"]);
     this.#name = name;
     this.#options = { store, prefix, onStoreFailure };
-    this.#policy = { limits: [limitOf({ windowMs: 60_000 })], deadline };
+    this.#policy = { limits: [limitOf({ windowMs: 60_000 })], timeout };
     this.open();
   }
 

@@ -1,15 +1,15 @@
 // Keeps a store from getting more calls than it can answer in time: it would then seem to be away, and its limits would
-// be off. Further calls wait, those of quiet keys first. A call that finds no turn by its deadline is shed.
+// be off. Further calls wait, those of quiet keys first. A call that finds no turn within its timeout is shed.
 
 import { OVERLOADED } from "../../errors.ts";
 import type { Thenable } from "../../ports/eventual.ts";
-import { type CallKind, type Deadline, type Load, PendingCall, STEPS } from "./deadline.ts";
+import { type CallKind, type Load, PendingCall, STEPS, type Timeout } from "./timeout.ts";
 
 /** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
 export const HEAVY = 2;
-/** Weight in flight at the default deadline of 50 ms. Redis needs a few milliseconds for it. */
+/** Weight in flight at the default timeout of 50 ms. Redis needs a few milliseconds for it. */
 const IN_FLIGHT = 500;
-/** A distant store needs more in flight for the same rate, and its callers have longer deadlines. */
+/** A distant store needs more in flight for the same rate, and its callers have longer timeouts. */
 const IN_FLIGHT_PER_MS = 10;
 const MOST_IN_FLIGHT = 2_500;
 /**
@@ -17,12 +17,12 @@ const MOST_IN_FLIGHT = 2_500;
  * lists of two keys are answered in time, of which the queue alone would shed 400.
  */
 const BURST_IN_FLIGHT = 4_000;
-/** Waiting calls for each unit of weight in flight. No more can have their turn within the deadline. */
+/** Waiting calls for each unit of weight in flight. No more can have their turn within the timeout. */
 const WAITING_FACTOR = 20;
 /** Share of the waiting calls that stays if there are too many. Shedding them one by one would need a sort for each. */
 const KEPT_SHARE = 0.8;
 
-/** A call in the last step of its deadline is not sent: it would be charged, and answered too late. */
+/** A call in the last step of its timeout is not sent: it would be charged, and answered too late. */
 const TOO_OLD = (STEPS - 1) / STEPS;
 
 /**
@@ -45,8 +45,8 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
 }
 
 export interface CallQueueOptions {
-  /** The shortest deadline of all calls to the store: calls with longer ones must not make these late. */
-  shortestDeadlineMs(): number;
+  /** The shortest timeout of all calls to the store: calls with longer ones must not make these late. */
+  shortestTimeoutMs(): number;
   /** Called for each call that is shed. */
   shed(): void;
 }
@@ -76,7 +76,7 @@ export class CallQueue implements Load {
   }
 
   get #maxInFlight(): number {
-    const scaled = IN_FLIGHT_PER_MS * this.#options.shortestDeadlineMs();
+    const scaled = IN_FLIGHT_PER_MS * this.#options.shortestTimeoutMs();
     return Math.min(Math.max(scaled, IN_FLIGHT), MOST_IN_FLIGHT);
   }
 
@@ -91,7 +91,7 @@ export class CallQueue implements Load {
    * @param weight its work for the store, as a number of plain checks.
    */
   add<Request, Answer>(
-    deadline: Deadline,
+    timeout: Timeout,
     kind: QueuedKind<Request, Answer>,
     request: Request,
     weight: number,
@@ -101,9 +101,9 @@ export class CallQueue implements Load {
     if (names === undefined || this.#joinBurst(line, names)) {
       const answer = kind.send(request);
       this.#inFlight += weight;
-      return new PendingCall(deadline, kind, request, this).wait(answer, weight);
+      return new PendingCall(timeout, kind, request, this).wait(answer, weight);
     }
-    const call = new PendingCall(deadline, kind, request, this);
+    const call = new PendingCall(timeout, kind, request, this);
     const count = this.#waiting.push({ call, kind, weight, line, names } as Waiting);
     if (count > WAITING_FACTOR * this.#maxInFlight) {
       this.#sort();
@@ -130,7 +130,7 @@ export class CallQueue implements Load {
 
   ended(weight: number, isAnswered: boolean): void {
     this.#isBurstOver = this.isFull;
-    // With a long deadline, a burst may be too much for the store before the queue is full.
+    // With a long timeout, a burst may be too much for the store before the queue is full.
     if (isAnswered && (this.#isBurstOver || this.#inFlight >= IN_FLIGHT)) this.busyAnswers += 1;
     if (this.#burst.size > 0) this.#burst.clear();
     this.#inFlight -= weight;
@@ -167,8 +167,8 @@ export class CallQueue implements Load {
 
   /**
    * Orders the waiting calls by the number of calls that wait for their keys, fewest first. Among equals, a younger
-   * step of the deadline goes first: under lasting overload, the oldest call would always be too late (adaptive LIFO:
-   * B. Maurer, "Fail at Scale", 2015). Drops the calls that are too old; their deadline ends them.
+   * step of the timeout goes first: under lasting overload, the oldest call would always be too late (adaptive LIFO:
+   * B. Maurer, "Fail at Scale", 2015). Drops the calls that are too old; their timeout ends them.
    */
   #sort(): void {
     const waiting = this.#waiting.filter(({ call }) => !call.isOver && call.age < TOO_OLD);

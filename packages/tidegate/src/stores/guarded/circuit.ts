@@ -1,24 +1,24 @@
 // Circuit breakers: a circuit stops the calls to a store node that does not answer, and probes the node until it does.
 // Probes are separate calls on a timer, so no request waits for one; only with a serverless store are requests the
-// probes. There is a circuit for each node and deadline, so neither a failed shard nor a policy with a short deadline
+// probes. There is a circuit for each node and timeout, so neither a failed shard nor a policy with a short timeout
 // affects the others. Source: M. Nygard, "Release It!", 2007.
 
 import { reasonOf, type TidegateError, unavailable } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
-import { MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
+import { MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Part, Store } from "../../ports/store.ts";
 import type { CircuitState, Telemetry } from "../../ports/telemetry.ts";
 import { CallQueue } from "./call-queue.ts";
+import { FailureReport } from "./failure-report.ts";
 import {
-  Deadline,
-  DeadlineError,
   type ResultCounter,
   type TimedCall,
+  Timeout,
+  TimeoutError,
   type Timing,
-  withinDeadline,
-} from "./deadline.ts";
-import { FailureReport } from "./failure-report.ts";
+  withinTimeout,
+} from "./timeout.ts";
 
 /** Consecutive failures that open the circuit, and late answers that are worth a warning. */
 const CONSECUTIVE = 5;
@@ -32,8 +32,8 @@ const SPAN_US = 5_000_000;
 /** Longest delay before the first probe, and before any later one. A recovery goes unnoticed for about the latter. */
 const PROBE_MS_MIN = 100;
 const PROBE_MS_MAX = 500;
-/** With a serverless store, callers wait for the probes. So the delay may grow to this many deadlines. */
-const TRIAL_DEADLINES = 4;
+/** With a serverless store, callers wait for the probes. So the delay may grow to this many timeouts. */
+const TRIAL_TIMEOUTS = 4;
 
 /**
  * Number of unanswered probes at which most others are skipped. A client that the application provides may queue them
@@ -46,18 +46,18 @@ const SKIPPED = 59;
 /** Shortest time between two warnings about late answers, for a store that is sometimes in time. */
 const WARN_EVERY_US = 60_000_000;
 
-/** Maximum number of circuits. No Cluster has that many nodes, and policies use few different deadlines. */
+/** Maximum number of circuits. No Cluster has that many nodes, and policies use few different timeouts. */
 const MAX_CIRCUITS = 10_000;
 
 export interface CircuitOptions extends Timing {
   readonly store: Pick<Store, "ping" | "nodeOf" | "connecting" | "isServerless">;
   readonly telemetry: Telemetry | undefined;
   readonly random: Random;
-  /** Of all calls to the store. Default: the deadline of the circuit. */
-  readonly shortestDeadlineMs?: () => number;
+  /** Of all calls to the store. Default: the timeout of the circuit. */
+  readonly shortestTimeoutMs?: () => number;
 }
 
-/** The circuit to one node, for one deadline. */
+/** The circuit to one node, for one timeout. */
 export class Circuit implements ResultCounter {
   /** The node is called only if the state is "closed". */
   state: CircuitState = "closed";
@@ -65,12 +65,12 @@ export class Circuit implements ResultCounter {
   generation = 0;
   /** Error message of the call or probe that opened the circuit last. */
   reason = "";
-  /** Deadline of all calls to the node. */
-  deadline: Deadline;
+  /** Timeout of all calls to the node. */
+  timeout: Timeout;
   /** Shared by all circuits of the node: the load of one delays the calls of the others. */
   queue: CallQueue;
   readonly node: string;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly #options: CircuitOptions;
   readonly #failures: FailureReport;
   #consecutive = 0;
@@ -85,7 +85,7 @@ export class Circuit implements ResultCounter {
   #probeAtUs = 0;
   #cancelProbe: (() => void) | undefined;
   #probe: TimedCall<void> | undefined;
-  /** Probes without an answer, including those past their deadline. */
+  /** Probes without an answer, including those past their timeout. */
   #unanswered = 0;
   /** Consecutive probes that were skipped. */
   #skipped = 0;
@@ -97,25 +97,25 @@ export class Circuit implements ResultCounter {
   /** When late answers may be reported again. Infinity while the circuit stays open after a report. */
   #warnAt = Number.NEGATIVE_INFINITY;
 
-  constructor(node: string, deadlineMs: number, options: CircuitOptions, queue?: CallQueue) {
+  constructor(node: string, timeoutMs: number, options: CircuitOptions, queue?: CallQueue) {
     this.node = node;
-    this.deadlineMs = deadlineMs;
+    this.timeoutMs = timeoutMs;
     this.#options = options;
-    const trialMs = options.store.isServerless ? TRIAL_DEADLINES * deadlineMs : 0;
+    const trialMs = options.store.isServerless ? TRIAL_TIMEOUTS * timeoutMs : 0;
     this.#maxDelayMs = Math.max(PROBE_MS_MAX, trialMs);
     this.#failures = new FailureReport(node, options);
-    this.deadline = new Deadline(deadlineMs, options, this);
+    this.timeout = new Timeout(timeoutMs, options, this);
     this.queue = queue ?? this.#createQueue();
   }
 
   #createQueue(): CallQueue {
-    const { shortestDeadlineMs = () => this.deadlineMs, telemetry } = this.#options;
-    return new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
+    const { shortestTimeoutMs = () => this.timeoutMs, telemetry } = this.#options;
+    return new CallQueue({ shortestTimeoutMs, shed: () => telemetry?.shed?.() });
   }
 
   /** Separates the next call from all earlier ones: they share neither a timer nor a queue. */
   separate(): void {
-    this.deadline = new Deadline(this.deadlineMs, this.#options, this);
+    this.timeout = new Timeout(this.timeoutMs, this.#options, this);
     this.queue = this.#createQueue();
   }
 
@@ -173,7 +173,7 @@ export class Circuit implements ResultCounter {
   report(error: Error, isLate = false): void {
     if (this.state !== "closed" || this.#stopped) return;
     if (isLate) this.#failures.explain(reasonOf(error));
-    else this.#failures.add(reasonOf(error), error instanceof DeadlineError);
+    else this.#failures.add(reasonOf(error), error instanceof TimeoutError);
   }
 
   /** Whether at least this share of the last calls has failed. */
@@ -201,14 +201,14 @@ export class Circuit implements ResultCounter {
     // After an outage, a client sends all calls that it has queued. Only a later call shows that the store is slow.
     const isStillSlow = this.#late >= CONSECUTIVE && startedAt >= this.#lateSince;
     const isClosed = this.state === "closed";
-    // Fewer may only have waited for a new connection. No deadline may be longer than MAX_DEADLINE_MS.
+    // Fewer may only have waited for a new connection. No timeout may be longer than MAX_TIMEOUT_MS.
     const isOften = isClosed ? this.#hasFailed(WARN_SHARE) : isStillSlow;
-    if (!isOften || tookMs > MAX_DEADLINE_MS || now < this.#warnAt) return;
+    if (!isOften || tookMs > MAX_TIMEOUT_MS || now < this.#warnAt) return;
     this.#warnAt = isClosed ? now + WARN_EVERY_US : Number.POSITIVE_INFINITY;
-    const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_DEADLINE_MS);
+    const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_TIMEOUT_MS);
     const message =
-      `The shared store answered after ${tookMs} ms. The deadline is ${this.deadlineMs} ms, so onStoreFailure ` +
-      `decides instead. If the store is always that slow, set the policy's deadline to "${enoughMs}ms", or use a ` +
+      `The shared store answered after ${tookMs} ms. The timeout is ${this.timeoutMs} ms, so onStoreFailure ` +
+      `decides instead. If the store is always that slow, set the policy's timeout to "${enoughMs}ms", or use a ` +
       "closer store.";
     telemetry?.warned?.({ code: "TIDEGATE_STORE_SLOW", message });
   }
@@ -256,11 +256,11 @@ export class Circuit implements ResultCounter {
       this.#skipped = 0;
       const connecting = this.#options.store.connecting?.();
       if (connecting !== undefined) await connecting;
-      this.#probe = withinDeadline(this.deadlineMs, this.#options, () => this.#ping());
+      this.#probe = withinTimeout(this.timeoutMs, this.#options, () => this.#ping());
       await this.#probe.answer;
     } catch (error) {
-      // The ping goes on after the deadline, and sets the reason when it ends.
-      this.#open(error instanceof DeadlineError ? this.reason : reasonOf(error));
+      // The ping goes on after the timeout, and sets the reason when it ends.
+      this.#open(error instanceof TimeoutError ? this.reason : reasonOf(error));
       return;
     }
     if (!this.#stopped) this.#close();
@@ -292,13 +292,13 @@ export class Circuit implements ResultCounter {
     }
     const tookUs = clock.now() - startedAt;
     const tookMs = Math.ceil(tookUs / 1_000);
-    this.reason = `an answer after ${tookMs} ms, and the deadline is ${this.deadlineMs} ms`;
-    if (tookUs > this.deadlineMs * 1_000) this.answeredLate(startedAt);
+    this.reason = `an answer after ${tookMs} ms, and the timeout is ${this.timeoutMs} ms`;
+    if (tookUs > this.timeoutMs * 1_000) this.answeredLate(startedAt);
   }
 
   #change(state: CircuitState, reason: string | undefined): void {
     this.state = state;
-    const change = { node: this.node, deadlineMs: this.deadlineMs, state, reason };
+    const change = { node: this.node, timeoutMs: this.timeoutMs, state, reason };
     this.#options.telemetry?.circuitChanged?.(change);
   }
 }
@@ -323,19 +323,19 @@ export class Circuits {
   }
 
   /** Returns the circuit for calls about a key. */
-  of(policy: Policy, key: string, deadlineMs = policy.deadlineMs): Circuit {
+  of(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
     const { store } = this.#options;
-    if (store.nodeOf !== undefined || this.#last?.deadlineMs !== deadlineMs)
-      this.#last = this.#find(store.nodeOf?.(policy, key) ?? "", deadlineMs);
+    if (store.nodeOf !== undefined || this.#last?.timeoutMs !== timeoutMs)
+      this.#last = this.#find(store.nodeOf?.(policy, key) ?? "", timeoutMs);
     if (store.isServerless) this.#last.beginTrialIfDue();
     if (IS_WORKER) this.#last.separate();
     return this.#last;
   }
 
-  /** Returns the circuit of a group of parts, with their shortest deadline. */
+  /** Returns the circuit of a group of parts, with their shortest timeout. */
   ofParts(parts: readonly Part[]): Circuit {
-    const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
-    return this.of(parts[0]!.policy, parts[0]!.key, deadlineMs);
+    const timeoutMs = Math.min(...parts.map(({ policy }) => policy.timeoutMs));
+    return this.of(parts[0]!.policy, parts[0]!.key, timeoutMs);
   }
 
   /** Stops all probes for good, and sends the calls that wait. */
@@ -347,12 +347,12 @@ export class Circuits {
     }
   }
 
-  #find(node: string, deadlineMs: number): Circuit {
+  #find(node: string, timeoutMs: number): Circuit {
     const ofNode = this.#byNode.get(node);
-    const known = ofNode?.find((one) => one.deadlineMs === deadlineMs);
+    const known = ofNode?.find((one) => one.timeoutMs === timeoutMs);
     if (known !== undefined) return known;
     if (this.#all.length >= MAX_CIRCUITS) this.#forget();
-    const circuit = new Circuit(node, deadlineMs, this.#options, ofNode?.[0]?.queue);
+    const circuit = new Circuit(node, timeoutMs, this.#options, ofNode?.[0]?.queue);
     if (this.#stopped) circuit.stop();
     this.#all.push(circuit);
     this.#byNode.set(node, [...(this.#byNode.get(node) ?? []), circuit]);

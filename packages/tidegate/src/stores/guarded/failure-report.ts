@@ -1,9 +1,9 @@
 // Reports calls that failed while their circuit stayed closed. Their answers are degraded, but no change of the circuit
-// would show that. The report waits, because the true reason may arrive after the deadline, or the circuit may open.
+// would show that. The report waits, because the true reason may arrive after the timeout, or the circuit may open.
 
 import type { Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Timing } from "./deadline.ts";
+import type { Timing } from "./timeout.ts";
 
 const DELAY_MS = 1_500;
 /** Shortest time between two reports. */
@@ -15,7 +15,7 @@ export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
 }
 
 export class FailureReport {
-  /** The last error since the last report; a missed deadline only if there was no other. */
+  /** The last error since the last report; a timeout only if there was no other. */
   reason: string | undefined;
   readonly #where: string;
   readonly #options: FailureReportOptions;
@@ -30,10 +30,10 @@ export class FailureReport {
     this.#options = options;
   }
 
-  /** Counts a failed call. `isDeadline` is true if it had no answer in time, which is often not the true reason. */
-  add(reason: string, isDeadline: boolean): void {
+  /** Counts a failed call. `isTimeout` is true if it had no answer in time, which is often not the true reason. */
+  add(reason: string, isTimeout: boolean): void {
     this.#calls += 1;
-    if (!isDeadline || this.reason === undefined) this.reason = reason;
+    if (!isTimeout || this.reason === undefined) this.reason = reason;
     const { clock, timer, store } = this.#options;
     if (this.#cancel !== undefined) return;
     const sinceMs = Math.abs(clock.now() - this.#reportedAt) / 1_000;

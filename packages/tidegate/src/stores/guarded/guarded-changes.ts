@@ -34,7 +34,7 @@ export class GuardedChanges {
     this.#options = options;
   }
 
-  /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline. */
+  /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's timeout. */
   lease(command: LeaseCommand): Promise<Outcome> {
     // Not async, which would cost each lease another promise.
     try {
@@ -43,7 +43,7 @@ export class GuardedChanges {
       if (command.ask.backs.length > 0 && !this.#options.denials.isEmpty)
         this.#options.denials.drop(policy, key, this.#options.clock.now());
       const circuit = this.#options.circuits.of(policy, key);
-      return circuit.queue.add(circuit.deadline, this.#leases, { command, circuit }, 1);
+      return circuit.queue.add(circuit.timeout, this.#leases, { command, circuit }, 1);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -101,7 +101,7 @@ export class GuardedChanges {
     const circuit = this.#options.circuits.ofParts(parts);
     if (circuit.state !== "closed") throw circuit.awayError();
     return circuit.queue.add(
-      circuit.deadline,
+      circuit.timeout,
       this.#changes,
       { command, circuit },
       HEAVY * parts.length,

@@ -1,11 +1,11 @@
-// Wraps the store that nodes share, so that every call ends in time. If the store misses a check's deadline, the
+// Wraps the store that nodes share, so that every call ends in time. If the store exceeds a check's timeout, the
 // policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache. Overload
 // is no failure: calls wait in the queue of their server, and are denied if they find no turn.
 
 import { type Decision, withCrossed } from "../../decision.ts";
 import { OVERLOADED, TidegateError, unavailable } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
-import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
+import { isNever, MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
 import type {
@@ -19,12 +19,12 @@ import type {
 import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
 import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
-import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
 import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
+import { type TimedCall, TimeoutError, withinTimeout } from "./timeout.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
 const PING_MS = 1_000;
@@ -64,7 +64,7 @@ export class GuardedStore implements Store {
   readonly #changes: GuardedChanges;
   readonly #late: LateTakes;
   #users = 0;
-  #shortestDeadlineMs = MAX_DEADLINE_MS;
+  #shortestTimeoutMs = MAX_TIMEOUT_MS;
   /** The ping in flight, which concurrent callers share. */
   #ping: TimedCall<void> | undefined;
 
@@ -75,7 +75,7 @@ export class GuardedStore implements Store {
     this.#clock = clock;
     this.#circuits = new Circuits({
       ...options,
-      shortestDeadlineMs: () => this.#shortestDeadlineMs,
+      shortestTimeoutMs: () => this.#shortestTimeoutMs,
     });
     this.#nodes = new LiveNodes({
       ...options,
@@ -97,7 +97,7 @@ export class GuardedStore implements Store {
   /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
   use(policy: Policy): void {
     this.#store.use?.(policy);
-    this.#shortestDeadlineMs = Math.min(this.#shortestDeadlineMs, policy.deadlineMs);
+    this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, policy.timeoutMs);
     if (policy.onStoreFailure === "local" || policy.maxOvershoot > 0) this.#nodes.start();
   }
 
@@ -112,7 +112,7 @@ export class GuardedStore implements Store {
     const away = circuit.state !== "closed";
     const known = away || !this.#denials.isEmpty ? this.#decideKnown(check, away) : undefined;
     if (known !== undefined) return known;
-    return circuit.queue.add(circuit.deadline, this.#checks, check, policy.plain ? 1 : HEAVY);
+    return circuit.queue.add(circuit.timeout, this.#checks, check, policy.plain ? 1 : HEAVY);
   }
 
   decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
@@ -189,7 +189,7 @@ export class GuardedStore implements Store {
     return this.#answers.take({ kind: "take", parts }, circuit.untilProbeMs);
   }
 
-  /** Reports units that the store took after the deadline. */
+  /** Reports units that the store took after the timeout. */
   reportLate(decision: Decision): void {
     reportCrossed(this.#options.telemetry, decision);
     this.#options.telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
@@ -207,12 +207,12 @@ export class GuardedStore implements Store {
   async ping(): Promise<void> {
     const { away } = this.#circuits;
     if (away !== undefined) throw away.awayError();
-    const ping = this.#ping ?? withinDeadline(PING_MS, this.#options, () => this.#store.ping());
+    const ping = this.#ping ?? withinTimeout(PING_MS, this.#options, () => this.#store.ping());
     if (!this.#store.isServerless) this.#ping = ping;
     try {
       await ping.answer;
     } catch (error) {
-      if (!(error instanceof DeadlineError)) throw error;
+      if (!(error instanceof TimeoutError)) throw error;
       throw unavailable(`the store gave ${error.message}`, error.message);
     } finally {
       if (this.#ping === ping) this.#ping = undefined;
@@ -251,7 +251,7 @@ export class GuardedStore implements Store {
     const routed = { command: take, circuit, wasDenied: false, wasSent: false };
     const weight = HEAVY * take.parts.length;
     const known = this.#takeKnown(routed, circuit.state !== "closed");
-    return known ?? circuit.queue.add(circuit.deadline, this.#takes, routed, weight);
+    return known ?? circuit.queue.add(circuit.timeout, this.#takes, routed, weight);
   }
 
   /** Like #decideKnown(), for a take. */

@@ -3,7 +3,7 @@
 
 import type { Random } from "../../ports/random.ts";
 import type { Store } from "../../ports/store.ts";
-import { type TimedCall, type Timing, withinDeadline } from "./deadline.ts";
+import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 
 /** Longest time between announcements, and the silence after which a node is no longer counted. */
 const ANNOUNCE_MS = 1_000;
@@ -96,7 +96,7 @@ export class LiveNodes {
       const askedAt = clock.now();
       try {
         const announce = () => store.announce!(id, GONE_MS);
-        this.#announcement = withinDeadline(ANSWER_MS, this.#options, announce);
+        this.#announcement = withinTimeout(ANSWER_MS, this.#options, announce);
         this.#update(await this.#announcement.answer);
         if (!this.#isFresh) this.#answered = 0;
         this.#answered += 1;

@@ -11,8 +11,8 @@ import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Outcome } from "../../ports/store.ts";
 import { type LeaseEvent, reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
-import type { Timing } from "../guarded/deadline.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
+import type { Timing } from "../guarded/timeout.ts";
 import type { Lease, LeaseWaiter, SentLeaseRequest } from "./lease.ts";
 import { LeaseRequests } from "./lease-requests.ts";
 import { LeaseTable } from "./lease-table.ts";
@@ -103,11 +103,11 @@ export class LeaseKeeper {
     return this.#debts.size < MAX_DEBTS;
   }
 
-  /** Queues a waiter for the next grant, and requests that grant in time for the deadline. */
-  enqueue(lease: Lease, waiter: LeaseWaiter, deadlineMs: number): void {
+  /** Queues a waiter for the next grant, and requests that grant in time for the timeout. */
+  enqueue(lease: Lease, waiter: LeaseWaiter, timeoutMs: number): void {
     lease.wait(waiter);
     this.#queue(lease);
-    this.#requests.hurry(deadlineMs);
+    this.#requests.hurry(timeoutMs);
   }
 
   /** Returns the held units to the store, before any later call reaches it. */
@@ -191,7 +191,7 @@ export class LeaseKeeper {
   #queue(lease: Lease): void {
     if (lease.isRequested) return;
     lease.isRequested = true;
-    this.#requests.add(lease, lease.isAwaited ? lease.policy.deadlineMs : undefined);
+    this.#requests.add(lease, lease.isAwaited ? lease.policy.timeoutMs : undefined);
   }
 
   #send(lease: Lease, now: number): void {

@@ -6,9 +6,9 @@ import { isNever } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfKey } from "../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
-import type { CallKind, PendingCall } from "../guarded/deadline.ts";
 import { uncountedOutcome } from "../guarded/failure-answers.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
+import type { CallKind, PendingCall } from "../guarded/timeout.ts";
 import { type Lease, MAX_REQUESTS } from "./lease.ts";
 import type { LeaseKeeper } from "./lease-keeper.ts";
 import type { LeaseWaits } from "./lease-waits.ts";
@@ -126,9 +126,9 @@ export class LeaseLists {
     for (const [index, lease] of list.leases.entries()) lease.demand.add(parts[index]!.cost, now);
     const first = lacking.find(({ policy, key }) => !store.isAway(policy, key));
     if (first === undefined) return this.#decideAlone(list);
-    const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
-    const call = this.#options.waits.begin(this.#lists, list, first, deadlineMs);
-    if (!call.isOver) this.#wait(call, lacking, deadlineMs);
+    const timeoutMs = Math.min(...parts.map(({ policy }) => policy.timeoutMs));
+    const call = this.#options.waits.begin(this.#lists, list, first, timeoutMs);
+    if (!call.isOver) this.#wait(call, lacking, timeoutMs);
     return call.answer;
   }
 
@@ -143,7 +143,7 @@ export class LeaseLists {
   };
 
   /** Makes a list wait for the leases that it lacks, and decides it again after each of their grants. */
-  #wait(call: PendingCall<LeasedList, Outcome>, first: Part[], deadlineMs: number): void {
+  #wait(call: PendingCall<LeasedList, Outcome>, first: Part[], timeoutMs: number): void {
     const { store, keeper } = this.#options;
     const list = call.request;
     const { parts, leases } = list;
@@ -180,7 +180,7 @@ export class LeaseLists {
           proceed(this.#decide(list, false));
         },
       };
-      keeper.enqueue(leaseOf(part), waiter, deadlineMs);
+      keeper.enqueue(leaseOf(part), waiter, timeoutMs);
     };
     proceed(first);
   }

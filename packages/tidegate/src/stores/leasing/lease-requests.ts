@@ -7,7 +7,7 @@ import type { Lease } from "./lease.ts";
 
 /** Longest wait for a batch, in milliseconds. A busy node sends 200 to 250 batches a second. */
 const GAP_MS = 5;
-/** Share of its deadline that a check may wait for its batch, if that is less than GAP_MS. */
+/** Share of its timeout that a check may wait for its batch, if that is less than GAP_MS. */
 const GAP_SHARE = 0.25;
 
 export interface LeaseRequestsOptions {
@@ -37,22 +37,22 @@ export class LeaseRequests {
 
   /**
    * Adds a lease to the next batch.
-   * @param deadlineMs deadline of the check that waits for the answer; omitted if none does.
+   * @param timeoutMs timeout of the check that waits for the answer; omitted if none does.
    */
-  add(lease: Lease, deadlineMs = Number.POSITIVE_INFINITY): void {
+  add(lease: Lease, timeoutMs = Number.POSITIVE_INFINITY): void {
     this.#waiting.push(lease);
-    this.#flushFor(deadlineMs);
+    this.#flushFor(timeoutMs);
   }
 
-  /** Sends the next batch early enough for a check with this deadline. */
-  hurry(deadlineMs: number): void {
-    if (this.#waiting.length > 0) this.#flushFor(deadlineMs);
+  /** Sends the next batch early enough for a check with this timeout. */
+  hurry(timeoutMs: number): void {
+    if (this.#waiting.length > 0) this.#flushFor(timeoutMs);
   }
 
-  #flushFor(deadlineMs: number): void {
+  #flushFor(timeoutMs: number): void {
     const now = this.#options.clock.now();
     const age = now - this.#sentAt;
-    const gapUs = Math.min(GAP_MS, Math.floor(deadlineMs * GAP_SHARE)) * 1_000;
+    const gapUs = Math.min(GAP_MS, Math.floor(timeoutMs * GAP_SHARE)) * 1_000;
     const leftUs = age >= 0 ? Math.max(gapUs - age, 0) : 0;
     if (this.#dueAt !== undefined && this.#dueAt <= now + leftUs) return;
     this.#cancel?.();

@@ -1,10 +1,10 @@
-// The calls that wait for a lease: their deadlines, and a bound on their number.
+// The calls that wait for a lease: their timeouts, and a bound on their number.
 
 import type { Decision } from "../../decision.ts";
 import { OVERLOADED } from "../../errors.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
-import { type CallKind, Deadline, PendingCall } from "../guarded/deadline.ts";
+import { type CallKind, PendingCall, Timeout } from "../guarded/timeout.ts";
 import type { Lease, WaitingCheck } from "./lease.ts";
 import type { LeaseKeeper, LeaseKeeperOptions } from "./lease-keeper.ts";
 
@@ -14,8 +14,8 @@ const MAX_WAITING = 100_000;
 export class LeaseWaits {
   readonly #keeper: LeaseKeeper;
   readonly #options: LeaseKeeperOptions;
-  /** Deadlines of the checks that wait for a lease, by milliseconds. */
-  readonly #deadlines = new Map<number, Deadline>();
+  /** Timeouts of the checks that wait for a lease, by milliseconds. */
+  readonly #timeouts = new Map<number, Timeout>();
 
   constructor(keeper: LeaseKeeper, options: LeaseKeeperOptions) {
     this.#keeper = keeper;
@@ -31,8 +31,8 @@ export class LeaseWaits {
     const check = { policy, key, cost, requests: 0 };
     if (this.#options.store.isAway(policy, key))
       return this.#options.store.takeAlone([check]).decision;
-    const call = this.begin(this.#checks, check, check, policy.deadlineMs);
-    if (!call.isOver) this.#keeper.enqueue(lease, call, policy.deadlineMs);
+    const call = this.begin(this.#checks, check, check, policy.timeoutMs);
+    if (!call.isOver) this.#keeper.enqueue(lease, call, policy.timeoutMs);
     return call.answer;
   }
 
@@ -41,15 +41,15 @@ export class LeaseWaits {
     kind: CallKind<Request, Answer>,
     request: Request,
     { policy, key }: Part,
-    deadlineMs: number,
+    timeoutMs: number,
   ): PendingCall<Request, Answer> {
     const { store, telemetry } = this.#options;
     let waiting = 0;
-    for (const { pending } of this.#deadlines.values()) waiting += pending;
+    for (const { pending } of this.#timeouts.values()) waiting += pending;
     const queue = store.queueOf(policy, key);
-    const deadline = this.#deadlines.get(deadlineMs) ?? new Deadline(deadlineMs, this.#options);
-    this.#deadlines.set(deadlineMs, deadline);
-    const call = new PendingCall(deadline, kind, request, queue);
+    const timeout = this.#timeouts.get(timeoutMs) ?? new Timeout(timeoutMs, this.#options);
+    this.#timeouts.set(timeoutMs, timeout);
+    const call = new PendingCall(timeout, kind, request, queue);
     if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
     else telemetry?.count?.("lease_waits", withoutUnit(policy.name));
     return call;
@@ -60,7 +60,7 @@ export class LeaseWaits {
     late: (_check, decision) => this.reportLate(decision),
   };
 
-  /** Reports a decision that came after the deadline of its call, if the store has taken units for it. */
+  /** Reports a decision that came after the timeout of its call, if the store has taken units for it. */
   reportLate(decision: Decision): void {
     if (decision.allowed && decision.source === "store") this.#options.store.reportLate(decision);
   }

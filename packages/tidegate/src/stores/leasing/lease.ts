@@ -5,7 +5,7 @@ import { createFailOpen } from "../../decisions/store-failure.ts";
 import { type Crossing, stillReached, unitsAt } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { LeaseRequest, Outcome } from "../../ports/store.ts";
-import type { PendingCall } from "../guarded/deadline.ts";
+import type { PendingCall } from "../guarded/timeout.ts";
 import { Debt } from "./debt.ts";
 import { Demand } from "./demand.ts";
 import { type HeldGrant, HeldUnits } from "./held-units.ts";
@@ -157,7 +157,7 @@ export class Lease {
     else this.#waiting.push(check);
   }
 
-  /** Removes answered checks. The oldest reaches its deadline first, so it is enough to test that one. */
+  /** Removes answered checks. The oldest reaches its timeout first, so it is enough to test that one. */
   dropAnswered(): void {
     if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
   }

@@ -66,8 +66,8 @@ const texts = new WeakMap<Policy, PolicyText>();
 export class ScriptBatch {
   /** Number of commands. A command counts each of its keys. */
   size = 0;
-  /** Longest deadline of its policies, in milliseconds. The call is not sent later than that. */
-  deadlineMs = 0;
+  /** Longest timeout of its policies, in milliseconds. The call is not sent later than that. */
+  timeoutMs = 0;
   readonly #nameOf: KeyNames;
   /** A policy has several if overrides give its keys different limits. */
   readonly #groups: PolicyGroup[] = [];
@@ -154,7 +154,7 @@ export class ScriptBatch {
           : commands;
       own = { policy, keys: [first], others: undefined };
       this.#groups.push(own);
-      this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
+      this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
       if (first === commands) return commands;
     }
     own.others ??= new Map();

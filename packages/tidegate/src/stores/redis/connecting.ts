@@ -1,4 +1,4 @@
-// The time in which calls wait for a connection, before their deadline begins: at the start, after the server has
+// The time in which calls wait for a connection, before their timeout begins: at the start, after the server has
 // closed a working connection, and after this process was frozen. None of these is an outage.
 
 import { type Timer, waitAtMost } from "../../ports/timer.ts";

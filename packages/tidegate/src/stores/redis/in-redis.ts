@@ -237,11 +237,11 @@ export class InRedis implements Store {
       if (connecting !== undefined) await connecting;
       const askedAt = nowUs ?? this.#options.clock.now();
       const calls = this.#calls;
-      const { deadlineMs } = batch;
+      const { timeoutMs } = batch;
       const call = {
         operation: "evalsha",
         askedAt,
-        deadlineMs,
+        timeoutMs,
         turn,
         args: [] as string[],
         loads: 0,
@@ -322,7 +322,7 @@ export class InRedis implements Store {
     await connected;
   }
 
-  /** Pings all shards before a deadline runs: each needs the script, and ioredis connects with the first call. */
+  /** Pings all shards before a timeout runs: each needs the script, and ioredis connects with the first call. */
   async #connectToNodes(): Promise<void> {
     const { prefix } = this.#options;
     if (this.nodeOf === undefined)

@@ -17,7 +17,7 @@ const RECONNECT_MS_MIN = 50;
 const RECONNECT_MS_MAX = 300;
 /** Retries after TRYAGAIN and CLUSTERDOWN. The latter take 100 ms each, so they end within CALL_TIMEOUT_MS. */
 const MAX_REDIRECTIONS = 8;
-/** Short, so that all retries after TRYAGAIN end within the default deadline, and their error is the reason. */
+/** Short, so that all retries after TRYAGAIN end within the default timeout, and their error is the reason. */
 const TRY_AGAIN_MS = 5;
 
 /**

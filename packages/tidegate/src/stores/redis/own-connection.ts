@@ -1,4 +1,4 @@
-// A connection that Tidegate opens with ioredis for a URL. Every call settles within a deadline, and is never sent
+// A connection that Tidegate opens with ioredis for a URL. Every call settles within a timeout, and is never sent
 // after it. A call that Redis may have executed is never sent again.
 
 import type { Cluster, Redis } from "ioredis";
@@ -16,7 +16,7 @@ import { watchSetUp } from "./own-set-up.ts";
 import { type RedisTls, readTls } from "./redis-tls.ts";
 import { followSentinels } from "./sentinels.ts";
 
-/** Time before the deadline at which the error of a moving slot should have arrived. */
+/** Time before the timeout at which the error of a moving slot should have arrived. */
 const SPARE_MS = 15;
 
 type RepeatStep = Parameters<NonNullable<RedisCommands["afterRepeat"]>>[0];
@@ -26,7 +26,7 @@ export class OwnConnection implements RedisCommands {
   readonly ordered = true;
   readonly #client: Redis | Cluster;
   readonly #Call: ReturnType<typeof createOwnCallClass>;
-  /** Calls that wait for a connection. ioredis' own queues ignore deadlines, and that of its Cluster has no bound. */
+  /** Calls that wait for a connection. ioredis' own queues ignore timeouts, and that of its Cluster has no bound. */
   readonly #waiting = new Set<OwnCall>();
   /** Last connection error. ioredis rejects waiting commands with an error that has only the number of attempts. */
   #lastError: unknown;

@@ -169,7 +169,7 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
 }
 
 /**
- * Opens a connection for other data beside the counts, with the addresses, deadlines and reconnects of redisStore().
+ * Opens a connection for other data beside the counts, with the addresses, timeouts and reconnects of redisStore().
  * @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed.
  */
 export function connectRedis(url: string, tls?: RedisTls): RedisCommands {

@@ -5,7 +5,7 @@ import type { Scheduler } from "../../ports/scheduler.ts";
 import type { RedisCommands } from "./client.ts";
 import { slotOf } from "./key.ts";
 
-/** Part of a call's time that replicas have. The rest is for the answer to arrive before the deadline. */
+/** Part of a call's time that replicas have. The rest is for the answer to arrive before the timeout. */
 const SHARE = 0.8;
 /** Longest wait in milliseconds. Probes have a second, and would block the connection for the next probe. */
 const WAIT_MS_MAX = 250;

@@ -23,10 +23,10 @@ const SKIPPED: Warning = {
 interface ScriptCall {
   /** Its name in the telemetry; "evalsha" for a batch. */
   readonly operation: string;
-  /** In microseconds. The call is not sent later than `deadlineMs` after it. */
+  /** In microseconds. The call is not sent later than `timeoutMs` after it. */
   readonly askedAt: number;
-  readonly deadlineMs: number;
-  /** If the call left before the end of its turn, its time begins with that end, like the deadline of its callers. */
+  readonly timeoutMs: number;
+  /** If the call left before the end of its turn, its time begins with that end, like the timeout of its callers. */
   readonly turn?: { readonly endedAt: number };
   /** An EVAL or EVALSHA, whose first key is its fourth argument. */
   args: string[];
@@ -98,15 +98,15 @@ export class ScriptCalls {
 
   /** Sends a call. Returns the client's own promise: pass its error to recover(). */
   send(call: ScriptCall): Promise<unknown> {
-    const { operation, args, deadlineMs, askedAt } = call;
+    const { operation, args, timeoutMs, askedAt } = call;
     const data = this.#data;
     // Before the call, so that its answer is the last one: the process may be frozen right after it.
     if (data && !this.isFailing && Math.abs(askedAt - data.at) >= data.waitUs)
       void data.inspect(askedAt);
     call.loads = this.#loads;
     return operation === "evalsha" && this.#commands.sendForBytes !== undefined
-      ? this.#commands.sendForBytes(args[3]!, args, deadlineMs)
-      : this.#commands.send(args[3]!, args, deadlineMs);
+      ? this.#commands.sendForBytes(args[3]!, args, timeoutMs)
+      : this.#commands.send(args[3]!, args, timeoutMs);
   }
 
   /**
@@ -153,17 +153,17 @@ export class ScriptCalls {
     return (this.#commands.cluster && this.#commands.nodeOf?.(slotOf(name))) || "";
   }
 
-  /** Throws if the deadline has passed: the caller has given up, so the call must not run now. */
-  requireTime({ askedAt, deadlineMs, turn }: ScriptCall): void {
+  /** Throws if the timeout has passed: the caller has given up, so the call must not run now. */
+  requireTime({ askedAt, timeoutMs, turn }: ScriptCall): void {
     const takenUs = this.#clock.now() - Math.max(askedAt, turn?.endedAt ?? 0);
-    if (takenUs >= 0 && takenUs < deadlineMs * 1_000) return;
-    throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);
+    if (takenUs >= 0 && takenUs < timeoutMs * 1_000) return;
+    throw new Error(`the timeout of ${timeoutMs} ms passed before the call could be sent again`);
   }
 
   /** Sends a call that belongs to no batch. */
   async sendAlone(operation: string, args: string[]): Promise<unknown> {
     const askedAt = this.#clock.now();
-    const call = { operation, askedAt, deadlineMs: CALL_TIMEOUT_MS, args, loads: 0 };
+    const call = { operation, askedAt, timeoutMs: CALL_TIMEOUT_MS, args, loads: 0 };
     try {
       const reply = await this.#sendOrRecover(call);
       this.#report(call, "ok");

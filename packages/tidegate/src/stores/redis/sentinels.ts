@@ -9,7 +9,7 @@ import { loadIoredis } from "./open-ioredis.ts";
 
 /** Delay before a lost Sentinel is tried again. */
 const RECONNECT_MS = 1_000;
-/** The interval of pings, and the deadline of each. */
+/** The interval of pings, and the timeout of each. */
 const HEARTBEAT_MS = 15_000;
 const SILENT: Warning = {
   code: "TIDEGATE_REDIS_MISSES_FAILOVERS",

@@ -68,7 +68,7 @@ CREATE INDEX IF NOT EXISTS "${table.split(".").at(-1)}_expires" ON ${quoted(tabl
 
 export class InPostgres implements RowDatabase {
   readonly name = "PostgreSQL";
-  readonly deadlineMs = 250;
+  readonly timeoutMs = 250;
   readonly #pool: PostgresPool;
   readonly #table: string;
   #holdMs = LEAST_HOLD_MS;

@@ -33,7 +33,7 @@ const WRONG_FILE = [8, 14, 26];
 
 export class InSqlite implements RowDatabase {
   readonly name = "SQLite";
-  readonly deadlineMs = 250;
+  readonly timeoutMs = 250;
   readonly #file: string;
   readonly #clock: Clock;
   #database: DatabaseSync | undefined;

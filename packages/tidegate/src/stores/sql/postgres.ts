@@ -26,7 +26,7 @@ const DEFAULT_TABLE = "tidegate_counts";
 
 /**
  * Creates a store in PostgreSQL. Limiters with the same database, table and policies share counts. The default
- * `deadline` of its policies is 250 ms.
+ * `timeout` of its policies is 250 ms.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function postgresStore(options: PostgresStoreOptions): Store {

@@ -20,7 +20,7 @@ export interface SqliteStoreOptions {
 
 /**
  * Creates a store in a file of SQLite. Limiters with the same file and policies share counts, also across processes
- * and restarts. The default `deadline` of its policies is 250 ms. The file closes with the last limiter.
+ * and restarts. The default `timeout` of its policies is 250 ms. The file closes with the last limiter.
  * @throws TidegateError INVALID_OPTION if the file is no database, or cannot be opened for writing.
  */
 export function sqliteStore(options: SqliteStoreOptions): Store {

@@ -9,7 +9,7 @@ import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
 const HOUR_MS = 3_600_000;
 /** Long, so that each test ends the probes itself. */
-const DEADLINE_MS = 24 * HOUR_MS;
+const TIMEOUT_MS = 24 * HOUR_MS;
 
 /** Creates a breaker with a fixed random number. The test ends each probe. */
 function createTestBreaker(random = 0) {
@@ -25,7 +25,7 @@ function createTestBreaker(random = 0) {
       return promise;
     },
   });
-  const breaker = new Circuit("", DEADLINE_MS, {
+  const breaker = new Circuit("", TIMEOUT_MS, {
     store,
     clock,
     timer,
@@ -146,7 +146,7 @@ test("an unanswered probe is the only one in flight", async () => {
   fail(5);
   await timer.advanceMs(HOUR_MS);
   assert.equal(probes.length, 1);
-  assert.deepEqual([breaker.state, timer.size], ["half-open", 1], "the timer of its deadline");
+  assert.deepEqual([breaker.state, timer.size], ["half-open", 1], "the timer of its timeout");
 });
 
 test("a successful probe closes it, a failed one opens it again with its reason", async () => {

@@ -1,4 +1,4 @@
-// The circuits of a store: one for each node and deadline, independent of each other and limited in number.
+// The circuits of a store: one for each node and timeout, independent of each other and limited in number.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,8 +10,8 @@ import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualScheduler } from "../../support/manual-scheduler.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
-const policyOf = (deadline: string) => {
-  return createPolicy("api", { limits: [fixedWindow({ limit: 1, window: "1m" })], deadline });
+const policyOf = (timeout: string) => {
+  return createPolicy("api", { limits: [fixedWindow({ limit: 1, window: "1m" })], timeout });
 };
 const policy = policyOf("50ms");
 
@@ -39,14 +39,14 @@ function createTestCircuits({ cluster = false, scheduler = ofTurns } = {}) {
   return { circuits, clock, timer, store, changes, open };
 }
 
-test("a store with one node has one circuit for each deadline", () => {
+test("a store with one node has one circuit for each timeout", () => {
   const { circuits, open } = createTestCircuits();
   const circuit = circuits.of(policy, "a");
   assert.equal(circuits.of(policy, "b"), circuit);
-  assert.equal(circuits.of(policyOf("50ms"), "a"), circuit, "the deadline counts, not the policy");
+  assert.equal(circuits.of(policyOf("50ms"), "a"), circuit, "the timeout counts, not the policy");
   const slow = circuits.of(policyOf("1s"), "a");
   assert.notEqual(slow, circuit);
-  assert.equal(circuits.of(policy, "a", 1_000), slow, "by the deadline that is given");
+  assert.equal(circuits.of(policy, "a", 1_000), slow, "by the timeout that is given");
   assert.equal(circuits.of(policy, "a"), circuit);
   open("a");
   assert.deepEqual([circuit.state, slow.state], ["open", "closed"]);
@@ -58,7 +58,7 @@ test("an unavailable node leaves the circuits of the others closed", () => {
   assert.deepEqual([stateOf("a1"), stateOf("b1")], ["closed", "closed"]);
   open("a1");
   assert.deepEqual([stateOf("a2"), stateOf("b2")], ["open", "closed"]);
-  assert.deepEqual(changes, [{ node: "a", deadlineMs: 50, state: "open", reason: "gone" }]);
+  assert.deepEqual(changes, [{ node: "a", timeoutMs: 50, state: "open", reason: "gone" }]);
 });
 
 test("all circuits are open only if there is at least one and none is closed", async () => {
@@ -77,7 +77,7 @@ test("all circuits are open only if there is at least one and none is closed", a
   assert.equal(circuits.away !== undefined, false);
 });
 
-test("a probe is sent to the node itself, and fails at its deadline", async () => {
+test("a probe is sent to the node itself, and fails at its timeout", async () => {
   const { open, timer, store, changes } = createTestCircuits({ cluster: true });
   store.set("hung");
   open("a");
@@ -85,8 +85,8 @@ test("a probe is sent to the node itself, and fails at its deadline", async () =
   assert.deepEqual(store.calls, ["ping:a"]);
   await timer.advanceMs(50);
   assert.deepEqual(changes.slice(1), [
-    { node: "a", deadlineMs: 50, state: "half-open", reason: undefined },
-    { node: "a", deadlineMs: 50, state: "open", reason: "gone" },
+    { node: "a", timeoutMs: 50, state: "half-open", reason: undefined },
+    { node: "a", timeoutMs: 50, state: "open", reason: "gone" },
   ]);
   assert.equal(timer.size, 1, "the next probe");
   store.thaw();
@@ -97,7 +97,7 @@ test("a probe is sent to the node itself, and fails at its deadline", async () =
   assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
 });
 
-test("a probe's answer that arrived by the deadline counts, even after a pause of the process", async () => {
+test("a probe's answer that arrived within the timeout counts, even after a pause of the process", async () => {
   const scheduler = createManualScheduler();
   const { open, timer, store, changes } = createTestCircuits({ scheduler });
   store.set("hung");

@@ -41,7 +41,7 @@ for (const [policy, source, allowed] of [
 }
 
 for (const policy of ["opener", "leased"]) {
-  test(`the error that arrives after the deadline is the reason in the log: ${policy}`, async () => {
+  test(`the error that arrives after the timeout is the reason in the log: ${policy}`, async () => {
     const { limiter, store, timer, warnings, changes } = createGuardedLimiter(policies);
     store.set("hung");
     const asked = limiter.check({ policy, key: "k" });

@@ -1,4 +1,4 @@
-// The deadline of a call begins when the first connection to the store is open, or has failed.
+// The timeout of a call begins when the first connection to the store is open, or has failed.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -21,7 +21,7 @@ function createConnecting(coordination: "central" | "hybrid") {
 }
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`trap 23: the first check has its whole deadline after the connection: ${coordination}`, async () => {
+  test(`trap 23: the first check has its whole timeout after the connection: ${coordination}`, async () => {
     const { store, timer, connect, first, limiter } = createConnecting(coordination);
     await timer.advanceMs(900);
     connect();
@@ -33,7 +33,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     await limiter.close();
   });
 
-  test(`trap 23: after the connection, the deadline holds: ${coordination}`, async () => {
+  test(`trap 23: after the connection, the timeout holds: ${coordination}`, async () => {
     const { store, timer, connect, first, limiter } = createConnecting(coordination);
     connect();
     await timer.advanceMs(50);
@@ -45,7 +45,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   });
 }
 
-test("trap 37: a connection that closes in the turn of a check does not use up its deadline", async () => {
+test("trap 37: a connection that closes in the turn of a check does not use up its timeout", async () => {
   let pending: Promise<void> | undefined;
   const options = { mode: "hung", connecting: () => pending } as const;
   const { limiter, timer, store } = createGuardedLimiter({ api: { limits } }, options);

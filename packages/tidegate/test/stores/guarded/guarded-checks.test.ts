@@ -29,7 +29,7 @@ test("the store decides while it answers", async () => {
 for (const policy of ANSWERS) {
   const request = { policy, key: "k" };
 
-  test(`${policy}: a hanging store is replaced at the deadline, not before`, async () => {
+  test(`${policy}: a hanging store is replaced at the timeout, not before`, async () => {
     const { limiter, store, timer, expire } = createGuardedLimiter();
     await settled();
     store.set("hung");
@@ -157,7 +157,7 @@ test("in an outage, memory still counts admissions of the previous one, within t
   assert.equal(await admit(), 5);
 });
 
-test("the circuit reports each change with node, deadline, state and reason", async () => {
+test("the circuit reports each change with node, timeout, state and reason", async () => {
   const { changes, goAway, timer, comeBack } = createGuardedLimiter();
   await goAway();
   await timer.advanceMs(50);
@@ -173,7 +173,7 @@ test("the circuit reports each change with node, deadline, state and reason", as
       ["closed", undefined],
     ],
   );
-  assert.ok(changes.every(({ node, deadlineMs }) => node === "" && deadlineMs === 50));
+  assert.ok(changes.every(({ node, timeoutMs }) => node === "" && timeoutMs === 50));
 });
 
 test("a late admission is reported once; late denials and peeks are not", async () => {
@@ -238,10 +238,10 @@ test("a policy that changes during an outage uses its new settings", async () =>
   assert.deepEqual(await check(), [true, 8, 0, "fallback"], "what was taken stays taken");
 });
 
-test("a policy with another deadline has its own circuit", async () => {
+test("a policy with another timeout has its own circuit", async () => {
   const { limiter, store, timer, changes } = createGuardedLimiter({
-    quick: { limits, deadline: "10ms" },
-    slow: { limits, deadline: "1s" },
+    quick: { limits, timeout: "10ms" },
+    slow: { limits, timeout: "1s" },
   });
   store.set("hung");
   for (let time = 0; time < 5; time += 1) {
@@ -250,7 +250,7 @@ test("a policy with another deadline has its own circuit", async () => {
     assert.equal((await asked).source, "fail-open");
   }
   assert.deepEqual(
-    changes.map(({ deadlineMs, state }) => [deadlineMs, state]),
+    changes.map(({ timeoutMs, state }) => [timeoutMs, state]),
     [[10, "open"]],
   );
   const slow = limiter.check({ policy: "slow", key: "k" });

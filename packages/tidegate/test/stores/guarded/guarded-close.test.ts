@@ -46,7 +46,7 @@ function askAll({ limiter }: GuardedLimiter) {
   return state;
 }
 
-test("all calls to a hanging store settle by their deadline, and close() leaves no timer", async () => {
+test("all calls to a hanging store settle within their timeout, and close() leaves no timer", async () => {
   const one = createGuardedLimiter(policies);
   await settled();
   one.store.set("hung");
@@ -54,7 +54,7 @@ test("all calls to a hanging store settle by their deadline, and close() leaves 
   const closing = one.limiter.close();
   await one.expire();
   await closing;
-  // Follow-up calls, such as the release of a permit, have their own deadline.
+  // Follow-up calls, such as the release of a permit, have their own timeout.
   await one.expire();
   assert.deepEqual([state.settled, one.timer.size], [state.asked, 0]);
 });

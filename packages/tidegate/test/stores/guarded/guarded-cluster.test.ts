@@ -61,7 +61,7 @@ test("several keys on several nodes: units of one are refunded if another one de
   assert.deepEqual([await left("local", "a"), await left("allow", "b")], [1, 6]);
 });
 
-test("a hanging node delays no caller beyond the deadline, even with keys of other nodes", async () => {
+test("a hanging node delays no caller beyond the timeout, even with keys of other nodes", async () => {
   const { limiter, store, expire } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
   store.set("hung", "a");

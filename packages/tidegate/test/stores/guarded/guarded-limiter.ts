@@ -23,7 +23,7 @@ export interface GuardedLimiter {
   readonly changes: CircuitChange[];
   readonly late: Decision[];
   readonly warnings: Warning[];
-  /** Lets the deadline of the calls in flight pass. */
+  /** Lets the timeout of the calls in flight pass. */
   expire(): Promise<void>;
   /** Takes the store away, and opens the circuit by checks of a policy and a key. */
   goAway(policy?: string, key?: string): Promise<void>;

@@ -38,7 +38,7 @@ test("a hanging store has a second to answer, and concurrent pings share one cal
   const asked = [limiter.ping(), limiter.ping()].map((ping) => {
     return assert.rejects(ping, {
       ...AWAY,
-      message: "the store gave no answer within the deadline of 1000 ms",
+      message: "the store gave no answer within the timeout of 1000 ms",
     });
   });
   let rejected = false;
@@ -54,7 +54,7 @@ test("a hanging store has a second to answer, and concurrent pings share one cal
   store.thaw();
 });
 
-test("an answer that arrived by the deadline counts, even after a pause of the process", async () => {
+test("an answer that arrived within the timeout counts, even after a pause of the process", async () => {
   const turns: (() => void)[] = [];
   const { limiter, store, timer } = createGuardedLimiter(undefined, {
     scheduler: { afterTurn: (work) => void turns.push(work) },

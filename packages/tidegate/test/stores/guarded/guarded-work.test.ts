@@ -25,7 +25,7 @@ const CHANGES: Record<string, (limiter: Limiter, answer: string) => Promise<unkn
 };
 
 for (const [name, change] of Object.entries(CHANGES)) {
-  test(`${name} rejects at the deadline, and at once if the store is known to be unavailable`, async () => {
+  test(`${name} rejects at the timeout, and at once if the store is known to be unavailable`, async () => {
     for (const answer of ANSWERS) {
       const { limiter, store, timer, expire, goAway } = createGuardedLimiter(WITH_JOBS);
       await settled();
@@ -38,7 +38,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
       const outcome = assert.rejects(asked, {
         ...AWAY,
         message:
-          "the store gave no answer within the deadline of 50 ms; it may still process the request",
+          "the store gave no answer within the timeout of 50 ms; it may still process the request",
       });
       await timer.advanceMs(49);
       assert.equal(rejected, false);

@@ -1,4 +1,4 @@
-// deadline, onStoreFailure and expectedNodes in an application's options: each takes effect over a shared store, and
+// timeout, onStoreFailure and expectedNodes in an application's options: each takes effect over a shared store, and
 // wrong values are refused.
 
 import assert from "node:assert/strict";
@@ -50,26 +50,26 @@ test("an error that is not the store's failure is passed to the caller", async (
   await limiter.close();
 });
 
-test("the deadline is the policy's, 50 ms by default; several policies use the shortest", async () => {
+test("the timeout is the policy's, 50 ms by default; several policies use the shortest", async () => {
   const policies = {
     standard: { limits },
-    quick: { limits, deadline: "10ms" },
-    slow: { limits, deadline: 1_000 },
+    quick: { limits, timeout: "10ms" },
+    slow: { limits, timeout: 1_000 },
   };
-  const table: [asked: readonly string[], deadlineMs: number][] = [
+  const table: [asked: readonly string[], timeoutMs: number][] = [
     [["standard"], 50],
     [["quick"], 10],
     [["slow"], 1_000],
     [["slow", "standard"], 50],
     [["standard", "quick", "slow"], 10],
   ];
-  for (const [asked, deadlineMs] of table) {
+  for (const [asked, timeoutMs] of table) {
     const { limiter, store, timer } = createGuardedLimiter(policies);
     store.set("hung");
     let answered = false;
     const every = limiter.check(asked.map((policy) => ({ policy, key: "k" })));
     void every.then(() => (answered = true));
-    await timer.advanceMs(deadlineMs - 1);
+    await timer.advanceMs(timeoutMs - 1);
     assert.equal(answered, false, asked.join());
     await timer.advanceMs(1);
     assert.equal(answered, true, asked.join());
@@ -123,7 +123,7 @@ test("a store in memory has no circuit breaker: it cannot fail, and is always ca
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = memoryStore({ clock });
-  const policies = { api: { limits, onStoreFailure: "deny", deadline: "1ms" } } as const;
+  const policies = { api: { limits, onStoreFailure: "deny", timeout: "1ms" } } as const;
   const limiter = createLimiter({ store, clock, timer, policies });
   await limiter.check({ policy: "api", key: "k", cost: 10 });
   for (let time = 0; time < 2; time += 1) {
@@ -136,12 +136,12 @@ test("a store in memory has no circuit breaker: it cannot fail, and is always ca
 test("invalid options are rejected by name", () => {
   const own = { coordination: "local" };
   const table: [options: object, field: string][] = [
-    [{ policies: { api: { limits, deadline: "0ms" } } }, "policies.api.deadline"],
-    [{ policies: { api: { limits, deadline: "1001ms" } } }, "policies.api.deadline"],
-    [{ policies: { api: { limits, deadline: "soon" } } }, "policies.api.deadline"],
+    [{ policies: { api: { limits, timeout: "0ms" } } }, "policies.api.timeout"],
+    [{ policies: { api: { limits, timeout: "1001ms" } } }, "policies.api.timeout"],
+    [{ policies: { api: { limits, timeout: "soon" } } }, "policies.api.timeout"],
     [{ policies: { api: { limits, onStoreFailure: "open" } } }, "policies.api.onStoreFailure"],
     [{ policies: { api: { limits, onStoreFailure: null } } }, "policies.api.onStoreFailure"],
-    [{ policies: { api: { limits, ...own, deadline: "1ms" } } }, "policies.api.deadline"],
+    [{ policies: { api: { limits, ...own, timeout: "1ms" } } }, "policies.api.timeout"],
     [
       { policies: { api: { limits, ...own, onStoreFailure: "deny" } } },
       "policies.api.onStoreFailure",
@@ -157,7 +157,7 @@ test("invalid options are rejected by name", () => {
     assert.throws(() => createLimiter(options as never), { code: "INVALID_OPTION", field });
   }
   const limiter = createLimiter({ policies: { api: { limits } } });
-  const wrong = { limits: [fixedWindow({ limit: 1, window: "1s" })], deadline: "2s" };
-  assert.throws(() => limiter.setPolicy("api", wrong), { field: "policies.api.deadline" });
+  const wrong = { limits: [fixedWindow({ limit: 1, window: "1s" })], timeout: "2s" };
+  assert.throws(() => limiter.setPolicy("api", wrong), { field: "policies.api.timeout" });
   assert.equal(limiter.describe("api").limits[0]?.limit, 10);
 });

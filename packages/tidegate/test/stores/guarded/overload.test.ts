@@ -179,20 +179,20 @@ test("a burst of different keys is sent at once; late answers to it are overload
   assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
 });
 
-test("with a long deadline too, a burst stays below the calls that Redis may have in flight", () => {
+test("with a long timeout too, a burst stays below the calls that Redis may have in flight", () => {
   const { store, clock, timer, calls } = createPacedStore();
   const limiter = createLimiter({
     store,
     clock,
     timer,
-    policies: { api: { limits, deadline: "1s" } },
+    policies: { api: { limits, timeout: "1s" } },
   });
   for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });
   assert.equal(calls.length, 4_000);
 });
 
-test("a flood of a policy with a long deadline is no outage for one with a short deadline", async () => {
-  const { check, advanceMs, events } = createPaced({ deadline: "1s" });
+test("a flood of a policy with a long timeout is no outage for one with a short timeout", async () => {
+  const { check, advanceMs, events } = createPaced({ timeout: "1s" });
   const flood = range(3_000).map((index) => check(`${index}`));
   const others = range(10).map(() => check("eve", "all"));
   await advanceMs(200);

@@ -1,4 +1,4 @@
-// A store that answers after the deadline looks as if it were away. The warning names the cause and the remedy.
+// A store that answers after the timeout looks as if it were away. The warning names the cause and the remedy.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,7 +7,7 @@ import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-l
 // Has more units than the tests take, since denials are cached.
 const request = { policy: "opener", key: "k" };
 
-/** Sends checks to a store that answers each after 60 ms; the deadline is 50 ms. */
+/** Sends checks to a store that answers each after 60 ms; the timeout is 50 ms. */
 async function askSlowly({ limiter, store, timer }: GuardedLimiter, times: number): Promise<void> {
   store.set("hung");
   for (let time = 0; time < times; time += 1) {
@@ -19,7 +19,7 @@ async function askSlowly({ limiter, store, timer }: GuardedLimiter, times: numbe
   }
 }
 
-test("a store that is always slower than the deadline causes one warning, with the remedy", async () => {
+test("a store that is always slower than the timeout causes one warning, with the remedy", async () => {
   const one = createGuardedLimiter(POLICIES);
   await askSlowly(one, 20);
   assert.deepEqual(
@@ -28,7 +28,7 @@ test("a store that is always slower than the deadline causes one warning, with t
   );
   assert.match(
     one.warnings[0]!.message,
-    /answered after 60 ms\. The deadline is 50 ms, .* set the policy's deadline to "120ms"/,
+    /answered after 60 ms\. The timeout is 50 ms, .* set the policy's timeout to "120ms"/,
   );
   await one.limiter.close();
 });
@@ -49,7 +49,7 @@ test("calls that a client has queued during an outage cause no warning", async (
   await limiter.close();
 });
 
-test("trap 24: a probe that ends after its deadline names the reason", async () => {
+test("trap 24: a probe that ends after its timeout names the reason", async () => {
   const { store, timer, changes, goAway, limiter } = createGuardedLimiter(POLICIES);
   const lastReason = () => changes.findLast(({ state }) => state === "open")!.reason;
   await goAway();
@@ -57,7 +57,7 @@ test("trap 24: a probe that ends after its deadline names the reason", async () 
   await timer.advanceMs(110);
   store.thaw();
   await timer.advanceMs(200);
-  assert.equal(lastReason(), "an answer after 60 ms, and the deadline is 50 ms");
+  assert.equal(lastReason(), "an answer after 60 ms, and the timeout is 50 ms");
   store.lose();
   await timer.advanceMs(200);
   assert.equal(lastReason(), "Redis gave no answer: test");

@@ -55,7 +55,7 @@ for (const [name, happen] of ways) {
 test("no lease is requested while its key is being reset", async () => {
   const clock = createManualClock();
   const store = createFaultyStore(clock);
-  const policy = { ...POLICY, deadline: "1s" };
+  const policy = { ...POLICY, timeout: "1s" };
   const { limiter, timer } = createTestLimiter({ api: policy }, { clock, store });
   await Promise.all([limiter.check(TWO), timer.advanceMs(10)]);
   store.set("hung");

@@ -38,7 +38,7 @@ for (const [onStoreFailure, source, allowed] of [
   });
 }
 
-test("a check that waits for a hanging store is answered at its deadline", async () => {
+test("a check that waits for a hanging store is answered at its timeout", async () => {
   const { limiter, store, timer, close } = createHybridNodes([HOUR], { onStoreFailure: "deny" });
   store.set("hung");
   const asks = [limiter.check(request), limiter.check({ ...request, cost: 2 })];
@@ -55,7 +55,7 @@ test("a check that waits for a hanging store is answered at its deadline", async
   assert.equal(timer.size, 0);
 });
 
-test("a check that needs several requests is answered at its own deadline, not at that of the last", async () => {
+test("a check that needs several requests is answered at its own timeout, not at that of the last", async () => {
   const { limiter, store, timer, close } = createHybridNodes([HOUR], { onStoreFailure: "deny" });
   store.set("hung");
   const first = limiter.check(request);
@@ -80,9 +80,9 @@ test("a check that needs several requests is answered at its own deadline, not a
   assert.equal(timer.size, 0);
 });
 
-for (const deadline of [2, 5, 6, 10]) {
-  test(`a store that answers in 1 ms meets a deadline of ${deadline} ms, for any number of checks`, async () => {
-    const { limiter, store, timer, close } = createHybridNodes([HOUR], { deadline });
+for (const timeout of [2, 5, 6, 10]) {
+  test(`a store that answers in 1 ms meets a timeout of ${timeout} ms, for any number of checks`, async () => {
+    const { limiter, store, timer, close } = createHybridNodes([HOUR], { timeout });
     store.set("hung");
     const sources: string[] = [];
     for (let key = 0; key < 200; key += 1) {
@@ -97,7 +97,7 @@ for (const deadline of [2, 5, 6, 10]) {
     store.thaw();
     await settled();
     const inTime = sources.filter((source) => source === "lease").length;
-    // The deadline of the last check passed before the store responded.
+    // The timeout of the last check passed before the store responded.
     assert.ok(sources.length === 200 && inTime >= 198, `${inTime} of ${sources.length}`);
     store.set("up");
     await close();
@@ -310,7 +310,7 @@ test("maxOvershoot: a charge with a late answer is not repeated", async () => {
   assert.equal(await nodes.left(), 96);
 });
 
-/** Returns a node that has used the limit, and lent half as much again. Its charge hangs beyond the deadline. */
+/** Returns a node that has used the limit, and lent half as much again. Its charge hangs beyond the timeout. */
 async function lendWhileHung(maxOvershoot: number, limit: Limit): Promise<HybridNodes> {
   const nodes = await createCertainNodes(maxOvershoot, 1, limit);
   await nodes.limiter.check({ ...request, cost: 100 }, { id: "in the store" });

@@ -86,7 +86,7 @@ test("waiting checks are answered even if a window is shorter than the round tri
   const clock = createManualClock();
   const faulty = createFaultyStore(clock);
   const limits = [fixedWindow({ limit: 8, window: "2ms" })];
-  const node = createNode({ limits, deadline: "500ms" }, faulty, clock);
+  const node = createNode({ limits, timeout: "500ms" }, faulty, clock);
   faulty.set("hung");
   let source: string | undefined;
   void node.check().then((decision) => {

@@ -50,7 +50,7 @@ for (const cluster of [false, true]) {
 
   test(`the store decides a list whose grants expire on their way, ${place}`, async () => {
     const limits = [fixedWindow({ limit: 100, window: "10ms" })];
-    const nodes = createHybridNodes(limits, { deadline: "1s" }, { cluster });
+    const nodes = createHybridNodes(limits, { timeout: "1s" }, { cluster });
     await settled();
     nodes.store.set("hung");
     const answer = nodes.limiter.check([of("a"), of("b")]);

@@ -17,8 +17,8 @@ function createRequests() {
   const sent: string[] = [];
   const send = (leases: readonly Lease[]) => void sent.push(leases.map(({ key }) => key).join());
   const requests = new LeaseRequests({ send, clock, timer, scheduler });
-  const add = (key: string, deadlineMs?: number) => {
-    requests.add(new Lease(policy, key, clock.now()), deadlineMs);
+  const add = (key: string, timeoutMs?: number) => {
+    requests.add(new Lease(policy, key, clock.now()), timeoutMs);
   };
   return { requests, add, sent, clock, timer, scheduler };
 }
@@ -65,19 +65,19 @@ test("a clock that is stepped back causes no delay", () => {
   assert.deepEqual(sent, ["a", "b"]);
 });
 
-for (const [deadlineMs, afterMs] of [
+for (const [timeoutMs, afterMs] of [
   [500, 5],
   [20, 5],
   [10, 2],
   [5, 1],
   [3, 0],
 ] as const) {
-  test(`a request with a deadline of ${deadlineMs} ms is sent after ${afterMs} ms, with all waiting ones`, async () => {
+  test(`a request with a timeout of ${timeoutMs} ms is sent after ${afterMs} ms, with all waiting ones`, async () => {
     const { requests, add, sent, timer, scheduler } = createRequests();
     add("a");
     scheduler.endTurn();
     add("b");
-    add("c", deadlineMs);
+    add("c", timeoutMs);
     await timer.advanceMs(Math.max(afterMs - 1, 0));
     if (afterMs > 0) scheduler.endTurn();
     assert.deepEqual(sent, ["a"]);

@@ -15,7 +15,7 @@ import { nameOf, readDomain, readReports, writeActions } from "./quota-messages.
 import { matchQuota } from "./quota-rules.ts";
 import { QuotaTelemetry } from "./quota-telemetry.ts";
 
-const LOG_DEADLINE_MS = 1_000;
+const LOG_TIMEOUT_MS = 1_000;
 const IGNORED: StreamHandler = { message: () => undefined };
 
 export class QuotaService implements GrpcService {
@@ -134,7 +134,7 @@ export class QuotaService implements GrpcService {
 
   readonly #log: ClaimLog = async (text, after) => {
     const page = this.#context.node.claims(text, after);
-    if (await within(LOG_DEADLINE_MS, this.#context.timers, page)) return page;
-    throw new Error(`no answer within ${LOG_DEADLINE_MS} ms`);
+    if (await within(LOG_TIMEOUT_MS, this.#context.timers, page)) return page;
+    throw new Error(`no answer within ${LOG_TIMEOUT_MS} ms`);
   };
 }

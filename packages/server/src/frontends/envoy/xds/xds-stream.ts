@@ -21,7 +21,7 @@ const HEADERS = {
 };
 /** Eight times the bound of gRPC's clients. */
 const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
-/** The interval of heartbeats, and the deadline of each. */
+/** The interval of heartbeats, and the timeout of each. */
 const HEARTBEAT_MS = 15_000;
 
 export interface XdsStream {

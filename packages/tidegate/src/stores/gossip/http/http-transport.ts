@@ -19,7 +19,7 @@ import type { Transport } from "../../../ports/transport.ts";
 import { createSystemId, systemTimer } from "../../../runtime/system.ts";
 import { type DnsMembers, type DnsMembersOptions, watchDns } from "./dns-members.ts";
 import { findOwnHost, isAnyHost } from "./own-host.ts";
-import { DEADLINE_MS, type LossReason, PeerLink } from "./peer-link.ts";
+import { type LossReason, PeerLink, TIMEOUT_MS } from "./peer-link.ts";
 import {
   addressOf,
   MAX_REQUEST_BYTES,
@@ -77,7 +77,7 @@ export interface HttpTransportOptions {
   readonly connections?: PeerConnections;
   /** Hooks for lost and refused messages, and for DNS lookups. Default: none. */
   readonly telemetry?: HttpTransportTelemetry;
-  /** Timer for deadlines and back-offs. Default: real time. */
+  /** Timer for timeouts and back-offs. Default: real time. */
   readonly timer?: Timer;
 }
 
@@ -230,8 +230,8 @@ class PeerLinks {
     const target = validateAddress("address", address);
     if (this.#isClosed) throw new Error("the transport is closed");
     const sent = this.#post(target, REQUEST_PATH).end(body);
-    const cancel = this.#options.timer.after(DEADLINE_MS, () => {
-      sent.destroy(new Error(`no answer within ${DEADLINE_MS} ms`));
+    const cancel = this.#options.timer.after(TIMEOUT_MS, () => {
+      sent.destroy(new Error(`no answer within ${TIMEOUT_MS} ms`));
     });
     sent.on("close", cancel);
     const response = await new Promise<IncomingMessage>((resolve, reject) => {

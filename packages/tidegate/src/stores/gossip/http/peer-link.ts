@@ -1,4 +1,4 @@
-// Sends messages to one peer, with a short queue, a deadline for each request, and a back-off after a failure.
+// Sends messages to one peer, with a short queue, a timeout for each request, and a back-off after a failure.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Timer } from "../../../ports/timer.ts";
@@ -9,9 +9,9 @@ import { NODE_HEADER, UNLISTED } from "./peer-server.ts";
 export const MAX_QUEUE = 8;
 /** Requests in flight at most, and so connections to the peer. */
 export const MAX_IN_FLIGHT = 4;
-/** The deadline of a request, with the time to connect. */
-export const DEADLINE_MS = 2_000;
-/** Time without an answer after which `reason` is set. A peer may count as away before the deadline passes. */
+/** The timeout of a request, with the time to connect. */
+export const TIMEOUT_MS = 2_000;
+/** Time without an answer after which `reason` is set. A peer may count as away before the timeout passes. */
 export const QUIET_MS = 500;
 const BACK_OFF_MS_MIN = 100;
 const BACK_OFF_MS_MAX = 1_000;
@@ -49,7 +49,7 @@ export class PeerLink {
     this.#options = options;
   }
 
-  /** Sends a message, or gives it up: at once during a back-off, else by the queue's limit or the deadline. */
+  /** Sends a message, or gives it up: at once during a back-off, else by the queue's limit or the timeout. */
   send(message: Uint8Array): void {
     if (this.#cancelBackOff !== undefined) {
       this.#options.lost("unreachable");
@@ -117,9 +117,9 @@ export class PeerLink {
       const cancelQuiet = timer.after(QUIET_MS, () => {
         this.reason = silence(QUIET_MS);
       });
-      const cancelDeadline = timer.after(DEADLINE_MS, () => {
+      const cancelTimeout = timer.after(TIMEOUT_MS, () => {
         // If this process was busy, an answer may have arrived and not be read yet.
-        systemScheduler.afterTurn(() => request.destroy(new Error(silence(DEADLINE_MS))));
+        systemScheduler.afterTurn(() => request.destroy(new Error(silence(TIMEOUT_MS))));
       });
       request.on("response", (response) => {
         outcome = response;
@@ -131,7 +131,7 @@ export class PeerLink {
       // Also after an answer: the connection is free for the next request only then.
       request.on("close", () => {
         cancelQuiet();
-        cancelDeadline();
+        cancelTimeout();
         resolve(outcome);
       });
       request.end(message);

@@ -10,12 +10,12 @@ import { startFaultProxy } from "../../../../../../test/support/fault-proxy.ts";
 import { freePort } from "../../../../../../test/support/free-port.ts";
 import { startNode } from "../../../../../../test/support/gossip-node.ts";
 import {
-  DEADLINE_MS,
   type LossReason,
   MAX_IN_FLIGHT,
   MAX_QUEUE,
   PeerLink,
   QUIET_MS,
+  TIMEOUT_MS,
 } from "../../../../src/stores/gossip/http/peer-link.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../../support/manual-timer.ts";
@@ -58,7 +58,7 @@ test("an unavailable peer is retried with growing pauses until it answers", asyn
   await eventually(() => assert.deepEqual(again.received, ["hello again"]));
 });
 
-test("the newest messages to a frozen peer are kept, and the link reconnects after the deadline", async (context) => {
+test("the newest messages to a frozen peer are kept, and the link reconnects after the timeout", async (context) => {
   const timer = manualTimer();
   const a = await startNode(context, { timer });
   const b = await startNode(context);
@@ -72,13 +72,13 @@ test("the newest messages to a frozen peer are kept, and the link reconnects aft
   await eventually(() => assert.equal(proxy.accepted, MAX_IN_FLIGHT));
   await timer.advanceMs(QUIET_MS);
   assert.equal(a.transport.whyAway(address), `no answer within ${QUIET_MS} ms`);
-  await timer.advanceMs(DEADLINE_MS - QUIET_MS);
+  await timer.advanceMs(TIMEOUT_MS - QUIET_MS);
   await eventually(() => assert.equal(a.lost.length, most + 12));
-  assert.equal(a.transport.whyAway(address), `no answer within ${DEADLINE_MS} ms`);
+  assert.equal(a.transport.whyAway(address), `no answer within ${TIMEOUT_MS} ms`);
   await timer.advanceMs(100);
   for (let sent = 1; sent <= MAX_QUEUE; sent += 1) a.transport.send(address, bytes(`${sent}`));
   await eventually(() => assert.equal(proxy.accepted, MAX_IN_FLIGHT + 1, "one request tries it"));
-  await timer.advanceMs(DEADLINE_MS);
+  await timer.advanceMs(TIMEOUT_MS);
   await eventually(() => assert.equal(a.lost.length, most + 12 + MAX_QUEUE));
   await proxy.turn({ kind: "pass" });
   await timer.advanceMs(200);
@@ -98,9 +98,9 @@ test("after a partition a peer gets messages over a new connection", async (cont
   // The connection stays open, and loses all data.
   await proxy.turn({ kind: "drop", percent: 100 });
   a.transport.send(address, bytes("2"));
-  await timer.advanceMs(DEADLINE_MS);
+  await timer.advanceMs(TIMEOUT_MS);
   await eventually(() => assert.deepEqual(a.lost, ["unreachable"]));
-  assert.equal(a.transport.whyAway(address), `no answer within ${DEADLINE_MS} ms`);
+  assert.equal(a.transport.whyAway(address), `no answer within ${TIMEOUT_MS} ms`);
   await proxy.turn({ kind: "pass" });
   await timer.advanceMs(100);
   a.transport.send(address, bytes("3"));
@@ -180,7 +180,7 @@ test("an answer that arrived in time counts, even if the process was too busy to
   // The end of a turn: the next one runs timers first, then reads.
   await settled();
   answers[0]!.writeHead(204).end();
-  fire(DEADLINE_MS);
+  fire(TIMEOUT_MS);
   await link.idle();
   await settled();
   await send("2");
@@ -189,7 +189,7 @@ test("an answer that arrived in time counts, even if the process was too busy to
   assert.deepEqual([lost, connections(), link.reason], [[], 1, undefined]);
 });
 
-test("an answer without an end counts as an answer, and frees its place after the deadline", async (context) => {
+test("an answer without an end counts as an answer, and frees its place after the timeout", async (context) => {
   const { link, answers, lost, fire, send } = await openSlowLink(context);
   for (let index = 0; index < MAX_IN_FLIGHT; index += 1) {
     await send(`${index}`);
@@ -197,7 +197,7 @@ test("an answer without an end counts as an answer, and frees its place after th
   }
   link.send(bytes("next"));
   // Only once: a second time would end the next request too.
-  fire(DEADLINE_MS);
+  fire(TIMEOUT_MS);
   await eventually(() => assert.equal(answers.length, MAX_IN_FLIGHT + 1));
   assert.deepEqual(new Set(lost), new Set(["refused"]), "200 is not 204");
   answers.at(-1)!.writeHead(204).end();

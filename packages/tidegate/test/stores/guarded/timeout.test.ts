@@ -1,21 +1,21 @@
-// Calls with a deadline: those of one turn share one timer and one vote, and leave nothing behind however they end.
+// Calls with a timeout: those of one turn share one timer and one vote, and leave nothing behind however they end.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memoryStore, TidegateError } from "tidegate";
 import { Circuit } from "../../../src/stores/guarded/circuit.ts";
 import {
-  Deadline,
-  DeadlineError,
   PendingCall,
-  withinDeadline,
-} from "../../../src/stores/guarded/deadline.ts";
+  Timeout,
+  TimeoutError,
+  withinTimeout,
+} from "../../../src/stores/guarded/timeout.ts";
 import { bareStore } from "../../support/bare-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualScheduler } from "../../support/manual-scheduler.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
-/** Creates a circuit with a deadline of 50 ms, and a list of its votes. */
+/** Creates a circuit with a timeout of 50 ms, and a list of its votes. */
 function createTestCircuit() {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -25,11 +25,11 @@ function createTestCircuit() {
   const options = { store, clock, timer, scheduler, random: { next: () => 0 } };
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
   circuit.generation = 7;
-  // Its timer would count as one of a deadline.
+  // Its timer would count as one of a timeout.
   circuit.report = () => undefined;
   circuit.succeeded = (generation) => void votes.push(`succeeded ${generation}`);
   circuit.failed = (generation, reason) => void votes.push(`${reason}, ${generation}`);
-  /** Sends the calls, and lets their deadline pass, and the turn after it. */
+  /** Sends the calls, and lets their timeout pass, and the turn after it. */
   const expire = async () => {
     scheduler.endTurn();
     await timer.advanceMs(50);
@@ -40,14 +40,14 @@ function createTestCircuit() {
 }
 
 const unavailable = () => new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: refused");
-const LATE = "no answer within the deadline of 50 ms, 7";
+const LATE = "no answer within the timeout of 50 ms, 7";
 
 /** Adds a call that the test answers, and records its result. */
 function ask(circuit: Circuit, fallback: (error: Error) => string = () => "instead") {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const told: string[] = [];
   const call = new PendingCall<undefined, string>(
-    circuit.deadline,
+    circuit.timeout,
     {
       fallback: (_request, error) => fallback(error),
       arrived: (_request, value) => void told.push(`arrived ${value}`),
@@ -71,7 +71,7 @@ test("passes answers on, with one timer and one vote for all calls of a turn", a
   assert.deepEqual([timer.size, votes], [0, ["succeeded 7"]]);
 });
 
-test("at the deadline, all calls get the replacement answer, with one vote", async () => {
+test("at the timeout, all calls get the replacement answer, with one vote", async () => {
   const { circuit, timer, scheduler, votes, expire } = createTestCircuit();
   const errors: Error[] = [];
   const fallback = (error: Error) => {
@@ -88,7 +88,7 @@ test("at the deadline, all calls get the replacement answer, with one vote", asy
     new Set(["instead"]),
   );
   assert.equal(errors.length, 100);
-  assert.ok(errors.every((error) => error instanceof DeadlineError));
+  assert.ok(errors.every((error) => error instanceof TimeoutError));
   assert.deepEqual([timer.size, votes], [0, [LATE]]);
 });
 
@@ -114,7 +114,7 @@ test("trap 25: a process that is busy for a second still waits for the answer", 
   assert.deepEqual([timer.size, votes], [0, ["succeeded 7"]]);
 });
 
-test("a deadline of 1 ms is one timer, since none can be shorter", () => {
+test("a timeout of 1 ms is one timer, since none can be shorter", () => {
   const delays: number[] = [];
   const scheduler = createManualScheduler();
   const clock = createManualClock();
@@ -124,8 +124,8 @@ test("a deadline of 1 ms is one timer, since none can be shorter", () => {
       return () => {};
     },
   };
-  const deadline = new Deadline(1, { store: {}, clock, timer, scheduler });
-  deadline.add({ giveUp: () => {} });
+  const timeout = new Timeout(1, { store: {}, clock, timer, scheduler });
+  timeout.add({ giveUp: () => {} });
   scheduler.endTurn();
   assert.deepEqual(delays, [1]);
 });
@@ -149,7 +149,7 @@ test("a late error is ignored", async () => {
   assert.deepEqual([await call.answer, call.told, votes], ["instead", [], [LATE]]);
 });
 
-test("trap 25: an answer that arrived by the deadline counts, even if the process was busy", async () => {
+test("trap 25: an answer that arrived within the timeout counts, even if the process was busy", async () => {
   const { circuit, timer, scheduler, votes } = createTestCircuit();
   const [first, second] = [ask(circuit), ask(circuit)];
   scheduler.endTurn();
@@ -215,7 +215,7 @@ test("a call that is never answered leaves no timer, and others are answered", a
   assert.deepEqual([timer.size, scheduler.size], [0, 0]);
 });
 
-test("a call after all others were answered has its own deadline", async () => {
+test("a call after all others were answered has its own timeout", async () => {
   const { circuit, timer, expire } = createTestCircuit();
   const first = ask(circuit);
   first.resolve("ok");
@@ -238,22 +238,19 @@ test("the calls of a later turn have their own timer and vote", async () => {
   assert.deepEqual([timer.size, votes], [0, ["succeeded 7", "succeeded 7"]]);
 });
 
-test("a single call ends with its answer, at its deadline, or early", async () => {
+test("a single call ends with its answer, at its timeout, or early", async () => {
   const { timer, scheduler } = createTestCircuit();
   const never = () => new Promise<string>(() => {});
-  assert.equal(await withinDeadline(50, { timer, scheduler }, () => "ok").answer, "ok");
-  const rejected = withinDeadline(50, { timer, scheduler }, () => {
+  assert.equal(await withinTimeout(50, { timer, scheduler }, () => "ok").answer, "ok");
+  const rejected = withinTimeout(50, { timer, scheduler }, () => {
     throw unavailable();
   });
   await assert.rejects(rejected.answer, unavailable());
-  const ended = withinDeadline(50, { timer, scheduler }, never);
+  const ended = withinTimeout(50, { timer, scheduler }, never);
   ended.end(new Error("closed"));
   await assert.rejects(ended.answer, { message: "closed" });
   assert.equal(timer.size, 0);
-  const late = assert.rejects(
-    withinDeadline(50, { timer, scheduler }, never).answer,
-    DeadlineError,
-  );
+  const late = assert.rejects(withinTimeout(50, { timer, scheduler }, never).answer, TimeoutError);
   await timer.advanceMs(50);
   scheduler.endTurn();
   await late;

@@ -1,4 +1,4 @@
-// Deadlines of calls to a store. Many calls can share a deadline: those that begin in one turn of the event loop then
+// Timeouts of calls to a store. Many calls can share a timeout: those that begin in one turn of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
 import { isUnavailable, reasonOf } from "../../errors.ts";
@@ -8,10 +8,10 @@ import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
 
-/** A call exceeded its deadline. */
-export class DeadlineError extends Error {
-  constructor(deadlineMs: number) {
-    super(`no answer within the deadline of ${deadlineMs} ms`);
+/** A call exceeded its timeout. */
+export class TimeoutError extends Error {
+  constructor(timeoutMs: number) {
+    super(`no answer within the timeout of ${timeoutMs} ms`);
   }
 }
 
@@ -31,9 +31,9 @@ export interface ResultCounter {
   readonly generation: number;
   succeeded(generation: number, startedAt: number): void;
   failed(generation: number, reason: string): void;
-  /** Called for each call that fails, and again if its own error arrives after the deadline. */
+  /** Called for each call that fails, and again if its own error arrives after the timeout. */
   report(error: Error, isLate: boolean): void;
-  /** Called for each answer that arrives after the deadline. */
+  /** Called for each answer that arrives after the timeout. */
   answeredLate(startedAt: number): void;
   /** Called if a connection that calls wait for fails. */
   unreachable(reason: string): void;
@@ -49,13 +49,13 @@ export interface Load {
   shed(): Error;
 }
 
-/** A deadline begins when the store has a connection. */
-export interface DeadlineOptions extends Timing {
+/** A timeout begins when the store has a connection. */
+export interface TimeoutOptions extends Timing {
   readonly store: Pick<Store, "connecting">;
 }
 
 /**
- * A deadline passes in steps. A process that is busy for longer than a step can send and read before the next one, so
+ * A timeout passes in steps. A process that is busy for longer than a step can send and read before the next one, so
  * it does not take its own delay for one of the store.
  */
 export const STEPS = 5;
@@ -69,22 +69,22 @@ interface TurnCalls {
   pending: number;
   cancelTimer: (() => void) | undefined;
   isCounted: boolean;
-  /** Share of the deadline that has passed, in whole steps. */
+  /** Share of the timeout that has passed, in whole steps. */
   age: number;
 }
 
-/** A deadline for many calls. */
-export class Deadline {
+/** A timeout for many calls. */
+export class Timeout {
   /** Number of calls without an answer. */
   pending = 0;
   readonly counter: ResultCounter | undefined;
   readonly #ms: number;
-  readonly #timing: DeadlineOptions;
+  readonly #timing: TimeoutOptions;
   #turn: TurnCalls | undefined;
   /** Whether the first connection may still be under way. */
   #isFirst = true;
 
-  constructor(ms: number, timing: DeadlineOptions, counter?: ResultCounter) {
+  constructor(ms: number, timing: TimeoutOptions, counter?: ResultCounter) {
     this.#ms = ms;
     this.#timing = timing;
     this.counter = counter;
@@ -141,7 +141,7 @@ export class Deadline {
       }
       // If this process was blocked, answers may have arrived already: read them first.
       scheduler.afterTurn(() => {
-        const error = new DeadlineError(this.#ms);
+        const error = new TimeoutError(this.#ms);
         for (const late of turn.calls.splice(0)) late.giveUp(error);
       });
     });
@@ -150,18 +150,18 @@ export class Deadline {
 
 /** Handles the results of one kind of calls. */
 export interface CallKind<Request, Answer> {
-  /** Returns an answer in place of the store's, after its failure or the deadline. May throw. */
+  /** Returns an answer in place of the store's, after its failure or the timeout. May throw. */
   fallback(request: Request, error: Error): Answer;
   /**
    * Called if the answer arrives in time.
    * @param startedAt when the call began, in microseconds.
    */
   arrived?(request: Request, answer: Answer, startedAt: number): void;
-  /** Called if the answer arrives after the deadline. */
+  /** Called if the answer arrives after the timeout. */
   late?(request: Request, answer: Answer): void;
 }
 
-/** A call that ends by its deadline. */
+/** A call that ends within its timeout. */
 export class PendingCall<Request, Answer> {
   readonly request: Request;
   /** The store's answer or its fallback. */
@@ -171,7 +171,7 @@ export class PendingCall<Request, Answer> {
   /** Its part of the load; 0 until a queue sends it. */
   #weight = 0;
   readonly #kind: CallKind<Request, Answer>;
-  readonly #deadline: Deadline;
+  readonly #timeout: Timeout;
   readonly #turn: TurnCalls;
   readonly #load: Load | undefined;
   /** `busyAnswers` of the load when the call began. */
@@ -179,22 +179,22 @@ export class PendingCall<Request, Answer> {
   #resolve!: (answer: Answer) => void;
   #reject!: (error: unknown) => void;
 
-  constructor(deadline: Deadline, kind: CallKind<Request, Answer>, request: Request, load?: Load) {
+  constructor(timeout: Timeout, kind: CallKind<Request, Answer>, request: Request, load?: Load) {
     this.request = request;
     this.#load = load;
     this.#busyAnswers = load?.busyAnswers;
     this.isOver = false;
     this.#kind = kind;
-    this.#deadline = deadline;
+    this.#timeout = timeout;
     // Not withResolvers(), which takes longer.
     this.answer = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    this.#turn = deadline.add(this);
+    this.#turn = timeout.add(this);
   }
 
-  /** Share of its deadline that has passed, in whole steps. */
+  /** Share of its timeout that has passed, in whole steps. */
   get age(): number {
     return this.#turn.age;
   }
@@ -214,7 +214,7 @@ export class PendingCall<Request, Answer> {
   /** Passes on the store's answer. */
   resolve(answer: Answer): void {
     if (this.isOver) {
-      this.#deadline.counter?.answeredLate(this.#turn.startedAt);
+      this.#timeout.counter?.answeredLate(this.#turn.startedAt);
       this.#kind.late?.(this.request, answer);
       return;
     }
@@ -226,7 +226,7 @@ export class PendingCall<Request, Answer> {
   /** Ends the call after an error. If the store is unavailable, the fallback answers. */
   reject(error: unknown): void {
     if (isUnavailable(error)) {
-      if (this.isOver) this.#deadline.counter?.report(error, true);
+      if (this.isOver) this.#timeout.counter?.report(error, true);
       this.giveUp(error);
     } else if (!this.isOver) {
       this.#end(true);
@@ -259,7 +259,7 @@ export class PendingCall<Request, Answer> {
   #end(isAnswered: boolean): void {
     const turn = this.#turn;
     this.isOver = true;
-    this.#deadline.pending -= 1;
+    this.#timeout.pending -= 1;
     turn.pending -= 1;
     if (turn.pending === 0) {
       turn.cancelTimer?.();
@@ -268,34 +268,34 @@ export class PendingCall<Request, Answer> {
     if (this.#weight > 0) this.#load!.ended(this.#weight, isAnswered);
     if (!isAnswered || turn.isCounted) return;
     turn.isCounted = true;
-    this.#deadline.counter?.succeeded(turn.generation, turn.startedAt);
+    this.#timeout.counter?.succeeded(turn.generation, turn.startedAt);
   }
 
   #countFailure(error: Error): void {
-    const { counter } = this.#deadline;
+    const { counter } = this.#timeout;
     counter?.report(error, false);
     if (!this.#turn.isCounted) counter?.failed(this.#turn.generation, reasonOf(error));
     this.#turn.isCounted = true;
   }
 }
 
-/** A single call with a deadline of its own. */
+/** A single call with a timeout of its own. */
 export interface TimedCall<T> {
   readonly answer: Promise<T>;
   /** Rejects the answer now. */
   end(error: Error): void;
 }
 
-/** Starts a call. Its answer rejects with a DeadlineError after `deadlineMs`. */
-export function withinDeadline<T>(
-  deadlineMs: number,
+/** Starts a call. Its answer rejects with a TimeoutError after `timeoutMs`. */
+export function withinTimeout<T>(
+  timeoutMs: number,
   { timer, scheduler }: Pick<Timing, "timer" | "scheduler">,
   call: () => T | Promise<T>,
 ): TimedCall<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const cancel = timer.after(deadlineMs, () => {
+  const cancel = timer.after(timeoutMs, () => {
     // As above: read the answers that have arrived first.
-    scheduler.afterTurn(() => reject(new DeadlineError(deadlineMs)));
+    scheduler.afterTurn(() => reject(new TimeoutError(timeoutMs)));
   });
   const end = (error: Error) => {
     cancel();
