@@ -38,7 +38,7 @@ policies:
 
 # By token.
 callers:
-  all-rights: [check, hold, choose, reset, block]
+  all-permissions: [check, hold, choose, reset, block]
   only-checks: [check]
 
 cases:

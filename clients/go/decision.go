@@ -101,7 +101,7 @@ type LimitStatus struct {
 }
 
 // A Problem has the problem details of RFC 9457. As an error it is a mistake, such as an unknown policy, a wrong
-// argument or a missing right.
+// argument or a missing permission.
 type Problem struct {
 	Type             string   `json:"type"`
 	Title            string   `json:"title"`

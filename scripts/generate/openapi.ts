@@ -3,7 +3,7 @@
 import { createLimiter, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { limit } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
-import { createCaller, RIGHTS } from "../../packages/server/src/access/caller.ts";
+import { createCaller, PERMISSIONS } from "../../packages/server/src/access/caller.ts";
 import { PROBLEM_TYPE, PROBLEMS, problemDetails } from "../../packages/server/src/base/problem.ts";
 import { ADMIN_ROUTES } from "../../packages/server/src/frontends/admin/admin-routes.ts";
 import type { FrontendContext } from "../../packages/server/src/frontends/frontend.ts";
@@ -119,8 +119,8 @@ function referToProblems(statuses: readonly number[]): Json {
   );
 }
 
-function securityOf(right: string | undefined): Json[] {
-  const roles = right === undefined ? [] : [right];
+function securityOf(permission: string | undefined): Json[] {
+  const roles = permission === undefined ? [] : [permission];
   return [{ token: roles }, { clientCertificate: roles }, {}];
 }
 
@@ -142,11 +142,11 @@ async function operationOf(
   context: FrontendContext,
   components: Components,
 ): Promise<Json> {
-  const { summary, description, right, query } = route;
+  const { summary, description, permission, query } = route;
   const example = EXAMPLES[name] ?? API;
   const ask = (fields: Json) => {
     const input = query ? String(new URLSearchParams(fields as never)) : fields;
-    return route.answer(input, createCaller("example", [{ rights: RIGHTS }]), context);
+    return route.answer(input, createCaller("example", [{ permissions: PERMISSIONS }]), context);
   };
   const answer = await ask(example);
   const examples: Json = { usual: { value: JSON.parse(answer.body) } };
@@ -159,13 +159,13 @@ async function operationOf(
   const headers = Object.keys(HEADERS).map((one) => [one, { $ref: `#/components/headers/${one}` }]);
   const operation = {
     operationId: name.replace(/-(.)/, (_, letter: string) => letter.toUpperCase()),
-    tags: [right === "check" || right === undefined ? "decisions" : "holding"],
+    tags: [permission === "check" || permission === undefined ? "decisions" : "holding"],
     summary,
     description,
     ...(query
       ? { parameters: components.parametersOf(query) }
       : { requestBody: { required: true, content: json(components.of(route.body), example) } }),
-    security: securityOf(right),
+    security: securityOf(permission),
     responses: {
       200: {
         description: "The result",
@@ -173,7 +173,7 @@ async function operationOf(
         content: { "application/json": { schema: components.of(route.response), examples } },
       },
       ...referToProblems([400, 401, 408, 431, 500, 503]),
-      ...referToProblems(right === undefined ? [] : [403, 404]),
+      ...referToProblems(permission === undefined ? [] : [403, 404]),
       ...referToProblems(query ? [] : [413, 415]),
     },
   };

@@ -229,7 +229,7 @@ function move(path) {
   renameSync(join(staging, path), join(directory, path));
 }
 
-/** Links as npm does. A junction needs no rights on Windows; other systems ignore the type. */
+/** Links as npm does. A junction needs no permissions on Windows; other systems ignore the type. */
 function makeLink(target, path) {
   mkdirSync(dirname(path), { recursive: true });
   symlinkSync(relative(dirname(path), target), path, "junction");

@@ -10,7 +10,7 @@ const LOAD_FILE = new URL("./grpc-load.ts", import.meta.url);
 const TOKEN = `tg_${"x".repeat(32)}`;
 const POLICIES =
   "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000000000, refill: 1/s }] } }\n";
-const CALLER = `{ tokenHash: "sha256:${hash("sha256", TOKEN)}", rights: check, policies: api }`;
+const CALLER = `{ tokenHash: "sha256:${hash("sha256", TOKEN)}", permissions: check, policies: api }`;
 const ACCESS = `access: { callers: { bench: ${CALLER} } }\n`;
 const WARM_UP_MS = 3_000;
 

@@ -23,7 +23,7 @@ app.kubernetes.io/name: valkey
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* Settings of a container that has no rights. */}}
+{{/* Settings of a container that has no privileges. */}}
 {{- define "tidegate.containerSecurity" -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true

@@ -160,7 +160,7 @@ export class Mirror {
 }
 
 function noPolicies(): TidegateError {
-  const message = "the service has sent no policy; check the rights of the client's token";
+  const message = "the service has sent no policy; check the permissions of the client's token";
   return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
 }
 

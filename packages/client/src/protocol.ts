@@ -31,7 +31,7 @@ export interface ServiceProblem {
   readonly field?: string;
 }
 
-/** The policies for which the client has a right, without their overrides. */
+/** The policies for which the client has a permission, without their overrides. */
 export interface PolicyCatalog {
   readonly version: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;

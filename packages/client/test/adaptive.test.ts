@@ -1,10 +1,10 @@
-// Adaptive limits at the service: priorities, outcomes, rights, metrics, and the node that granted a permit.
+// Adaptive limits at the service: priorities, outcomes, permissions, metrics, and the node that granted a permit.
 
 import assert from "node:assert/strict";
 import { createServer, request } from "node:http";
 import { test } from "node:test";
 import { adaptive } from "tidegate";
-import { ALL_RIGHTS } from "../../server/test/frontend-support.ts";
+import { ALL_PERMISSIONS } from "../../server/test/frontend-support.ts";
 import { listen } from "../../tidegate/test/middleware/adapter.ts";
 import { connect, serve } from "./support.ts";
 
@@ -15,7 +15,7 @@ const normal = { policy: "load", key: "backend" };
 const high = { ...normal, priority: "high" } as const;
 
 test("sends the priority, the outcome and the latency, and the metrics show the limits", async (t) => {
-  const { url, service } = await serve(t, { policies, ...ALL_RIGHTS });
+  const { url, service } = await serve(t, { policies, ...ALL_PERMISSIONS });
   const client = connect(t, { url });
   await client.schedule(high, () => new Response(null, { status: 503 }));
   await client.settle(await client.reserve(normal), 1, { latencyMs: 120_000 });

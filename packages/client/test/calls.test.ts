@@ -17,7 +17,7 @@ import {
 } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "../../../test/support/eventually.ts";
-import { RIGHTS } from "../../server/src/access/caller.ts";
+import { PERMISSIONS } from "../../server/src/access/caller.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
 import { TEST_CONFIGURATION } from "../../server/test/service-support.ts";
@@ -25,8 +25,8 @@ import { AI, API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./supp
 
 const access: Configuration["access"] = {
   callers: {
-    root: { rights: RIGHTS, tokenHash: [hashToken("root")] },
-    shop: { rights: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },
+    root: { permissions: PERMISSIONS, tokenHash: [hashToken("root")] },
+    shop: { permissions: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },
   },
 };
 
@@ -180,23 +180,26 @@ test("the client follows changed, new and ended limits", async (t) => {
   await eventually(() => client.describe("added"));
 });
 
-test("trap 20: each call of a batch needs its own right", async (t) => {
+test("trap 20: each call of a batch needs its own permission", async (t) => {
   const client = connect(t, { url: (await serve(t, { access })).url, token: "shop" });
   await Promise.all([
     client.check(API),
-    assert.rejects(client.reset(API), /lacks the right "reset"/),
-    assert.rejects(client.block(API, "1s"), /lacks the right "block"/),
+    assert.rejects(client.reset(API), /lacks the permission "reset"/),
+    assert.rejects(client.block(API, "1s"), /lacks the permission "block"/),
     assert.rejects(
       client.check([API, { ...API, key: "b", limits: upTo(9) }]),
-      /lacks the right "choose"/,
+      /lacks the permission "choose"/,
     ),
-    assert.rejects(client.refund(API), /lacks the right "hold"/),
-    assert.rejects(client.check([API, { ...API, policy: "strict" }]), /lacks the right "check"/),
+    assert.rejects(client.refund(API), /lacks the permission "hold"/),
+    assert.rejects(
+      client.check([API, { ...API, policy: "strict" }]),
+      /lacks the permission "check"/,
+    ),
   ]);
   assert.throws(() => client.describe("strict"), { code: "UNKNOWN_POLICY" });
   await assert.rejects(
     connect(t, { url: (await serve(t)).url }).reset(API),
-    /needs the right "reset" .* Grant it under access/,
+    /needs the permission "reset" .* Grant it under access/,
   );
 });
 

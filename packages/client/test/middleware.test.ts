@@ -6,7 +6,7 @@ import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
 import { systemTimer } from "tidegate/internal";
 import { createClient } from "tidegate-client";
-import { ALL_RIGHTS, startFrontends } from "../../server/test/frontend-support.ts";
+import { ALL_PERMISSIONS, startFrontends } from "../../server/test/frontend-support.ts";
 import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
 import { EXPRESS } from "../../tidegate/test/middleware/express-adapter.ts";
 import { testMiddleware } from "../../tidegate/test/middleware/middleware-contract.ts";
@@ -24,7 +24,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
     const options = optionsOf.get(limiter)!;
     const context = { after: (stop: unknown) => stops.push(stop as () => unknown) };
     const { url, access } = await startFrontends(context, { limiter }, options);
-    access.update(ALL_RIGHTS);
+    access.update(ALL_PERMISSIONS);
     clients.set(limiter, createClient({ url, timeout: "1m", timer: options.timer! }));
   }
   return clients.get(limiter)!;

@@ -6,14 +6,14 @@ import { gzipSync } from "node:zlib";
 import type { CheckRequest, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { Rolldown } from "tsdown";
-import { ALL_RIGHTS } from "../../server/test/frontend-support.ts";
+import { ALL_PERMISSIONS } from "../../server/test/frontend-support.ts";
 import { AI, API, connect, POLICIES, serve, upTo } from "./support.ts";
 
 /** Returns a client without the fallback and one with it. Both have the catalog. */
 async function connectBoth(t: TestContext) {
   const ai = { ...POLICIES.ai, onStoreFailure: "deny" } as const;
   const trial = { ...POLICIES.strict, shadow: true };
-  const { url } = await serve(t, { ...ALL_RIGHTS, policies: { ...POLICIES, ai, trial } });
+  const { url } = await serve(t, { ...ALL_PERMISSIONS, policies: { ...POLICIES, ai, trial } });
   const network = { isUp: true };
   const send = (to: string, init: RequestInit) =>
     network.isUp ? fetch(to, init) : Promise.reject(new Error("the network is down"));

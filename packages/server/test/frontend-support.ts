@@ -3,7 +3,7 @@
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { Access } from "../src/access/access.ts";
-import { RIGHTS } from "../src/access/caller.ts";
+import { PERMISSIONS } from "../src/access/caller.ts";
 import { systemTimers } from "../src/base/timers.ts";
 import type { FrontendContext } from "../src/frontends/frontend.ts";
 import { startGrpcServer } from "../src/frontends/grpc/grpc-server.ts";
@@ -110,9 +110,12 @@ const DESCRIPTION: PolicyDescription = {
   shadow: false,
 };
 
-/** For `access.update`: gives anonymous callers every right that they can have. */
-export const ALL_RIGHTS = {
-  access: { callers: {}, anonymous: { rights: RIGHTS.filter((right) => right !== "admin") } },
+/** For `access.update`: gives anonymous callers every permission that they can have. */
+export const ALL_PERMISSIONS = {
+  access: {
+    callers: {},
+    anonymous: { permissions: PERMISSIONS.filter((permission) => permission !== "admin") },
+  },
 };
 
 /** Frontends that listen on free ports. */

@@ -20,7 +20,7 @@ import { CHAT, open, policies, said, setUp, sse, streamed, USER, usage } from ".
 
 const access = {
   callers: {},
-  anonymous: { rights: ["check", "hold", "choose", "block"] },
+  anonymous: { permissions: ["check", "hold", "choose", "block"] },
 } as const;
 const LIMITERS: Record<string, (t: TestContext) => Promise<Limiter>> = {
   "an embedded limiter": async () => createLimiter({ policies }),

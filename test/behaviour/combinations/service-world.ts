@@ -13,10 +13,10 @@ import { type Change, type Policies, START_MS } from "./draw-history.ts";
 import { openFrontends } from "./service-frontends.ts";
 import type { World, WorldKind } from "./world.ts";
 
-const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
+const PERMISSIONS = ["check", "hold", "choose", "reset", "block", "admin"];
 export const TOKEN = "a-token-for-the-random-histories";
 const tokenHash = `sha256:${hash("sha256", TOKEN)}`;
-export const ACCESS = { callers: { test: { tokenHash, rights: RIGHTS } } };
+export const ACCESS = { callers: { test: { tokenHash, permissions: PERMISSIONS } } };
 
 /** The gates and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
 async function configurationOf(policies: Policies, coordination: CoordinationName) {

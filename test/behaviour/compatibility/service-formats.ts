@@ -43,7 +43,10 @@ export async function startWith(context: TestContext, files: DataFiles = {}, set
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     data: { directory },
-    access: { ...ACCESS, anonymous: { rights: ["check", "hold", "choose", "reset", "block"] } },
+    access: {
+      ...ACCESS,
+      anonymous: { permissions: ["check", "hold", "choose", "reset", "block"] },
+    },
     policies: POLICIES,
     ...settings,
   });

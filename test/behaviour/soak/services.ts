@@ -25,7 +25,7 @@ export const SMALL_LIMIT = 40;
 export const LARGE_LIMIT = 1e9;
 
 const TOKEN = "a-token-for-the-callers-of-the-soak";
-const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
+const PERMISSIONS = ["check", "hold", "choose", "reset", "block", "admin"];
 /** Only a collected heap shows a leak. */
 const COLLECT_ON_SIGNAL = [
   "--expose-gc",
@@ -153,7 +153,9 @@ export class Services {
       data: { directory: join(this.directory, `node-${place}`) },
       resp: { port: this.#respPorts[place], throttlePolicy: store && "api" },
       access: {
-        callers: { soak: { tokenHash: `sha256:${hash("sha256", TOKEN)}`, rights: RIGHTS } },
+        callers: {
+          soak: { tokenHash: `sha256:${hash("sha256", TOKEN)}`, permissions: PERMISSIONS },
+        },
       },
       policies: this.#policies(),
       gates: Object.fromEntries([1, 2, 3].map(gate)),

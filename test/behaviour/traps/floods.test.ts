@@ -37,8 +37,8 @@ test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
 coordination: gossip
 peers: { port: ${peers}, members: ["127.0.0.1:${peers}"], secret: a-secret-of-this-test }
 access:
-  anonymous: { rights: [check] }
-  callers: { good: { tokenHash: "${hashToken("good")}", rights: [check] } }
+  anonymous: { permissions: [check] }
+  callers: { good: { tokenHash: "${hashToken("good")}", permissions: [check] } }
 policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1/d }] } }`,
     undefined,
     undefined,

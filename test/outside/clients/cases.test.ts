@@ -41,9 +41,9 @@ after(() => {
 const policies = drivers.flatMap((driver) =>
   Object.entries(table.policies).map(([name, policy]) => [`${driver.name}.${name}`, policy]),
 );
-const callers = Object.entries(table.callers).map(([token, rights]) => [
+const callers = Object.entries(table.callers).map(([token, permissions]) => [
   token,
-  { tokenHash: `sha256:${hash("sha256", token)}`, rights },
+  { tokenHash: `sha256:${hash("sha256", token)}`, permissions },
 ]);
 const addresses = await startAddresses({
   policies: Object.fromEntries(policies),
@@ -122,8 +122,8 @@ async function take(run: Run, step: Step): Promise<Fields> {
   return result;
 }
 
-/** By default a client calls the service, has all rights, and has time for a busy machine. */
-function optionsOf({ url = ["service"], token = "all-rights", ...rest }: Fields): Fields {
+/** By default a client calls the service, has all permissions, and has time for a busy machine. */
+function optionsOf({ url = ["service"], token = "all-permissions", ...rest }: Fields): Fields {
   for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
   const urls = (url as string[]).map((name) => addresses.urls[name]);
   return { url: urls, token: token ?? undefined, timeoutMs: 20_000, ...rest };

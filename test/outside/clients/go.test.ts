@@ -10,7 +10,7 @@ import { startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const CONFIGURATION = `
-access: { anonymous: { rights: [check, hold, choose, reset] } }
+access: { anonymous: { permissions: [check, hold, choose, reset] } }
 policies:
   api:
     limits: [{ name: api, algorithm: token-bucket, capacity: 3, refill: 1/d }]

@@ -15,7 +15,7 @@ import { ROOT } from "../../tidy/repository-files.ts";
 import { PYTHON } from "./drivers.ts";
 
 const service = await startTidegate(`
-access: { anonymous: { rights: [check, hold, choose, reset] } }
+access: { anonymous: { permissions: [check, hold, choose, reset] } }
 policies:
   api:
     limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/d }]

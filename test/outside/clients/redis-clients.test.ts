@@ -14,7 +14,7 @@ import { startTidegate } from "../../support/tidegate-process.ts";
 
 const TOKEN = "a-token-for-the-redis-clients";
 const HASH = createHash("sha256").update(TOKEN).digest("hex");
-const ACCESS = `access: { callers: { shop: { tokenHash: "sha256:${HASH}", rights: [check] } } }`;
+const ACCESS = `access: { callers: { shop: { tokenHash: "sha256:${HASH}", permissions: [check] } } }`;
 /** In the order of the page, each with the number of decisions that it prints. */
 const CLIENTS = [
   ["ioredis", [process.execPath], "check.mjs", 1],

@@ -170,7 +170,7 @@ for (const [history, text] of [
   });
 }
 
-test("with the right read alone, no page has a button that changes something", async (t) => {
+test("with the permission read alone, no page has a button that changes something", async (t) => {
   const token = "support-0123456789abcdef0123456789abcdef";
   const node = await startNode(t);
   const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
@@ -179,7 +179,7 @@ test("with the right read alone, no page has a button that changes something", a
   const hash = createHash("sha256").update(token).digest("hex");
   writeFileSync(
     node.file,
-    `${POLICIES}access: { callers: { support: { tokenHash: "sha256:${hash}", rights: [read] } } }`,
+    `${POLICIES}access: { callers: { support: { tokenHash: "sha256:${hash}", permissions: [read] } } }`,
   );
   const page = await openDashboard(t, node);
   await page.getByLabel("Token").fill(token);

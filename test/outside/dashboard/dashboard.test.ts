@@ -300,16 +300,16 @@ test("a ranking pauses while it has the focus", async (t) => {
   await see(page, "newcomer");
 });
 
-test("only a token with the admin right signs in", async (t) => {
-  const tokenOf = (right: string) => `${right}-0123456789abcdef0123456789abcdef`;
-  const callers = ["admin", "check"].map((right) => {
-    const hash = createHash("sha256").update(tokenOf(right)).digest("hex");
-    return `team-${right}: { tokenHash: "sha256:${hash}", rights: [${right}] }`;
+test("only a token with the admin permission signs in", async (t) => {
+  const tokenOf = (permission: string) => `${permission}-0123456789abcdef0123456789abcdef`;
+  const callers = ["admin", "check"].map((permission) => {
+    const hash = createHash("sha256").update(tokenOf(permission)).digest("hex");
+    return `team-${permission}: { tokenHash: "sha256:${hash}", permissions: [${permission}] }`;
   });
   const node = await startNode(t, `${POLICIES}access: { callers: { ${callers.join(", ")} } }`);
   const page = await openDashboard(t, node, KEY_PAGE);
-  const signIn = async (right: string) => {
-    await page.getByLabel("Token").fill(tokenOf(right));
+  const signIn = async (permission: string) => {
+    await page.getByLabel("Token").fill(tokenOf(permission));
     await Promise.all([page.waitForEvent("load"), press(page, "Sign in")]);
   };
   await signIn("unknown");

@@ -42,7 +42,7 @@ const PORTS: Readonly<Record<string, readonly number[]>> = {
   load: [],
 };
 
-test("each service is limited in rights and memory, and watched", () => {
+test("each service is limited in privileges and memory, and watched", () => {
   assert.deepEqual(Object.keys(services).sort(), Object.keys(PORTS).sort());
   assert.match(dockerfile, /^HEALTHCHECK /m);
   for (const [name, service] of Object.entries(services)) {

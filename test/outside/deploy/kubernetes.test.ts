@@ -14,7 +14,7 @@ const SCHEMAS = "test/outside/deploy/schemas/kubernetes.json";
 const REDIS = ["--set", "counts.redisSecret=my-redis"];
 const POLICIES =
   "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
-const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, rights: check } } }";
+const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, permissions: check } } }";
 const config = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
 const SECURE = [
   "--set",

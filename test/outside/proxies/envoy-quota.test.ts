@@ -47,7 +47,7 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   // No token returns during the test, so its counts do not depend on time.
   const configuration = (overrides: string) => `
     store: ${redis.url}
-    access: { callers: { envoy: { rights: [check], tokenHash: "sha256:${hash("sha256", token)}" } } }
+    access: { callers: { envoy: { permissions: [check], tokenHash: "sha256:${hash("sha256", token)}" } } }
     policies:
       api: { limits: [{ algorithm: token-bucket, capacity: 40, refill: 40/d }], overrides: [${overrides}] }
     envoy: { quotas: [{ domain: edge, policy: api, key: tenant }] }`;

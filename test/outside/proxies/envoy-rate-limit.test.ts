@@ -34,7 +34,7 @@ policies:
   teams: { limits: [{ algorithm: token-bucket, capacity: 5, refill: 5/1d, name: daily }] }
   tokens: { limits: [{ algorithm: fixed-window, limit: 300, window: 36500d }] }
   plans: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }
-access: { callers: { envoy: { tokenHash: "${hashToken("secret")}", rights: [check, hold] } } }
+access: { callers: { envoy: { tokenHash: "${hashToken("secret")}", permissions: [check, hold] } } }
 envoy:
   domains:
     edge:

@@ -283,7 +283,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
   });
 
   test(`${name} sends its token and all parts of a key, and passes the request on`, async (context) => {
-    const access = `access: { callers: { proxy: { tokenHash: "${hashToken("YOUR_TOKEN")}", rights: [check] } } }`;
+    const access = `access: { callers: { proxy: { tokenHash: "${hashToken("YOUR_TOKEN")}", permissions: [check] } } }`;
     const gate = await startGate(
       context,
       YAML.replace("address", "[address, header:X-Api-Key, method, path]") + access,

@@ -1,5 +1,5 @@
 // The store in a PostgreSQL that is stopped, frozen, out of connections or dumped, with a frozen node, and with too few
-// rights.
+// permissions.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -71,7 +71,7 @@ test("the longest key and id fit the index, and unused rows leave nothing behind
   assert.equal(rows.map(({ kind }) => kind).join(" "), "k: k: pi r:");
 });
 
-test("a role that lacks a right is told which, and four rights are enough", async (context) => {
+test("a role that lacks a permission is told which, and four permissions are enough", async (context) => {
   context.after(extendTimeouts());
   await server.query("CREATE ROLE app LOGIN");
   const ping = () => open(context, { role: "app", table: "migrated" }).limiter.ping();

@@ -19,7 +19,7 @@ MAX_LIST = 256
 
 
 class Choice(TypedDict, total=False):
-    """Replaces the policy's own limits. It needs the right `choose`."""
+    """Replaces the policy's own limits. It needs the permission `choose`."""
 
     plan: str | None
     limits: Limits | None
@@ -37,7 +37,7 @@ class CheckRequest(Fields):
 
 
 class TidegateError(Exception):
-    """A mistake, such as an unknown policy, a wrong argument or a missing right. Nothing was admitted."""
+    """A mistake, such as an unknown policy, a wrong argument or a missing permission. Nothing was admitted."""
 
 
 class UnavailableError(TidegateError):

@@ -16,23 +16,34 @@ import {
   word,
 } from "tidegate-schema";
 import type { Feature, Loading } from "../config/loading.ts";
-import { ANONYMOUS, createCaller, type Grant, LOCAL, RIGHTS, type Right } from "./caller.ts";
+import {
+  ANONYMOUS,
+  createCaller,
+  type Grant,
+  LOCAL,
+  PERMISSIONS,
+  type Permission,
+} from "./caller.ts";
 import { hashToken } from "./token.ts";
 
-/** The variable with a token that has all rights. */
+/** The variable with a token that has all permissions. */
 export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
 
-/** The rights of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out. */
-export const OPEN_GRANT: Grant = { rights: ["check", "hold"] };
+/**
+ * The permissions of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out.
+ */
+export const OPEN_GRANT: Grant = { permissions: ["check", "hold"] };
 /** The same in the place of envoyproxy/ratelimit, whose HTTP port is open, but cannot lift a limit. */
-const CHECK_GRANT: Grant = { rights: ["check"] };
+const CHECK_GRANT: Grant = { permissions: ["check"] };
 
-const ANONYMOUS_RIGHTS = RIGHTS.filter((right) => right !== "read" && right !== "admin");
+const ANONYMOUS_PERMISSIONS = PERMISSIONS.filter(
+  (permission) => permission !== "read" && permission !== "admin",
+);
 const MIN_TOKEN = 16;
-const CALLER = "{ tokenVariable: SHOP_TOKEN, rights: [check] }";
+const CALLER = "{ tokenVariable: SHOP_TOKEN, permissions: [check] }";
 
-const grant = (rights: readonly Right[]) => ({
-  rights: described(oneOrMany(word(rights)), `some of ${rights.join(", ")}`),
+const grant = (permissions: readonly Permission[]) => ({
+  permissions: described(oneOrMany(word(permissions)), `some of ${permissions.join(", ")}`),
   policies: optional(
     oneOrMany(text('the name of a policy, or a prefix such as "shop-*"', /^(?!$)[\w.-]*\*?$/)),
     { description: "names of policies, or prefixes that end with `*`", otherwise: "all" },
@@ -61,11 +72,14 @@ const credentials = {
   ),
 };
 
-const caller = refine(section({ ...credentials, ...grant(RIGHTS) }, CALLER), (value, report) => {
-  const keys = Object.keys(credentials);
-  if (!keys.some((key) => key in value))
-    report({ path: [], wrong: `must have one of ${keys.join(", ")}`, atKey: true });
-});
+const caller = refine(
+  section({ ...credentials, ...grant(PERMISSIONS) }, CALLER),
+  (value, report) => {
+    const keys = Object.keys(credentials);
+    if (!keys.some((key) => key in value))
+      report({ path: [], wrong: `must have one of ${keys.join(", ")}`, atKey: true });
+  },
+);
 
 const callerName = text(
   `1 to 64 letters, digits or "_.@-", but neither "${ANONYMOUS}" nor "${LOCAL}"`,
@@ -73,8 +87,8 @@ const callerName = text(
 );
 
 const entries = {
-  anonymous: optional(section(grant(ANONYMOUS_RIGHTS), "{ rights: [check, hold] }"), {
-    description: "the rights of every caller, with or without credentials",
+  anonymous: optional(section(grant(ANONYMOUS_PERMISSIONS), "{ permissions: [check, hold] }"), {
+    description: "the permissions of every caller, with or without credentials",
   }),
   callers: optional(named(callerName, caller, `{ shop: ${CALLER} }`), {
     default: {},
@@ -85,7 +99,7 @@ const entries = {
 const schema = {
   access: optional(section(entries, `{ callers: { shop: ${CALLER} } }`), {
     reloads: true,
-    description: "[callers, their tokens and their rights](access.md)",
+    description: "[callers, their tokens and their permissions](access.md)",
     otherwise: "checks are open",
   }),
 };
@@ -122,7 +136,7 @@ export const accessFeature = {
       anonymous: access?.anonymous,
     })) {
       for (const pattern of own?.policies ?? []) {
-        const { may } = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
+        const { may } = createCaller(name, [{ permissions: ["check"], policies: [pattern] }]);
         if (names.some((policy) => may("check", policy))) continue;
         const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
         loading.unused.push(
@@ -171,7 +185,7 @@ function readAdminToken(callers: Callers, loading: Loading): Callers | undefined
     const wrong = `adds the caller "admin", but access.callers.${name} has the same name or token: remove one of them`;
     loading.report(ADMIN_TOKEN_VARIABLE, { wrong }, ["access", "callers", name]);
   }
-  return { admin: { tokenHash: [hash], rights: RIGHTS } };
+  return { admin: { tokenHash: [hash], permissions: PERMISSIONS } };
 }
 
 function readToken(value = ""): { readonly hash?: string; readonly wrong?: string } {

@@ -1,4 +1,4 @@
-// Identifies callers, and rejects calls without the right. It never logs a token or puts one into an error.
+// Identifies callers, and rejects calls without the permission. It never logs a token or puts one into an error.
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -16,10 +16,10 @@ import {
   ANONYMOUS,
   type Caller,
   createCaller,
-  includesRight,
+  includesPermission,
   LOCAL,
-  RIGHTS,
-  type Right,
+  PERMISSIONS,
+  type Permission,
 } from "./caller.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
@@ -32,7 +32,7 @@ type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">
 type Rejection = "unauthenticated" | "forbidden";
 
 const OPEN: NonNullable<AccessSettings["access"]> = { anonymous: OPEN_GRANT, callers: {} };
-const LOCAL_ADMIN = createCaller(LOCAL, [{ rights: RIGHTS }]);
+const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
 
 /** Rejects a call that lacks a token. */
 export class TokenNeeded extends ProblemError {
@@ -76,7 +76,7 @@ export class Access {
     metrics.add(() => [
       {
         name: "rate_limiter_access_rejected_total",
-        help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
+        help: "Calls without valid credentials, or without the permission. They took nothing from any limit.",
         samples: by("reason", this.rejected),
       },
     ]);
@@ -121,16 +121,16 @@ export class Access {
     return allowsAnonymous || certificates.some(({ name }) => names.includes(name));
   }
 
-  /** Requires the right for the policy that would decide a request, which may be the default policy. */
-  require(caller: Caller, right: Right, named: string | undefined): void {
-    if (caller.may(right)) return;
+  /** Requires the permission for the policy that would decide a request, which may be the default policy. */
+  require(caller: Caller, permission: Permission, named: string | undefined): void {
+    if (caller.may(permission)) return;
     const deciding = this.#resolve(named);
-    if (!caller.may(right, deciding ?? named)) {
-      const isDefault = named === undefined || caller.may(right, named);
+    if (!caller.may(permission, deciding ?? named)) {
+      const isDefault = named === undefined || caller.may(permission, named);
       const policy = isDefault
         ? "the default policy, which decides requests without a known policy"
         : `the policy ${show(named)}`;
-      throw this.#lacks(caller, `"${right}" for ${policy}`);
+      throw this.#lacks(caller, `"${permission}" for ${policy}`);
     }
     // The error of the limiter would list the policies of other callers.
     if (deciding === undefined) {
@@ -138,7 +138,7 @@ export class Access {
     }
   }
 
-  /** Returns the caller if it has the right `read` or `admin` for at least one policy. */
+  /** Returns the caller if it has the permission `read` or `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller {
     const { isOpen, readers } = this.#callers;
     const { authorization = "" } = request.headers;
@@ -194,17 +194,23 @@ export class Access {
     }
   }
 
-  #lacks(caller: Caller, right: string): ProblemError {
+  #lacks(caller: Caller, permission: string): ProblemError {
     // An open service reads no token, so sending one is no remedy.
     if (this.#callers.isOpen) {
       const remedy =
         "Grant it under access in the service's file, and set TIDEGATE_ADMIN_TOKEN, which the dashboard and " +
         "tidegate top then need: see docs/access.md.";
-      return this.#reject("unauthenticated", `This call needs the right ${right}. ${remedy}`);
+      return this.#reject(
+        "unauthenticated",
+        `This call needs the permission ${permission}. ${remedy}`,
+      );
     }
     return caller.name === ANONYMOUS
-      ? this.#needsToken(`This call needs the right ${right}.`)
-      : this.#reject("forbidden", `The caller "${caller.name}" lacks the right ${right}.`);
+      ? this.#needsToken(`This call needs the permission ${permission}.`)
+      : this.#reject(
+          "forbidden",
+          `The caller "${caller.name}" lacks the permission ${permission}.`,
+        );
   }
 
   #needsToken(reason: string): ProblemError {
@@ -237,7 +243,9 @@ function indexCallers(access = OPEN) {
     allowsAnonymous: common.length > 0,
     anonymous: createCaller(ANONYMOUS, common),
     readers: new Set(
-      all.flatMap(({ rights, caller }) => (includesRight(rights, "read") ? caller : [])),
+      all.flatMap(({ permissions, caller }) =>
+        includesPermission(permissions, "read") ? caller : [],
+      ),
     ),
     tokens: all.flatMap(({ tokenHash = [], caller }) => {
       return tokenHash.map((hash) => ({ hash, caller }));

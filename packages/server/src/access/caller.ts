@@ -1,28 +1,28 @@
-// A caller and its rights. No right includes another, except that `admin` includes `read`.
+// A caller and its permissions. No permission includes another, except that `admin` includes `read`.
 
 /**
  * - `check`: check, peek and usage.
  * - `hold`: reserve, settle, extend and refund.
- * - `choose`: `plan`, `limits` and high `priority` in a request, beside the right of its call.
+ * - `choose`: `plan`, `limits` and high `priority` in a request, beside the permission of its call.
  * - `reset`, `block`: these calls.
  * - `read`: the GET routes of the admin API.
  * - `admin`: the whole admin API.
  */
-export const RIGHTS = ["check", "hold", "choose", "reset", "block", "read", "admin"] as const;
+export const PERMISSIONS = ["check", "hold", "choose", "reset", "block", "read", "admin"] as const;
 
-export type Right = (typeof RIGHTS)[number];
+export type Permission = (typeof PERMISSIONS)[number];
 
-/** Rights, and the policies that they are for. */
+/** Permissions, and the policies that they are for. */
 export interface Grant {
-  readonly rights: readonly Right[];
+  readonly permissions: readonly Permission[];
   /** Names, or prefixes that end with "*". Default: all policies. */
   readonly policies?: readonly string[];
 }
 
 export interface Caller {
   readonly name: string;
-  /** Returns whether the caller has the right for this policy; without a policy, for all policies. */
-  may(right: Right, policy?: string): boolean;
+  /** Returns whether the caller has the permission for this policy; without a policy, for all policies. */
+  may(permission: Permission, policy?: string): boolean;
 }
 
 /** The name of callers without credentials. */
@@ -30,24 +30,31 @@ export const ANONYMOUS = "anonymous";
 /** The name of an admin on the loopback, if access is not configured. */
 export const LOCAL = "local";
 
-export function includesRight(rights: readonly Right[], right: Right): boolean {
-  return rights.includes(right) || (right === "read" && rights.includes("admin"));
+export function includesPermission(
+  permissions: readonly Permission[],
+  permission: Permission,
+): boolean {
+  return (
+    permissions.includes(permission) || (permission === "read" && permissions.includes("admin"))
+  );
 }
 
-/** Creates a caller with the rights of all grants together. */
+/** Creates a caller with the permissions of all grants together. */
 export function createCaller(name: string, grants: readonly Grant[]): Caller {
-  const scopeOf = (right: Right) => {
-    const patterns = grants.flatMap(({ rights, policies = ["*"] }) => {
-      return includesRight(rights, right) ? policies : [];
+  const scopeOf = (permission: Permission) => {
+    const patterns = grants.flatMap(({ permissions, policies = ["*"] }) => {
+      return includesPermission(permissions, permission) ? policies : [];
     });
     const prefixes = patterns.filter((one) => one.endsWith("*")).map((one) => one.slice(0, -1));
     return { isAll: patterns.includes("*"), names: new Set(patterns), prefixes };
   };
-  const scopes = Object.fromEntries(RIGHTS.map((right) => [right, scopeOf(right)]));
+  const scopes = Object.fromEntries(
+    PERMISSIONS.map((permission) => [permission, scopeOf(permission)]),
+  );
   return {
     name,
-    may(right, policy) {
-      const { isAll, names, prefixes } = scopes[right]!;
+    may(permission, policy) {
+      const { isAll, names, prefixes } = scopes[permission]!;
       if (isAll || policy === undefined) return isAll;
       return names.has(policy) || prefixes.some((prefix) => policy.startsWith(prefix));
     },

@@ -10,7 +10,7 @@ export const PROBLEM_TYPE = "application/problem+json";
 export const PROBLEMS = {
   "invalid-request": [400, "invalidArgument", "The request is not valid"],
   unauthenticated: [401, "unauthenticated", "The caller is not identified"],
-  forbidden: [403, "permissionDenied", "The caller lacks the right"],
+  forbidden: [403, "permissionDenied", "The caller lacks the permission"],
   "unknown-policy": [404, "notFound", "There is no such policy"],
   "not-found": [404, "notFound", "The path or the resource does not exist"],
   "method-not-allowed": [405, "unimplemented", "The path does not support this method"],

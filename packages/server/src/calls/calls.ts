@@ -1,4 +1,4 @@
-// The calls that the service offers, each with the right that it needs. A frontend adds only its codec.
+// The calls that the service offers, each with the permission that it needs. A frontend adds only its codec.
 
 import type {
   CheckRequest,
@@ -15,7 +15,7 @@ import { awaitPermit } from "tidegate/internal/permit-wait";
 import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
-import type { Caller, Right } from "../access/caller.ts";
+import type { Caller, Permission } from "../access/caller.ts";
 import { withinOpenReads } from "./open-reads.ts";
 import {
   blockRequest,
@@ -33,17 +33,17 @@ import {
 } from "./requests.ts";
 
 export interface ServiceCall<Input extends CallInput, Result> {
-  readonly right: Right;
+  readonly permission: Permission;
   readonly input: GenericSchema<unknown, Input>;
   run(limiter: Limiter, input: Input, caller: Caller): Result;
 }
 
 function call<Input extends CallInput, Result>(
-  right: Right,
+  permission: Permission,
   input: GenericSchema<unknown, Input>,
   run: (limiter: Limiter, input: Input, caller: Caller) => Result,
 ): ServiceCall<Input, Result> {
-  return { right, input, run };
+  return { permission, input, run };
 }
 
 type HintedReserve = (
@@ -92,23 +92,26 @@ export const CALLS = {
 };
 
 /** A check without a promise. It returns undefined if memory cannot decide. */
-export const CHECK_NOW = call(CALLS.check.right, checkRequest, (limiter, input) =>
+export const CHECK_NOW = call(CALLS.check.permission, checkRequest, (limiter, input) =>
   input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
 );
 
 /** A check that returns a promise only if memory cannot decide. */
 export const CHECK_SOON = call(
-  CALLS.check.right,
+  CALLS.check.permission,
   checkRequest,
   (limiter, input, caller) =>
     CHECK_NOW.run(limiter, input, caller) ?? CALLS.check.run(limiter, input, caller),
 );
 
 /** The reservation of a middleware: it waits up to 50 ms for a permit. */
-export const RESERVE_SOON = call(CALLS.reserve.right, reserveRequest, (limiter, input, caller) =>
-  awaitPermit(limiter, oneOrList(input), (hints) =>
-    CALLS.reserve.run(limiter, { ...input, awaitsPermit: hints?.awaitsPermit }, caller),
-  ),
+export const RESERVE_SOON = call(
+  CALLS.reserve.permission,
+  reserveRequest,
+  (limiter, input, caller) =>
+    awaitPermit(limiter, oneOrList(input), (hints) =>
+      CALLS.reserve.run(limiter, { ...input, awaitsPermit: hints?.awaitsPermit }, caller),
+    ),
 );
 
 /** The parts of the service that a call needs. */
@@ -117,20 +120,26 @@ export interface CallParts {
   readonly access: Access;
 }
 
-/** @throws ProblemError, at once, if the caller lacks a right for one of the requests. */
+/** @throws ProblemError, at once, if the caller lacks a permission for one of the requests. */
 export function runCall<Input extends CallInput, Result>(
   { limiter, access }: CallParts,
   caller: Caller,
-  { right, run }: ServiceCall<Input, Result>,
+  { permission, run }: ServiceCall<Input, Result>,
   input: Input,
 ): Result {
-  if (input.requests === undefined) requireRights(access, caller, right, input);
-  else for (const request of input.requests) requireRights(access, caller, right, request);
+  if (input.requests === undefined) requirePermissions(access, caller, permission, input);
+  else
+    for (const request of input.requests) requirePermissions(access, caller, permission, request);
   return run(limiter, input, caller);
 }
 
-function requireRights(access: Access, caller: Caller, right: Right, request: CallInput): void {
-  access.require(caller, right, request.policy);
+function requirePermissions(
+  access: Access,
+  caller: Caller,
+  permission: Permission,
+  request: CallInput,
+): void {
+  access.require(caller, permission, request.policy);
   if (request.plan !== undefined || request.limits !== undefined || request.priority === "high")
     access.require(caller, "choose", request.policy);
 }
@@ -173,7 +182,7 @@ function heldOf(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
   return requests === undefined ? { ...singleOf(input), id, ttlMs } : { requests, id, ttlMs };
 }
 
-/** The pattern of an override may name other customers, so it needs the right `read`. */
+/** The pattern of an override may name other customers, so it needs the permission `read`. */
 function visibleTo(caller: Caller, status: KeyStatus): KeyStatus {
   if (caller.may("read", status.policy)) return status;
   const { override, ...visible } = status;

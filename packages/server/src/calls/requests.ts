@@ -93,8 +93,8 @@ export const keyRequest = resource("KeyRequest", {
     "If missing or unknown, the default policy of the service is used, if it has one",
   ),
   key,
-  plan: optionalOf(v.string("a plan's name"), "A plan of the policy. Needs the right choose"),
-  limits: optionalOf(limits, "Limits instead of a plan. Needs the right choose"),
+  plan: optionalOf(v.string("a plan's name"), "A plan of the policy. Needs the permission choose"),
+  limits: optionalOf(limits, "Limits instead of a plan. Needs the permission choose"),
 });
 
 export const plainRequest = resource("PlainRequest", {
@@ -102,7 +102,7 @@ export const plainRequest = resource("PlainRequest", {
   cost: v.optional(cost),
   priority: optionalOf(
     v.picklist(["normal", "high"], '"normal" or "high"'),
-    "Adaptive limits shed high priority last. It needs the right choose",
+    "Adaptive limits shed high priority last. It needs the permission choose",
   ),
 });
 

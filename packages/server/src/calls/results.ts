@@ -120,7 +120,7 @@ export const status = resource("Status", {
   plan: v.optional(text("The plan of these limits")),
   ownLimits: optionalOf(limits, "The `limits` of the request, or of the key's last charge"),
   override: v.optional(
-    text("Only with the right `read`: the key or pattern of the override that applies"),
+    text("Only with the permission `read`: the key or pattern of the override that applies"),
   ),
 });
 

@@ -91,7 +91,7 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
     .argument("<policy>", 'name of the policy; "" is the default policy')
     .argument("<key>", "key to count for, such as user:42")
     .option("--cost <units>", "such as 5 or tokens=1200,images=1 (default: 1)", parseCost)
-    .option("--plan <plan>", "a plan of the policy; needs the right choose")
+    .option("--plan <plan>", "a plan of the policy; needs the permission choose")
     .option("--priority <priority>", "normal or high, for an adaptive limit; high needs choose")
     .option("--peek", "return the current state and take nothing")
     .option("--url <url>", "address of the service", "http://127.0.0.1:8080")

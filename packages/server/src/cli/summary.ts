@@ -47,8 +47,8 @@ export function sayAccess({ access, tls }: Configuration): TableRow[] {
     ...(access?.anonymous && { anonymous: access.anonymous }),
     ...access?.callers,
   });
-  const lines = callers.map(([name, { rights, policies }]) => {
-    return `${name}: ${rights.join(", ")} for ${policies ? sayFirst(policies) : "all policies"}`;
+  const lines = callers.map(([name, { permissions, policies }]) => {
+    return `${name}: ${permissions.join(", ")} for ${policies ? sayFirst(policies) : "all policies"}`;
   });
   if (access !== undefined && callers.length === 0) lines.push("none: every call is rejected");
   return [

@@ -19,8 +19,8 @@ import {
 
 const ACCESS: NonNullable<Configuration["access"]> = {
   callers: {
-    ops: { tokenHash: [hashToken("ops")], rights: ["admin"], policies: ["api"] },
-    shop: { tokenHash: [hashToken("shop")], rights: ["check", "hold"] },
+    ops: { tokenHash: [hashToken("ops")], permissions: ["admin"], policies: ["api"] },
+    shop: { tokenHash: [hashToken("shop")], permissions: ["check", "hold"] },
   },
 };
 const BUDGET = { trust: () => undefined };

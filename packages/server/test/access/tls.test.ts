@@ -38,8 +38,8 @@ const CHECK = { policy: "api", key: "k" };
 const ACCESS = `
 access:
   callers:
-    ops: { certificate: ops, rights: [admin] }
-    shop: { certificate: "spiffe://example.org/shop", tokenHash: "${hashToken("shop")}", rights: [check] }`;
+    ops: { certificate: ops, permissions: [admin] }
+    shop: { certificate: "spiffe://example.org/shop", tokenHash: "${hashToken("shop")}", permissions: [check] }`;
 const mutual = (mode = "") => `tls: { cert: cert, key: key, clientCa: ca, ${mode} }`;
 
 /** Starts a service from files. It has the old certificate, and trusts the clients of `ca`. */

@@ -19,7 +19,7 @@ test("`tidegate token new` prints a new token, and a valid section for it", asyn
 });
 
 test("a caller may have several tokens, and the configuration keeps only their hashes", async () => {
-  const text = caller(`tokenHash: [${hashToken("old")}], tokenVariable: A, rights: check`);
+  const text = caller(`tokenHash: [${hashToken("old")}], tokenVariable: A, permissions: check`);
   const configuration = accepted(await load(text + POLICIES, { A: `${TOKEN}\n` }));
   assert.deepEqual(configuration.access?.callers.a?.tokenHash, [hashToken("old"), HASH]);
   assert.doesNotMatch(JSON.stringify(configuration), /hunter2/);
@@ -30,35 +30,38 @@ test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", as
   const callers = {
     admin: {
       tokenHash: [HASH],
-      rights: ["check", "hold", "choose", "reset", "block", "read", "admin"],
+      permissions: ["check", "hold", "choose", "reset", "block", "read", "admin"],
     },
   };
-  const anonymous = { rights: ["check", "hold"] };
+  const anonymous = { permissions: ["check", "hold"] };
   assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });
   assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, { callers });
 });
 
-const VALID = `tokenHash: ${HASH}, rights: [check]`;
+const VALID = `tokenHash: ${HASH}, permissions: [check]`;
 const WRONG: readonly (readonly [string, RegExp, Record<string, string>?])[] = [
   [
-    caller(`tokenHash: ${TOKEN}, rights: [check]`),
+    caller(`tokenHash: ${TOKEN}, permissions: [check]`),
     /:1:38: access.callers.a.tokenHash must be "sha256:"/,
   ],
   [
-    caller(`tokenVariable: ${TOKEN}, rights: [check]`),
+    caller(`tokenVariable: ${TOKEN}, permissions: [check]`),
     /must be the name of an environment variable/,
   ],
-  [caller("tokenVariable: A, rights: [check]"), /names A, which must hold a token .* got nothing/],
+  [
+    caller("tokenVariable: A, permissions: [check]"),
+    /names A, which must hold a token .* got nothing/,
+  ],
   [caller(`${VALID}, token: ${TOKEN}`), /unknown key "token" of access.callers.a/],
-  [caller("rights: [check]"), /must have one of tokenHash, tokenVariable, certificate/],
-  [caller(`tokenHash: ${HASH}`), /rights is missing/],
+  [caller("permissions: [check]"), /must have one of tokenHash, tokenVariable, certificate/],
+  [caller(`tokenHash: ${HASH}`), /permissions is missing/],
   [caller(`${VALID}, policies: []`), /policies must be .* a list of at least one/],
   [caller(`${VALID}, policies: `), /policies must be the name of a policy/],
   [caller(`${VALID}, policies: [a*b]`), /policies\[0\] must be the name of a policy/],
-  [caller("certificate: shop, rights: [check]"), /certificate needs tls.clientCa/],
+  [caller("certificate: shop, permissions: [check]"), /certificate needs tls.clientCa/],
   [`access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`, /access.callers.a has the same/],
   [`access: { callers: { local: { ${VALID} } } }\n`, /access.callers.local has an invalid name/],
-  ["access: { anonymous: { rights: [admin] } }\n", /rights\[0\] must be .* got "admin"/],
+  ["access: { anonymous: { permissions: [admin] } }\n", /permissions\[0\] must be .* got "admin"/],
   ["tls: { clientCertificate: required }\n", /tls.clientCa must be set together with/],
   ["", /TIDEGATE_ADMIN_TOKEN must hold .* got 7 of them/, { TIDEGATE_ADMIN_TOKEN: "hunter2" }],
   [caller(VALID), /has the same name or token/, { TIDEGATE_ADMIN_TOKEN: TOKEN }],

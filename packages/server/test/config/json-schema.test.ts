@@ -85,7 +85,7 @@ test("rejects typical mistakes, as the service does", () => {
     option("onStoreFailure: alow"),
     option("overrides: [{ blocked: true }]"),
     "gates: { web: { policy: api, key: ip } }",
-    "access: { callers: { shop: { tokenHash: hunter2, rights: [check] } } }",
+    "access: { callers: { shop: { tokenHash: hunter2, permissions: [check] } } }",
     "envoy: { domains: { edge: { descriptors: [{ key: a, descriptors: [{ kye: b }] }] } } }",
   ]) {
     assert.ok(!isValid(text) && !validate(parse(text)), text);

@@ -114,7 +114,8 @@ test("other changes that do less than they seem to tell so", async (context) => 
 });
 
 const REDIS = "store: redis://127.0.0.1:6379\n";
-const grant = (names: string) => `access: { anonymous: { rights: check, policies: ${names} } }`;
+const grant = (names: string) =>
+  `access: { anonymous: { permissions: check, policies: ${names} } }`;
 const until = (year: number) =>
   policy(`overrides: [{ key: a, blocked: true, until: ${year}-01-01T00:00:00Z }]`);
 const replacing = (more: string) => POLICIES + rule(`{ key: a, replaces: [api]${more} }`);

@@ -24,7 +24,7 @@ const rule = (value: string, more: object) => {
 };
 const edge = (...descriptors: object[]) => ({ envoy: { domains: { edge: { descriptors } } } });
 const ACCESS = {
-  anonymous: { rights: ["check", "choose", "reset", "block"] },
+  anonymous: { permissions: ["check", "choose", "reset", "block"] },
   callers: {},
 } as const;
 

@@ -30,7 +30,7 @@ import {
   prefixedWith,
 } from "./http2/raw-client.ts";
 
-const ACCESS = `access: { callers: { shop: { tokenHash: "${hashToken("shop")}", rights: [check] } } }`;
+const ACCESS = `access: { callers: { shop: { tokenHash: "${hashToken("shop")}", permissions: [check] } } }`;
 const PORTS = `
 ports: { http: 0, grpc: 0, admin: 0 }
 resp: { port: 0 }

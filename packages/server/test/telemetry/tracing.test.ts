@@ -85,7 +85,7 @@ test("a fault of the service marks the span as an error", async (context) => {
 
 test("there is no span without a valid, sampled trace of an accepted caller", async (context) => {
   const { http, grpc, spans } = await start(context, {
-    access: { anonymous: { rights: ["check"] }, callers: {} },
+    access: { anonymous: { permissions: ["check"] }, callers: {} },
   });
   for (const sent of [{}, { traceparent: "wrong" }, { traceparent: `00-${TRACE}-${PARENT}-00` }]) {
     assert.equal((await http("POST", "/v1/check", CHECK, { headers: sent })).status, 200);

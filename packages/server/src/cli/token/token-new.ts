@@ -1,6 +1,6 @@
 // `tidegate token new`: prints a token, and the lines that configure it. It stores nothing.
 
-import { RIGHTS } from "../../access/caller.ts";
+import { PERMISSIONS } from "../../access/caller.ts";
 import { hashToken } from "../../access/token.ts";
 import { drawBytes } from "../../base/random.ts";
 import { type Context, EXIT } from "../context.ts";
@@ -17,9 +17,9 @@ access:
   callers:
     my-team:
       tokenHash: ${hashToken(token)}
-      rights: [check, hold] # of ${RIGHTS.join(", ")}
+      permissions: [check, hold] # of ${PERMISSIONS.join(", ")}
       policies: ["*"] # names, or prefixes such as "shop-*"
-      # For support staff, write rights: [read]. They can see keys, limits and changes, but change nothing.
+      # For support staff, write permissions: [read]. They can see keys, limits and changes, but change nothing.
 `);
   return EXIT.ok;
 }

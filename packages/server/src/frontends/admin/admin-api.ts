@@ -38,7 +38,7 @@ export function createAdminApi({ node, access }: FrontendContext): HttpHandler {
     const result = await handler.answer({
       node,
       caller,
-      right: request.method === "GET" ? "read" : "admin",
+      permission: request.method === "GET" ? "read" : "admin",
       query,
       body,
       status,

@@ -9,8 +9,8 @@ import type { ServiceNode } from "../../node/service-node.ts";
 export interface AdminCall {
   readonly node: ServiceNode;
   readonly caller: Caller;
-  /** The right that the call needs for its policy. */
-  readonly right: "read" | "admin";
+  /** The permission that the call needs for its policy. */
+  readonly permission: "read" | "admin";
   /** The variable part of the path: a policy, or the number or id of a change. */
   readonly name: string;
   readonly query: string;
@@ -19,13 +19,16 @@ export interface AdminCall {
   readonly status: () => Promise<StatusView>;
 }
 
-export function requireRight({ caller, right }: AdminCall, policy: string): string {
-  if (caller.may(right, policy)) return policy;
-  throw new ProblemError("forbidden", `${caller.name} lacks the right "${right}" for this policy.`);
+export function requirePermission({ caller, permission }: AdminCall, policy: string): string {
+  if (caller.may(permission, policy)) return policy;
+  throw new ProblemError(
+    "forbidden",
+    `${caller.name} lacks the permission "${permission}" for this policy.`,
+  );
 }
 
 export function findPolicy(call: AdminCall, name: string) {
-  const policy = call.node.control.policies.byName.get(requireRight(call, name));
+  const policy = call.node.control.policies.byName.get(requirePermission(call, name));
   if (policy !== undefined) return policy;
   throw new ProblemError(
     "unknown-policy",

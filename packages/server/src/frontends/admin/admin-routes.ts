@@ -1,4 +1,4 @@
-// The routes under /admin/v1. A caller sees the policies of its right `read`, and changes those of `admin`.
+// The routes under /admin/v1. A caller sees the policies of its permission `read`, and changes those of `admin`.
 
 import { countedKey, requestError, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
@@ -38,7 +38,7 @@ import {
   type ServiceStatus,
   serviceStatus,
 } from "../../node/resources.ts";
-import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
+import { type AdminCall, findPolicy, nowOf, policyNames, requirePermission } from "./admin-call.ts";
 import { editsOf, repeatable, repeatableRemoval } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
@@ -258,7 +258,7 @@ async function changeOverrides(
   call: EditCall,
   lists: FieldsOf<typeof batchRequest>,
 ): Promise<BatchResult> {
-  const policy = requireRight(call, call.name);
+  const policy = requirePermission(call, call.name);
   const { policies } = call.node.control;
   const batch = { policy, ...lists, ...call.by };
   let conflicts: BatchResult["conflicts"][number][] = [];
@@ -304,17 +304,17 @@ async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry
 }
 
 function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
-  const policy = validateName("policy", requireRight(call, call.name));
+  const policy = validateName("policy", requirePermission(call, call.name));
   return recordOrAdvise(call, () => ({ kind: "policy", policy, value: definePolicy(definition) }));
 }
 
 function revertPolicy(call: EditCall) {
-  const policy = requireRight(call, call.name);
+  const policy = requirePermission(call, call.name);
   return remove(call, { kind: "policy", policy });
 }
 
 function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
-  const policy = requireRight(call, call.name);
+  const policy = requirePermission(call, call.name);
   return recordOrAdvise(call, () => {
     // Only now: another node may have added the policy a moment ago.
     const value = defineOverride(
@@ -325,7 +325,7 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
 }
 
 function removeOverride(call: EditCall, { key, plan }: FieldsOf<typeof removalRequest>) {
-  const policy = requireRight(call, call.name);
+  const policy = requirePermission(call, call.name);
   return remove(call, { kind: plan ? "plan" : "override", policy, key });
 }
 
@@ -353,7 +353,7 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
 function undo(call: EditCall) {
   return record(call, (log) => {
     const found = findChange(log, call.name, (policy) => call.caller.may("read", policy));
-    requireRight(call, found.policy);
+    requirePermission(call, found.policy);
     return undoOf(log, found);
   });
 }

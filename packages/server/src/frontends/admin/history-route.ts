@@ -6,7 +6,7 @@ import { toMs } from "../../base/dates.ts";
 import { parameter } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";
-import { type AdminCall, requireRight } from "./admin-call.ts";
+import { type AdminCall, requirePermission } from "./admin-call.ts";
 
 const HOUR_MS = 3_600_000;
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
@@ -23,7 +23,7 @@ export async function getHistory(call: AdminCall): Promise<History> {
   if (key !== undefined && policy === undefined)
     throw requestError("policy", "the name of the key's policy", policy);
   // A policy that was removed still has its history.
-  if (policy !== undefined) requireRight(call, policy);
+  if (policy !== undefined) requirePermission(call, policy);
   return loadHistory(call, { policy, key, ...readRange(call, { from, to }, HOUR_MS) });
 }
 

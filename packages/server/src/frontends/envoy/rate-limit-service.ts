@@ -1,5 +1,5 @@
 // envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
-// token or right gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
+// token or permission gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
 // answered with a denial.
 
 import { MAX_LIST_REQUESTS, messageOf, requestError, show } from "tidegate/validation";
@@ -94,7 +94,7 @@ export class RateLimitService implements GrpcService {
     return writeResponse([DENIED], false);
   };
 
-  /** @throws if the message is invalid, or the caller lacks the right. */
+  /** @throws if the message is invalid, or the caller lacks the permission. */
   respond(
     message: Buffer,
     call: Pick<ServerCall, "socket" | "head" | "metadata">,
@@ -131,13 +131,13 @@ export class RateLimitService implements GrpcService {
   }
 
   /**
-   * A refund without the right is left out, so that the checks beside it are still decided.
+   * A refund without the permission is left out, so that the checks beside it are still decided.
    * @throws ProblemError if the caller may not check.
    */
   #mayAsk(caller: Caller, { kind, request }: DescriptorCall): boolean {
     try {
-      const { right } = CALLS[kind === "charge" ? "check" : kind];
-      this.#context.access.require(caller, right, request.policy);
+      const { permission } = CALLS[kind === "charge" ? "check" : kind];
+      this.#context.access.require(caller, permission, request.policy);
       return true;
     } catch (error) {
       if (kind !== "refund") throw error;

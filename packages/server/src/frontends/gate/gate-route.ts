@@ -61,7 +61,7 @@ function authorizedGate(
         "not-found",
         `There is no gate ${show(name)}. Add it to "gates" in the configuration.`,
       );
-    access.require(caller, CALLS.check.right, gate.policy);
+    access.require(caller, CALLS.check.permission, gate.policy);
     return gate;
   } catch (error) {
     throw error instanceof TokenNeeded ? error.sentAs("Tidegate-Token:") : error;

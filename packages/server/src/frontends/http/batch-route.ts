@@ -69,7 +69,7 @@ const batchAnswer = v.strictObject({
 export const BATCH_ROUTE: LimiterRoute = {
   summary: "Make several calls in one request",
   description:
-    "The route of the clients. The calls begin in order. Each needs the right of its own route, and succeeds or " +
+    "The route of the clients. The calls begin in order. Each needs the permission of its own route, and succeeds or " +
     `fails alone. The body may have ${MAX_CALL_BYTES} bytes and ${MAX_BATCH} requests in total.`,
   body: batchBody,
   maxBytes: MAX_CALL_BYTES,
@@ -133,7 +133,7 @@ function admission(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall 
     if (!hasTrait(limits, "holdsPermits")) return CALLS.check;
     return timeoutMs < PATIENT_MS ? CALLS.reserve : RESERVE_SOON;
   } catch {
-    // The check reports the mistake, after it has tested the rights.
+    // The check reports the mistake, after it has tested the permissions.
     return CALLS.check;
   }
 }

@@ -3,7 +3,7 @@
 import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
 import * as v from "valibot";
-import { type Caller, RIGHTS } from "../../access/caller.ts";
+import { type Caller, PERMISSIONS } from "../../access/caller.ts";
 import { about, optionalOf, resource, text } from "../../base/json-schemas.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
@@ -19,14 +19,14 @@ export const catalog = resource(
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
   },
-  "The policies for which the caller has a right, without overrides. Absent if catalogVersion is current.",
+  "The policies for which the caller has a permission, without overrides. Absent if catalogVersion is current.",
 );
 
 type Catalog = v.InferOutput<typeof catalog>;
 
 const catalogs = new WeakMap<Caller, { readonly set: PolicySet; readonly catalog: Catalog }>();
 
-/** Returns the policies for which the caller has a right. Nodes with equal policies return the same `version`. */
+/** Returns the policies for which the caller has a permission. Nodes with equal policies return the same `version`. */
 export function catalogOf(set: PolicySet, caller: Caller): Catalog {
   const known = catalogs.get(caller);
   if (known?.set === set) return known.catalog;
@@ -53,7 +53,7 @@ export function withLimits(known: Catalog, limiter: Limiter): Catalog {
 
 function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller) {
   const names = Object.keys(policies).filter((name) =>
-    RIGHTS.some((right) => caller.may(right, name)),
+    PERMISSIONS.some((permission) => caller.may(permission, name)),
   );
   const content = {
     policies: Object.fromEntries(names.sort().map((name) => [name, define(policies[name]!)])),

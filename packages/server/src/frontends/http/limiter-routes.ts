@@ -3,7 +3,7 @@
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
 import { countedKey } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
-import type { Caller, Right } from "../../access/caller.ts";
+import type { Caller, Permission } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import {
   CALLS,
@@ -23,7 +23,7 @@ export interface LimiterRoute {
   readonly summary: string;
   readonly description?: string;
   /** Undefined if the calls in the body have their own. */
-  readonly right?: Right;
+  readonly permission?: Permission;
   /** Set for a GET request. Other routes take `body` by POST. */
   readonly query?: GenericSchema;
   readonly body: GenericSchema;
@@ -32,7 +32,8 @@ export interface LimiterRoute {
   readonly response: GenericSchema;
   /**
    * @param input the parsed body, or the query string.
-   * @throws ProblemError if the input is invalid or the caller lacks the right, or the TidegateError of the limiter.
+   * @throws ProblemError if the input is invalid or the caller lacks the permission, or the TidegateError of the
+   * limiter.
    */
   answer(input: unknown, caller: Caller, context: FrontendContext): NowOrLater<HttpAnswer>;
 }
@@ -110,7 +111,7 @@ function route<Input extends CallInput, Result>(
   const { query, takes } = options;
   return {
     ...options,
-    right: call.right,
+    permission: call.permission,
     body: call.input,
     response,
     answer(given, caller, context) {

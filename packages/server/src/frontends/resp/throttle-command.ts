@@ -34,8 +34,8 @@ export function createThrottleCommand(
     if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
     const call = quantity < 0 ? CALLS.refund : CALLS.check;
     const caller = client.identify();
-    // No right `choose`: the setting resp.throttlePolicy allows own limits for this policy.
-    access.require(caller, call.right, policy);
+    // No permission `choose`: the setting resp.throttlePolicy allows own limits for this policy.
+    access.require(caller, call.permission, policy);
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
     if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
       last = { capacity, count, seconds, limits: bucketOf(capacity || 1, count, seconds) };

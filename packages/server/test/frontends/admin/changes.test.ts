@@ -200,7 +200,7 @@ test("a number that both sides of a partition have used names no change, and the
   assert.throws(() => find("2"), /Changes that ended before .* are deleted/);
 });
 
-test("trap 20: each admin call needs the right read or admin for its policy", async (context) => {
+test("trap 20: each admin call needs the permission read or admin for its policy", async (context) => {
   const grants = {
     check: ["check", "api"],
     hold: ["hold", "api"],
@@ -209,11 +209,11 @@ test("trap 20: each admin call needs the right read or admin for its policy", as
     reader: ["read", "api"],
     otherReader: ["read", "login"],
   } as const;
-  const callers = Object.entries(grants).map(([name, [right, policy]]) => {
-    return [name, { rights: [right], policies: [policy], tokenHash: [hashToken(name)] }];
+  const callers = Object.entries(grants).map(([name, [permission, policy]]) => {
+    return [name, { permissions: [permission], policies: [policy], tokenHash: [hashToken(name)] }];
   });
   const node = await startNode(context, {
-    access: { anonymous: { rights: ["check"] }, callers: Object.fromEntries(callers) },
+    access: { anonymous: { permissions: ["check"] }, callers: Object.fromEntries(callers) },
   });
   const as = (token?: string) => adminOf(node.service.addresses.admin.port, token);
   const { id } = await as("own").override({ key: "secret", blocked: true });
@@ -241,7 +241,7 @@ test("trap 20: each admin call needs the right read or admin for its policy", as
     }
     const ofReader = as("reader").call(method, path, body);
     if (method === "GET") await ofReader;
-    else await assert.rejects(ofReader, /403 reader lacks the right "admin"/);
+    else await assert.rejects(ofReader, /403 reader lacks the permission "admin"/);
     await as("own").call(method, path, body);
   }
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);

@@ -188,10 +188,10 @@ test("a message that is too large is denied, because Envoy would admit after an 
   assert.equal(await ask("user=ann"), "OK 2");
 });
 
-test("a wrong token or right is a gRPC error, and the dashboard shows it", async (context) => {
+test("a wrong token or permission is a gRPC error, and the dashboard shows it", async (context) => {
   const caller = (token: string, grant: string) => `{ tokenHash: "${hashToken(token)}", ${grant} }`;
-  const envoy = caller("secret", "rights: [check], policies: [user]");
-  const access = `access: { callers: { envoy: ${envoy}, ops: ${caller("ops", "rights: [admin]")} } }`;
+  const envoy = caller("secret", "permissions: [check], policies: [user]");
+  const access = `access: { callers: { envoy: ${envoy}, ops: ${caller("ops", "permissions: [admin]")} } }`;
   const { call, log, service } = await serve(context, access);
   await assert.rejects(call(requestOf("user=bot"), "wrong"), { code: status.UNAUTHENTICATED });
   await assert.rejects(call(requestOf("other=1")), { code: status.UNAUTHENTICATED });
@@ -203,7 +203,7 @@ test("a wrong token or right is a gRPC error, and the dashboard shows it", async
   const shown = /Envoy admits the request unless it has failure_mode_deny: The token is unknown/;
   assert.match((await admin("GET", "/admin/v1/status", undefined, { headers })).text, shown);
   assert.match(JSON.stringify(log.lines), shown);
-  // A refund without the right `hold` is left out, and the check beside it is decided.
+  // A refund without the permission `hold` is left out, and the check beside it is decided.
   await call(requestOf("user=ann"), "secret");
   const { statuses } = await call(requestOf(refund("user=ann"), "user=ann"), "secret");
   assert.equal(statuses[1]!.limitRemaining, 1);

@@ -65,7 +65,7 @@ test("a limit that Envoy sends shares the count and the blocks of a rule with it
     { key: team, rate_limit: { unit: year, requests_per_unit: 2, name: teams } }`;
   const { ask, http } = await serveFiles(context, {
     "tidegate.yaml":
-      "{ envoy: { files: a.yaml }, access: { anonymous: { rights: [check, block] } } }",
+      "{ envoy: { files: a.yaml }, access: { anonymous: { permissions: [check, block] } } }",
     "a.yaml": withRule(rules),
   });
   const sent = (entries: string, requestsPerUnit: number, unit = "YEAR") =>

@@ -338,7 +338,7 @@ test("the checks of the file expect the policies of xDS", async () => {
     await assert.rejects(create(settings), /must be the name of a policy.*none in the file/);
   const headers = { authorization: "Bearer tökèn" };
   await assert.rejects(create({ envoy: { xds: { ...xds, headers } } }), /got 12 characters$/);
-  const access = { anonymous: { rights: "check", policies: "edge.*" } };
+  const access = { anonymous: { permissions: "check", policies: "edge.*" } };
   const file = JSON.stringify({ envoy: { xds }, access });
   const directory = writeFiles({ "tidegate.yaml": file });
   const { code, stdout, stderr } = await execute(["config", "check", "tidegate.yaml"], {

@@ -100,10 +100,10 @@ test("a gate does not wait for an announced body, and closes that connection", a
   assert.match(await text(socket), /^HTTP\/1.1 200.*Connection: close/s);
 });
 
-test("a gate needs the right for its policy, and reads the token from Tidegate-Token", async (context) => {
+test("a gate needs the permission for its policy, and reads the token from Tidegate-Token", async (context) => {
   const proxy = {
     tokenHash: [hashToken("secret")],
-    rights: ["check"],
+    permissions: ["check"],
     policies: ["api"],
   } as const;
   const { ask } = await start(context, { access: { callers: { proxy } } });

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
 import { requestError } from "tidegate/validation";
-import { ALL_RIGHTS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
+import { ALL_PERMISSIONS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
 /** The fake limiter's decision in protobuf. Fields with default values are left out. */
@@ -123,7 +123,7 @@ const CALLS: readonly (readonly [
 for (const [method, request, asked, answer] of CALLS) {
   test(`${method} ${JSON.stringify(request)} calls ${asked[0]}`, async (context) => {
     const { grpc, limiter, access } = await startFrontends(context);
-    access.update(ALL_RIGHTS);
+    access.update(ALL_PERMISSIONS);
     assert.deepEqual(await grpc.call(method, request), answer);
     assert.deepEqual(limiter.calls, [asked]);
   });
@@ -184,7 +184,7 @@ const METHODS: readonly (readonly [string, Asked, object])[] = [
 
 test("errors have the same status for every method", async (context) => {
   const { grpc, limiter, unexpected, access } = await startFrontends(context);
-  access.update(ALL_RIGHTS);
+  access.update(ALL_PERMISSIONS);
   const errors: readonly (readonly [Error, status, string])[] = [
     [
       new TidegateError("INVALID_REQUEST", 'id must be a string, got ""', { field: "id" }),
@@ -277,7 +277,7 @@ test("an unreadable message gets a reason and does not reach the limiter", async
 
 test("durations are recorded for each method", async (context) => {
   const { grpc, metrics, access } = await startFrontends(context);
-  access.update(ALL_RIGHTS);
+  access.update(ALL_PERMISSIONS);
   for (const [method, , request] of METHODS) await grpc.call(method, request);
   assert.deepEqual(await countTimed(metrics, "grpc"), [
     ["CheckLimit", 0],

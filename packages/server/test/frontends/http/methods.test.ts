@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { denialProblem, TidegateError } from "tidegate";
-import { ALL_RIGHTS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
+import { ALL_PERMISSIONS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
 const A = { policy: "api", key: "user:42" };
@@ -74,7 +74,7 @@ const DECISIONS = ["check", "reserve", "settle", "refund"];
 for (const [path, body, asked, text] of CALLS) {
   test(`POST /v1/${path} ${JSON.stringify(body)} calls ${asked[0]}`, async (context) => {
     const { http, limiter, access } = await startFrontends(context);
-    access.update(ALL_RIGHTS);
+    access.update(ALL_PERMISSIONS);
     const answer = await http("POST", `/v1/${path}`, body);
     assert.deepEqual([answer.status, answer.text], [200, text]);
     assert.deepEqual(limiter.calls, [asked]);
@@ -205,7 +205,7 @@ const METHODS: readonly (readonly [string, Asked, object])[] = [
 
 test("errors have the same problem document on every route", async (context) => {
   const { http, limiter, unexpected, access } = await startFrontends(context);
-  access.update(ALL_RIGHTS);
+  access.update(ALL_PERMISSIONS);
   const request = (message: string) => new TidegateError("INVALID_REQUEST", message);
   const errors: readonly (readonly [Error, number, string])[] = [
     [request("ttl must be a duration, got -1"), 400, "invalid-request"],

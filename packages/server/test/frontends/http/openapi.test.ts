@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { MAX_LIST_REQUESTS } from "tidegate/validation";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
-import { ALL_RIGHTS, startFrontends } from "../../frontend-support.ts";
+import { ALL_PERMISSIONS, startFrontends } from "../../frontend-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import {
   createManualTimers,
@@ -125,7 +125,7 @@ test("the readiness of a service with gossip matches its schema", async (context
 
 test("all calls match the schemas, allowed or denied", async (context) => {
   const { http, limiter, access } = await startFrontends(context);
-  access.update(ALL_RIGHTS);
+  access.update(ALL_PERMISSIONS);
   const held = { key: "user:42", id: "i" };
   const calls: readonly (readonly [string, object])[] = [
     ["/v1/check", { ...held, cost: 2 }],

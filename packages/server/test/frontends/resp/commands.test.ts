@@ -69,10 +69,10 @@ test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
   );
 });
 
-test("commands need the rights of a token, until it is revoked", async (context) => {
+test("commands need the permissions of a token, until it is revoked", async (context) => {
   const shop = {
     tokenHash: [hashToken("secret")],
-    rights: ["check"],
+    permissions: ["check"],
     policies: ["api"],
   } as const;
   const { open, service } = await startResp(context, {

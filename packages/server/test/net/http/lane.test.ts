@@ -1,4 +1,4 @@
-// The lane obeys the rules of every port: the budget, rights, timeouts, back-pressure and draining.
+// The lane obeys the rules of every port: the budget, permissions, timeouts, back-pressure and draining.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";

@@ -89,8 +89,8 @@ export function openMemoryPort(
     limiter: createLimiter(),
     ...overrides,
   });
-  const shop = { tokenHash: [hashToken("shop")], rights: ["reset"] } as const;
-  options.access.update({ access: { anonymous: { rights: ["check"] }, callers: { shop } } });
+  const shop = { tokenHash: [hashToken("shop")], permissions: ["reset"] } as const;
+  options.access.update({ access: { anonymous: { permissions: ["check"] }, callers: { shop } } });
   options.httpRoutes["/gate/*"] = createGateRoute(options, (name) => GATES.get(name));
   const { listener, answer } = recording(createHttpRouter(options));
   const { server, drain } = createServer(options, hasLane ? { listener, answer } : { listener });

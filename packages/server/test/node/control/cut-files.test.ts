@@ -21,7 +21,7 @@ const ACCESS = `access:
   callers:
     ops:
       tokenHash: ${hashToken("ops")}
-      rights: [admin]
+      permissions: [admin]
       policies:
         - api
         - login

@@ -130,8 +130,8 @@ test("a reader sees only its policies, with the denials of shadow mode", async (
     policies: { ...POLICIES, api: { limits: bucket(1), shadow: true } },
     access: {
       callers: {
-        all: { rights: ["check", "admin"], tokenHash: hashToken("all") },
-        api: { rights: ["read"], policies: ["api"], tokenHash: hashToken("api") },
+        all: { permissions: ["check", "admin"], tokenHash: hashToken("all") },
+        api: { permissions: ["read"], policies: ["api"], tokenHash: hashToken("api") },
       },
     },
   });

@@ -1,4 +1,4 @@
-// The history and the log of denials, together with frontends, rights, reloads and damaged steps.
+// The history and the log of denials, together with frontends, permissions, reloads and damaged steps.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -80,7 +80,7 @@ test("a reader finds no name of another policy in an outage, or by the id of a d
     access: {
       callers: {
         ...ACCESS.callers,
-        support: { rights: ["read"], policies: ["api"], tokenHash: hashToken("api") },
+        support: { permissions: ["read"], policies: ["api"], tokenHash: hashToken("api") },
       },
     },
   });

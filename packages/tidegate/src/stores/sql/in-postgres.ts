@@ -54,7 +54,7 @@ const FEW_ROWS = 8;
 const EXPECTS_AFTER = 4;
 
 const NO_TABLE = "42P01";
-const NO_RIGHT = "42501";
+const NO_PERMISSION = "42501";
 const HELD_TOO_LONG = "25P03";
 
 export function schemaOf(table: string): string {
@@ -103,7 +103,7 @@ export class InPostgres implements RowDatabase {
         const isStale = isFirst && !session.commits && !/^(?!57P|08)\d\w{4}$/.test(code ?? "");
         if (code === HELD_TOO_LONG) this.#holdMs = Math.min(2 * this.#holdMs, MOST_HOLD_MS);
         else if (code === NO_TABLE && !creates) creates = true;
-        else if (code === NO_RIGHT) throw this.#lacksRight(error);
+        else if (code === NO_PERMISSION) throw this.#lacksRight(error);
         else if (!isStale) throw error;
       }
     }
@@ -127,7 +127,7 @@ export class InPostgres implements RowDatabase {
     // IF NOT EXISTS fails if two nodes run it at once.
     const lock = `SELECT pg_advisory_xact_lock(hashtext('tidegate ${this.#table}'))`;
     await session.query(`${lock}; ${schemaOf(this.#table)}`).catch((error) => {
-      throw error.code === NO_RIGHT ? this.#lacksTable(error) : error;
+      throw error.code === NO_PERMISSION ? this.#lacksTable(error) : error;
     });
   }
 

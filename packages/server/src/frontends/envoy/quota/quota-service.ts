@@ -123,7 +123,7 @@ export class QuotaService implements GrpcService {
           `a bucket of ${bucket} is not limited: no rule of envoy.quotas matches`,
         );
       } else {
-        access.require(caller, CALLS.check.right, match.policy);
+        access.require(caller, CALLS.check.permission, match.policy);
         const key = countedKey(match.key);
         node.telemetry.quotaReported(match.policy, key, counts);
         if (counts.denied > 0) node.telemetry.denialLog?.addQuota(match.policy, key, counts.denied);

@@ -227,8 +227,8 @@ test("assignments follow overrides, a reload and shadow mode", async (context) =
 
 test("assignments follow the call block, and its end", async (context) => {
   const access = {
-    callers: { envoy: { rights: ["check"], tokenHash: [hashToken("secret")] } },
-    anonymous: { rights: ["block", "reset"] },
+    callers: { envoy: { permissions: ["check"], tokenHash: [hashToken("secret")] } },
+    anonymous: { permissions: ["block", "reset"] },
   } as const;
   const { service, http } = await startTestService(context, await configure(undefined, { access }));
   const envoy = connect(context, service, "secret");
@@ -271,9 +271,9 @@ test("a bucket without a rule or an id is logged once, and does not end the stre
   });
 });
 
-test("a stream needs the right check for its policies, and ends if its token is revoked", async (context) => {
+test("a stream needs the permission check for its policies, and ends if its token is revoked", async (context) => {
   const caller = (name: string) => ({
-    rights: ["check" as const],
+    permissions: ["check" as const],
     policies: [name],
     tokenHash: [hashToken(name)],
   });

@@ -28,7 +28,7 @@ export const Service = createContext(/** @type {PolicyList & Shared} */ ({}));
 
 export const useService = () => useContext(Service);
 
-/** Returns a test of the caller's right to change a policy. */
+/** Returns a test of the caller's permission to change a policy. */
 export function useMayChange() {
   const { mayChange, mayChangeAll } = useService().status;
   return (/** @type {string} */ policy) => mayChangeAll || mayChange.includes(policy);

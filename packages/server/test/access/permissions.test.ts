@@ -1,8 +1,8 @@
-// Every call with every right, over HTTP and gRPC.
+// Every call with every permission, over HTTP and gRPC.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { type Grant, RIGHTS } from "../../src/access/caller.ts";
+import { type Grant, PERMISSIONS } from "../../src/access/caller.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { LIMITER_ROUTES } from "../../src/frontends/http/limiter-routes.ts";
@@ -12,7 +12,7 @@ const rate = (team: string) => ({ policy: `${team}-api`, key: "k" });
 const batch = (team: string) => ({ requests: [rate("a"), rate(team)] });
 const held = (team: string) => ({ ...batch(team), id: "r" });
 
-/** By route: the method of gRPC, the right, and a request for the policy of a team. */
+/** By route: the method of gRPC, the permission, and a request for the policy of a team. */
 const CALLS = {
   check: ["CheckLimit", "check", rate],
   "check-each": ["CheckLimits", "check", batch],
@@ -30,10 +30,12 @@ type Route = keyof typeof CALLS;
 
 /** The token of each caller is its name. */
 const GRANTS: Record<string, Grant> = {
-  ...Object.fromEntries(RIGHTS.map((right) => [right, { rights: [right] }])),
-  "no-choice": { rights: RIGHTS.filter((right) => right !== "choose") },
-  "team-a": { rights: RIGHTS, policies: ["a-*"] },
-  "team-b": { rights: RIGHTS, policies: ["b-api"] },
+  ...Object.fromEntries(
+    PERMISSIONS.map((permission) => [permission, { permissions: [permission] }]),
+  ),
+  "no-choice": { permissions: PERMISSIONS.filter((permission) => permission !== "choose") },
+  "team-a": { permissions: PERMISSIONS, policies: ["a-*"] },
+  "team-b": { permissions: PERMISSIONS, policies: ["b-api"] },
 };
 const callers = Object.fromEntries(
   Object.entries(GRANTS).map(([name, grant]) => [name, { ...grant, tokenHash: [hashToken(name)] }]),
@@ -115,10 +117,12 @@ test("the table has every route and every method", () => {
 
 for (const frontend of ["HTTP", "gRPC"]) {
   for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
-    test(`${frontend}: ${route} needs "${needed}" for its policy, and "choose" for a plan or priority`, async (context) => {
+    test(`${frontend}: ${route} needs "${needed}", and "choose" for a plan or priority`, async (context) => {
       const send = await start(context, frontend);
       const rows = [
-        ...RIGHTS.map((right) => [right, "a", right === needed ? 200 : 403] as const),
+        ...PERMISSIONS.map(
+          (permission) => [permission, "a", permission === needed ? 200 : 403] as const,
+        ),
         ["team-a", "a", 200],
         [undefined, "a", 401],
         ["team-c", "a", 401],
@@ -138,7 +142,7 @@ for (const frontend of ["HTTP", "gRPC"]) {
         assert.equal((await send("team-a", route as Route, request)).status, 200);
         assert.match(
           (await send("no-choice", route as Route, request)).detail!,
-          /lacks the right "choose"/,
+          /lacks the permission "choose"/,
         );
       }
     });
@@ -183,12 +187,12 @@ for (const frontend of ["HTTP", "gRPC"]) {
     assert.equal((await send("check", "settle", { requests: [rate("a")], id: "1" })).status, 403);
   });
 
-  test(`${frontend}: a missing or unknown name needs the right for the default policy`, async (context) => {
+  test(`${frontend}: a missing or unknown name needs the permission for the default policy`, async (context) => {
     const send = await start(context, frontend, { defaultPolicy: "b-api" });
     for (const request of [{ key: "k" }, { policy: "a-unknown", key: "k" }]) {
       const { status, detail } = await send("team-a", "refund", request);
       assert.equal(status, 403);
-      assert.match(detail!, /"team-a" lacks the right "hold" for the default policy/);
+      assert.match(detail!, /"team-a" lacks the permission "hold" for the default policy/);
       assert.equal((await send("team-b", "refund", request)).status, 200);
     }
   });
@@ -200,8 +204,8 @@ for (const frontend of ["HTTP", "gRPC"]) {
     assert.equal((await send("team-a", "check", rate("c"))).status, 403);
   });
 
-  test(`${frontend}: every caller has the anonymous rights, except with a wrong token`, async (context) => {
-    const anonymous: Grant = { rights: ["check"], policies: ["b-api"] };
+  test(`${frontend}: every caller has the anonymous permissions, except with a wrong token`, async (context) => {
+    const anonymous: Grant = { permissions: ["check"], policies: ["b-api"] };
     const send = await start(context, frontend, { access: { callers, anonymous } });
     assert.equal((await send(undefined, "check", rate("b"))).status, 200);
     assert.equal((await send("team-a", "check", rate("b"))).status, 200);
