@@ -26,7 +26,7 @@ counts:
 
 # The tidegate.yaml that the pods serve. To use your file as it is: --set-file config=tidegate.yaml
 # Leave out store, expectedNodes, peers, host, ports, drain, data.directory and changes: the chart takes care of them.
-# Running pods reload changes of policies, gates and access. Other changes start new pods.
+# Running pods reload changes of policies, forwardAuth and access. Other changes start new pods.
 config: |
   policies:
     api:

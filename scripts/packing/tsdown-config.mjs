@@ -83,7 +83,7 @@ const command = {
         { name: "settings", test: /server.src.(configuration|base.pieces)\.ts$/, priority: 2 },
         {
           name: "start",
-          test: /server.src.(service|cli.serve.serve|frontends.*(http|grpc|admin)-server|frontends.*gate-route)\.ts$/,
+          test: /server.src.(service|cli.serve.serve|frontends.*((http|grpc|admin)-server|forward-auth-route))\.ts$/,
           priority: 1,
         },
       ],

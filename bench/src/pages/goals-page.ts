@@ -12,7 +12,7 @@ const UNMEASURED = [
     "by `npm run bench -- against`",
   ],
   [
-    "speed of HTTP, Envoy's frontend and a gate ÷ an earlier commit",
+    "speed of HTTP, Envoy's frontend and forward auth ÷ an earlier commit",
     "≥ 0.95 ×",
     "by `npm run bench -- frontends`",
   ],

@@ -3,7 +3,14 @@
 import type { Answer } from "../benchmark.ts";
 import { barOf, show } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
-import { CHECK_LIMIT, GATE, GUBERNATOR, HTTP_CHECK, THROTTLE, THROTTLECRAB } from "./names.ts";
+import {
+  CHECK_LIMIT,
+  FORWARD_AUTH,
+  GUBERNATOR,
+  HTTP_CHECK,
+  THROTTLE,
+  THROTTLECRAB,
+} from "./names.ts";
 
 /** Returns the answers for gRPC, and for the other frontends. */
 export function answerService([grpc, single, http, resp]: readonly Section[]): Answer[] {
@@ -53,7 +60,7 @@ function answerOthers(http: Section, resp: Section): Answer {
       groups: [
         [
           barOf(http, HTTP_CHECK),
-          barOf(http, GATE),
+          barOf(http, FORWARD_AUTH),
           { ...barOf(http, other), label: `${other}, HTTP` },
         ],
         [barOf(resp, THROTTLE), { ...barOf(resp, other), label: `${other}, Redis protocol` }],

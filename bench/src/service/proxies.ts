@@ -24,7 +24,7 @@ const PROXIES = [
   {
     name: "nginx",
     start: startNginx,
-    how: "nginx has one worker and the configuration of docs/gates.md, and serves a small file.",
+    how: "nginx has one worker and the configuration of docs/forward-auth.md, and serves a small file.",
   },
   {
     name: "Envoy",
@@ -103,7 +103,7 @@ async function withCount(uncounted: Load, service: TidegateProcess) {
 
 async function startNginx(service?: TidegateProcess): Promise<RunningProxy> {
   const port = await freePort();
-  const { code } = codeBlocks("docs/gates.md").find((block) =>
+  const { code } = codeBlocks("docs/forward-auth.md").find((block) =>
     block.code.startsWith("# nginx.conf"),
   )!;
   const configuration = code

@@ -9,7 +9,14 @@ import { cpuMsOf } from "../process/cpu-time.ts";
 import type { Measurement } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { grpcLoad, httpLoad, type Load } from "./loads.ts";
-import { CHECK_LIMIT, ENVOY_ONE, ENVOY_THREE, GATE, HTTP_CHECK, THROTTLECRAB } from "./names.ts";
+import {
+  CHECK_LIMIT,
+  ENVOY_ONE,
+  ENVOY_THREE,
+  FORWARD_AUTH,
+  HTTP_CHECK,
+  THROTTLECRAB,
+} from "./names.ts";
 import { type Peer, pinServer } from "./peers.ts";
 
 export const KEY = "user:42";
@@ -18,7 +25,7 @@ export const LIMIT = 1_000_000;
 const POLICY = `{ limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: ${LIMIT}/s }] }`;
 export const CONFIGURATION = `
 policies: { a: ${POLICY}, b: ${POLICY}, c: ${POLICY} }
-gates: { web: { policy: a, key: address } }
+forwardAuth: { web: { policy: a, key: address } }
 envoy: { domains: { edge: { descriptors: [{ key: a, policy: a }, { key: b, policy: b }, { key: c, policy: c }] } } }
 `;
 export const MANY = { connections: 8, streams: 32 };
@@ -67,7 +74,7 @@ export async function envoyTargets(service: TidegateProcess): Promise<Target[]> 
 export function httpTargets(service: TidegateProcess): Target[] {
   return [
     [HTTP_CHECK, service, httpLoad(service.httpPort, "/v1/check", { policy: "a", key: KEY })],
-    [GATE, service, httpLoad(service.httpPort, "/gate/web")],
+    [FORWARD_AUTH, service, httpLoad(service.httpPort, "/forward-auth/web")],
   ];
 }
 

@@ -4,7 +4,7 @@
 {{- $hasRedis := or $counts.redisSecret $counts.redisUrl $counts.trialValkey }}
 {{- $access := .Values.access }}
 {{- $scheme := empty $access.tlsSecret | ternary "HTTP" "HTTPS" }}
-{{- $fixed := omit (fromYaml .Values.config) "policies" "access" "gates" }}
+{{- $fixed := omit (fromYaml .Values.config) "policies" "access" "forwardAuth" }}
 {{- if hasKey $fixed "envoy" }}{{ $_ := set $fixed "envoy" true }}{{ end }}
 apiVersion: apps/v1
 kind: Deployment

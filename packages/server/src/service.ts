@@ -31,8 +31,8 @@ export interface Service {
   /** Pings the store; resolves to whether it answers in time. */
   storeAnswers(): Promise<boolean>;
   /**
-   * Applies the policies, gates and access of another configuration; counts are kept. Other settings need a restart.
-   * Problems change nothing: they are logged, and shown on the dashboard.
+   * Applies the policies, forwardAuth and access of another configuration; counts are kept. Other settings need a
+   * restart. Problems change nothing: they are logged, and shown on the dashboard.
    */
   reload(loaded: Reloaded): Promise<void>;
   /**

@@ -100,8 +100,8 @@ const FRONTENDS: Record<string, Frontend> = {
     const body = JSON.stringify({ policy: "api", key });
     return `POST /v1/check ${head}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
   }, /"allowed":(?:(true)|false)/g),
-  gate: httpFrontend(
-    (key, head) => `GET /gate/web ${head}X-User: ${key}\r\n\r\n`,
+  forwardAuth: httpFrontend(
+    (key, head) => `GET /forward-auth/web ${head}X-User: ${key}\r\n\r\n`,
     /HTTP\/1.1 (?:(200)|429|503)/g,
   ),
   "Redis protocol":
@@ -144,7 +144,7 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
         other: { limits },
       },
       resp: { port: 0 },
-      gates: { web: { policy: "api", key: ["header:x-user"], cost: 1, trustedHops: 0 } },
+      forwardAuth: { web: { policy: "api", key: ["header:x-user"], cost: 1, trustedHops: 0 } },
       envoy: { domains: { edge: { descriptors } } },
       ...(gossips && {
         peers: { ...peers, tls: {} },

@@ -45,7 +45,7 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
     [["the call `block`"], ["`gossip`"], "It would hold on one node only. Use an override"],
     [
       ["`leaky-bucket`", "`concurrency`", "`adaptive`", "an override with permits"],
-      ["a gate", "Envoy"],
+      ["forward auth", "Envoy"],
       "A proxy can neither delay a request nor release a permit",
     ],
     [["`blockFor`"], ["`adaptive`"], "One denial would block the backend for all callers"],

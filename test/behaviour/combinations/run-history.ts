@@ -39,7 +39,7 @@ interface Open {
  */
 export async function findFault(replay: string, kind: WorldKind, seed: number) {
   const fault = await runHistory(drawHistory(seed, kind.coordination), kind, seed);
-  // A service needs the plans of the other histories for its gates.
+  // A service needs the plans of the other histories for its forward auth endpoints.
   const hasPlain = kind.canWait && seed % 4 === 1;
   const lines =
     fault ?? (hasPlain ? await runHistory(drawPlainHistory(seed), kind, seed) : undefined);

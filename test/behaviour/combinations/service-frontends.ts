@@ -63,7 +63,7 @@ export function openFrontends(
       http,
       ...looking.map(withChoice),
       throttleFrontend(redis),
-      gateFrontend(get),
+      forwardAuthFrontend(get),
       ...envoyFrontends(grpc, token),
     ],
     close() {
@@ -227,14 +227,14 @@ const isForProxy = ({ policy, limits, cost }: Request) =>
 const waitOf = (retryAfter: unknown) =>
   retryAfter === undefined ? undefined : 1_000 * Number(retryAfter);
 
-function gateFrontend(get: Get): Frontend {
+function forwardAuthFrontend(get: Get): Frontend {
   return {
-    name: "gate",
+    name: "forward auth",
     can: ([first, second], id) => !second && !id && isForProxy(first!) && Number(first!.cost) <= 3,
     async check(request) {
       const { key, cost, plan = "" } = request as Request;
       const own = { "x-key": key, "x-plan": plan, "x-forwarded-for": "192.0.2.1" };
-      const { status, headers, text } = await get(`/gate/cost-${cost}`, own);
+      const { status, headers, text } = await get(`/forward-auth/cost-${cost}`, own);
       assert.ok(status === 200 || status === 429, text);
       return { allowed: status === 200, roundedWaitMs: waitOf(headers["retry-after"]) };
     },

@@ -18,11 +18,11 @@ export const TOKEN = "a-token-for-the-random-histories";
 const tokenHash = `sha256:${hash("sha256", TOKEN)}`;
 export const ACCESS = { callers: { test: { tokenHash, permissions: PERMISSIONS } } };
 
-/** The gates and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
+/** The forward auth and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
 async function configurationOf(policies: Policies, coordination: CoordinationName) {
   // Under gossip, a request chooses no limits.
   const canChoose = coordination !== "gossip";
-  const gate = (cost: number) => ({
+  const endpoint = (cost: number) => ({
     policy: "web",
     key: "header:X-Key",
     planHeader: canChoose ? "X-Plan" : undefined,
@@ -45,7 +45,7 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
     policies: Object.fromEntries(
       Object.entries(policies).map(([name, policy]) => [name, { ...policy, ...PATIENT }]),
     ),
-    gates: { "cost-1": gate(1), "cost-2": gate(2), "cost-3": gate(3) },
+    forwardAuth: { "cost-1": endpoint(1), "cost-2": endpoint(2), "cost-3": endpoint(3) },
     envoy: {
       domains: { edge: { descriptors: rules }, late: { descriptors: rules, chargeDenied: true } },
     },

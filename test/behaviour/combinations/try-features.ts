@@ -28,7 +28,7 @@ export const COORDINATIONS = ["local", "central", "hybrid", "gossip"] as const;
 
 const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
 
-/** The settings of a feature: of the policy, the request, the call, and a gate or rule of Envoy. */
+/** The settings of a feature: of the policy, the request, the call, and a forward auth endpoint or rule of Envoy. */
 interface Feature {
   readonly policy?: Partial<PolicyOptions>;
   readonly request?: Partial<Request>;
@@ -195,7 +195,7 @@ async function openService(context: TestContext, coordination: CoordinationName)
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: {} });
   const { frontends, close } = openFrontends(service, TOKEN);
-  const own = frontends.filter(({ name }) => name !== "gate" && name !== "Envoy");
+  const own = frontends.filter(({ name }) => name !== "forward auth" && name !== "Envoy");
   const closeAll = () => client.close().finally(close);
   return {
     service,
@@ -211,7 +211,7 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
   const { policies } = all;
   const use = { policy: "web", ...feature.proxy };
   const proxies = {
-    "a gate": { gates: { web: { ...use, key: "address" } } },
+    "forward auth": { forwardAuth: { web: { ...use, key: "address" } } },
     Envoy: { envoy: { domains: { edge: { descriptors: [{ ...use, key: "user" }] } } } },
   };
   const tries = [];

@@ -146,7 +146,10 @@ export class Services {
     const { store } = this;
     const members = this.#ports.map(({ peers }) => `127.0.0.1:${peers}`);
     const peers = { port: this.#ports[place]!.peers, members, secret: TOKEN };
-    const gate = (cost: number) => [`cost-${cost}`, { policy: "web", key: "header:X-Key", cost }];
+    const endpoint = (cost: number) => [
+      `cost-${cost}`,
+      { policy: "web", key: "header:X-Key", cost },
+    ];
     const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
     return JSON.stringify({
       ...(store ? { store } : { coordination: "gossip", peers }),
@@ -158,7 +161,7 @@ export class Services {
         },
       },
       policies: this.#policies(),
-      gates: Object.fromEntries([1, 2, 3].map(gate)),
+      forwardAuth: Object.fromEntries([1, 2, 3].map(endpoint)),
       envoy: { domains: { edge: { descriptors: [rule] } } },
     });
   }

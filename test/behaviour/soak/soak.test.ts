@@ -7,7 +7,15 @@ import { SEED } from "../../support/seed.ts";
 import { onlyLong } from "../../support/size.ts";
 import { soak } from "./soak.ts";
 
-const FRONTENDS = ["HTTP", "gRPC", "Redis protocol", "admin API", "gate", "Envoy", "client"];
+const FRONTENDS = [
+  "HTTP",
+  "gRPC",
+  "Redis protocol",
+  "admin API",
+  "forward auth",
+  "Envoy",
+  "client",
+];
 
 describe("a short soak", { concurrency: true, skip: onlyLong }, () => {
   for (const sharing of ["redis", "gossip"] as const) {

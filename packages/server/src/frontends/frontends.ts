@@ -7,8 +7,8 @@ import { findMisfit, type PolicyRules, type ProposedPolicy } from "../node/contr
 import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminFrontend } from "./admin/admin-frontend.ts";
 import { envoyFrontend } from "./envoy/envoy-frontend.ts";
+import { forwardAuthFrontend } from "./forward-auth/forward-auth-frontend.ts";
 import type { CommonSettings, Frontend } from "./frontend.ts";
-import { gateFrontend } from "./gate/gate-frontend.ts";
 import { grpcFrontend } from "./grpc/grpc-frontend.ts";
 import { httpFrontend } from "./http/http-frontend.ts";
 import { respFrontend } from "./resp/resp-frontend.ts";
@@ -18,7 +18,7 @@ import { reusePortFeature, reusePortProblems } from "./reuse-port.ts";
 export const FRONTENDS = {
   envoy: envoyFrontend,
   grpc: grpcFrontend,
-  gate: gateFrontend,
+  forwardAuth: forwardAuthFrontend,
   http: httpFrontend,
   admin: adminFrontend,
   resp: respFrontend,

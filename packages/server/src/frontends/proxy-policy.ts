@@ -1,12 +1,12 @@
-// The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
+// The policies that a proxy can enforce, through forward auth or through Envoy's rate limit filter.
 
 import { didYouMean, type FieldPath, type FieldProblem, hasTrait, show } from "tidegate/validation";
 import type { ProposedPolicy } from "../node/control/policy-rules.ts";
 import { allLimitsOf } from "../node/policy-settings.ts";
 
-/** The settings with which a gate or a rule uses its policy. */
+/** The settings with which a forward auth endpoint or a rule uses its policy. */
 export interface ProxyUse {
-  /** Of the gate or rule. */
+  /** Of the forward auth endpoint or rule. */
   readonly path: FieldPath;
   /** The setting that names the policy, if it is not `policy`. */
   readonly setting?: string;

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { problemsOf } from "./support.ts";
 
-test("each gate and rule with an unsuitable policy is reported", async () => {
+test("each forward auth endpoint and rule with an unsuitable policy is reported", async () => {
   const problems = await problemsOf(`policies:
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }
-gates: { a: { policy: jobs, key: path }, b: { policy: jobs, key: path } }
+forwardAuth: { a: { policy: jobs, key: path }, b: { policy: jobs, key: path } }
 envoy:
   domains:
     c: { descriptors: [{ key: x, policy: jobs }, { key: y, policy: jobs }] }
@@ -16,8 +16,8 @@ envoy:
   assert.deepEqual(
     problems.map((one) => /(\S+) must be a policy without concurrency/.exec(one)?.[1]),
     [
-      "gates.a.policy",
-      "gates.b.policy",
+      "forwardAuth.a.policy",
+      "forwardAuth.b.policy",
       "envoy.domains.c.descriptors[0].policy",
       "envoy.domains.c.descriptors[1].policy",
       "envoy.domains.d.overridePolicy",

@@ -39,7 +39,7 @@ test("accepts every valid configuration in the files and pages of the repository
       return path.endsWith(".md") ? Array.from(blocks, ([, block]) => block!) : read(path);
     });
   const valid = texts.filter(
-    (text) => /^(policies|envoy|gates|access|tls):/m.test(text) && isValid(text),
+    (text) => /^(policies|envoy|forwardAuth|access|tls):/m.test(text) && isValid(text),
   );
   assert.ok(valid.length >= 30, `found ${valid.length}`);
   for (const text of valid)
@@ -84,7 +84,7 @@ test("rejects typical mistakes, as the service does", () => {
     limit("calendar-window, limit: 1, per: moth"),
     option("onStoreFailure: alow"),
     option("overrides: [{ blocked: true }]"),
-    "gates: { web: { policy: api, key: ip } }",
+    "forwardAuth: { web: { policy: api, key: ip } }",
     "access: { callers: { shop: { tokenHash: hunter2, permissions: [check] } } }",
     "envoy: { domains: { edge: { descriptors: [{ key: a, descriptors: [{ kye: b }] }] } } }",
   ]) {

@@ -26,7 +26,7 @@ const EMPTY_SECTIONS = {
   reusePort: false,
   redis: { prefix: "tidegate" },
   resp: {},
-  gates: {},
+  forwardAuth: {},
   tls: { clientCertificate: "required" },
   gossip: { interval: 100, fanout: 2, regionInterval: 1_000, maxMessageSize: 1_048_576 },
 };

@@ -86,10 +86,13 @@ test("only the first hundred problems are listed", async () => {
 });
 
 test("warnings name the line of a row", async () => {
-  const gate = "gates: { web: { policy: api, key: address } }";
-  const { warnings } = await load(`${H}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`, YAML + gate);
+  const forwardAuth = "forwardAuth: { web: { policy: api, key: address } }";
+  const { warnings } = await load(
+    `${H}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`,
+    YAML + forwardAuth,
+  );
   assert.match(warnings.join("\n"), /^the row at c.csv:2 has no effect, because it ended/m);
-  assert.match(warnings.join("\n"), /^the row at c.csv:3 has no effect on gates.web/m);
+  assert.match(warnings.join("\n"), /^the row at c.csv:3 has no effect on forwardAuth.web/m);
 });
 
 test("rows that are written page by page are read back, whatever their keys are", () => {

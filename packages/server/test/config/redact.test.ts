@@ -50,7 +50,7 @@ test("a URL in the wrong place of the file does not show its password", async ()
     `${POLICIES}envoy: { files: URL }`,
     `${POLICIES}changes: { file: URL }`,
     `${REGIONS}region: URL`,
-    `${POLICIES}gates: { URL: { policy: api, key: path, other: 1 } }`,
+    `${POLICIES}forwardAuth: { URL: { policy: api, key: path, other: 1 } }`,
     `${POLICIES}access: { callers: { URL: {} } }`,
     "policies: { URL: {} }",
     `${POLICIES}URL: 1\nURL: 2`,

@@ -2,16 +2,16 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { forwardAuthKey } from "../../src/frontends/forward-auth/forward-auth-key.ts";
 import { policyRulesOf } from "../../src/frontends/frontends.ts";
-import { gateKey } from "../../src/frontends/gate/gate-key.ts";
 import type { KeyPart } from "../../src/frontends/key-forms.ts";
 import { findMisfit } from "../../src/node/control/policy-rules.ts";
 import { adminOf, bucket } from "../frontends/admin/support.ts";
 import { serveFiles } from "../frontends/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 
-const gate = (key: string) => `gates: { web: { policy: api, key: ${key} } }\n`;
-const FORMS = gate("[address, method, path]");
+const forwardAuth = (key: string) => `forwardAuth: { web: { policy: api, key: ${key} } }\n`;
+const FORMS = forwardAuth("[address, method, path]");
 const rule = (text: string) => `envoy: { domains: { edge: { descriptors: [${text}] } } }`;
 const quota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${more} }] }`;
 const policy = (options: string) =>
@@ -24,8 +24,12 @@ for (const [frontends, fitting, others] of [
     ["192.0.2.1", "192.0.2.0/24", "192.0.2.0/24|*", "2001:db8::1|*", "user:*", "*|get|/a", "*|/A"],
   ],
   [FORMS, ["2001:db8::/64|*"], ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"]],
-  [gate("address"), ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"], ["ann", "2001:db8::1/128"]],
-  [gate("header:X-User"), ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"], ["ann|/a"]],
+  [
+    forwardAuth("address"),
+    ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"],
+    ["ann", "2001:db8::1/128"],
+  ],
+  [forwardAuth("header:X-User"), ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"], ["ann|/a"]],
   [rule("{ key: a, descriptors: [{ key: b, policy: api }] }"), ["x|y", "x|*"], ["x", "x|y|z"]],
   [rule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"), ["y"], ["x|y"]],
   [rule("{ key: a, value: x, policy: api }"), ["*"], ["x"]],
@@ -50,14 +54,14 @@ for (const [frontends, fitting, others] of [
   });
 }
 
-test("every key that a gate builds fits its form", async () => {
+test("every key that a forward auth endpoint builds fits its form", async () => {
   const key: KeyPart[] = ["header:x-user", "address", "method", "path"];
-  const configuration = accepted(await load(POLICIES + gate(JSON.stringify(key))));
+  const configuration = accepted(await load(POLICIES + forwardAuth(JSON.stringify(key))));
   const forms = policyRulesOf(configuration).keyForms.get("api");
   for (const user of ["", "Ann|%*", "x".repeat(9_000)])
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {
-        const built = gateKey(configuration.gates.web!, {
+        const built = forwardAuthKey(configuration.forwardAuth.web!, {
           "x-user": user,
           "x-forwarded-for": address,
           "x-forwarded-method": "get",
@@ -67,32 +71,32 @@ test("every key that a gate builds fits its form", async () => {
       }
 });
 
-test("a block, a reset and an explanation tell that a gate has no such key", async (context) => {
+test("a block, a reset and an explanation tell that a forward auth endpoint has no such key", async (context) => {
   const { service, http } = await serveFiles(context, { "tidegate.yaml": POLICIES + FORMS });
   await service.ready();
   const admin = adminOf(service.addresses.admin.port);
   const problems = async () => (await admin.status()).nodes[0]!.problems.join();
   const key = "203.0.113.9";
   const block = await admin.override({ key, blocked: true });
-  assert.match(block.summary, /^blocked, but it has no effect on gates.web, .*"ADDRESS\|\*"/);
+  assert.match(block.summary, /^blocked, but it has no effect on forwardAuth.web, .*"ADDRESS\|\*"/);
   assert.match(
     await problems(),
-    new RegExp(`^change #${block.revision} has no effect on gates.web`),
+    new RegExp(`^change #${block.revision} has no effect on forwardAuth.web`),
   );
-  assert.match((await admin.explain({ policy: "api", key })).summary, /no key of gates.web/);
+  assert.match((await admin.explain({ policy: "api", key })).summary, /no key of forwardAuth.web/);
   for (const one of [key, `${key}|*`]) {
     const { summary } = await admin.call("POST", "/policies/api/reset", { key: one });
-    assert.match(summary, /no effect on gates.web/);
+    assert.match(summary, /no effect on forwardAuth.web/);
   }
   assert.equal((await admin.undo(block)).summary, "removed");
   assert.equal((await admin.override({ key: `${key}|*`, blocked: true })).summary, "blocked");
   assert.equal(await problems(), "");
   const headers = { "x-forwarded-for": key, "x-forwarded-method": "GET", "x-forwarded-uri": "/" };
-  assert.equal((await http("GET", "/gate/web", undefined, { headers })).status, 429);
-  await service.reload(await load(POLICIES + gate("[path, address]")));
+  assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
+  await service.reload(await load(POLICIES + forwardAuth("[path, address]")));
   assert.match(
     await problems(),
-    /has no effect on gates.web, whose keys are PATH\|ADDRESS.*"\*\|ADDRESS"/,
+    /has no effect on forwardAuth.web, whose keys are PATH\|ADDRESS.*"\*\|ADDRESS"/,
   );
 });
 
@@ -132,8 +136,12 @@ for (const [text, environment, warning] of [
   [policy("coordination: local, onStoreFailure: deny"), {}, /^$/],
   [POLICIES + grant("[apj]"), {}, /^access: "apj" .* matches no policy.*did you mean api/],
   [POLICIES + grant("[api, a*]"), {}, /^$/],
-  [POLICIES + gate("path, trustedHops: 1"), {}, /^gates.web.trustedHops has no effect/],
-  [POLICIES + gate("address, trustedHops: 1"), {}, /^$/],
+  [
+    POLICIES + forwardAuth("path, trustedHops: 1"),
+    {},
+    /^forwardAuth.web.trustedHops has no effect/,
+  ],
+  [POLICIES + forwardAuth("address, trustedHops: 1"), {}, /^$/],
   [POLICIES, { TIDEGATE_REGION: "eu" }, /^region has no effect/],
   [REDIS + policy("regions: { eu: 1 }"), { TIDEGATE_REGION: "eu" }, /^$/],
   [POLICIES, { TIDEGATE_REDIS_URL: "redis://a" }, /^TIDEGATE_REDIS_URL is not a variable/],

@@ -8,7 +8,7 @@ import { startResp } from "./resp/support.ts";
 const ONE = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
 const QUEUE = [{ algorithm: "leaky-bucket", rate: "1/h", queue: 100 }];
 const PERMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1m" }];
-const GATES = { gates: { web: { policy: "api", key: "address" } } };
+const FORWARD_AUTH = { forwardAuth: { web: { policy: "api", key: "address" } } };
 const PEERS = {
   policies: { api: { limits: ONE }, other: { limits: ONE, coordination: "gossip" } },
   peers: { members: ["127.0.0.1:1"], port: 0, secret: "a-secret-for-this-test" },
@@ -27,7 +27,7 @@ async function serve(context: TestContext, sections: object, policy = {}) {
 }
 
 for (const [name, sections] of Object.entries({
-  "a gate": GATES,
+  "forward auth": FORWARD_AUTH,
   Envoy: edge({ descriptors: [{ key: "a", descriptors: [{ key: "b", policy: "api" }] }] }),
 })) {
   test(`a change at run time cannot give ${name} a queue or permits`, async (context) => {
@@ -45,13 +45,13 @@ for (const [name, sections] of Object.entries({
   });
 }
 
-test("a new gate suspends an earlier change that it cannot enforce", async (context) => {
+test("a new forward auth endpoint suspends an earlier change that it cannot enforce", async (context) => {
   const { put, service, configuration, http, log } = await serve(context, {});
   await put("api", { definition: { limits: PERMITS } });
-  const gate = { policy: "api", key: ["address" as const], cost: 2, trustedHops: 0 };
-  await service.reload({ configuration: { ...configuration, gates: { web: gate } } });
+  const endpoint = { policy: "api", key: ["address" as const], cost: 2, trustedHops: 0 };
+  await service.reload({ configuration: { ...configuration, forwardAuth: { web: endpoint } } });
   const headers = { "x-forwarded-for": "192.0.2.1" };
-  assert.equal((await http("GET", "/gate/web", undefined, { headers })).status, 429);
+  assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
   assert.match(JSON.stringify(log.lines), /is not in force.*a proxy can neither/);
 });
 

@@ -18,7 +18,7 @@ const API = {
     pro: [window("calls", 10), window("tokens", 1_000, "tokens")],
   },
 };
-const GATE = { policy: "api", key: "header:user", planHeader: "X-Plan" };
+const ENDPOINT = { policy: "api", key: "header:user", planHeader: "X-Plan" };
 const rule = (value: string, more: object) => {
   return { key: "tier", value, descriptors: [{ key: "user", policy: "api", ...more }] };
 };
@@ -33,42 +33,46 @@ async function serve(context: TestContext, sections: object = {}) {
   const started = await serveFiles(context, { "tidegate.yaml": file });
   const { port } = started.service.addresses.admin;
   await started.service.ready();
-  const gate = (name: string, headers: object) =>
-    started.http("GET", `/gate/${name}`, undefined, { headers: { user: "ann", ...headers } });
+  const askForwardAuth = (name: string, headers: object) =>
+    started.http("GET", `/forward-auth/${name}`, undefined, {
+      headers: { user: "ann", ...headers },
+    });
   /** Returns the output of an admin command, or its error. */
   const run = async (line: string) => {
     const words = [...line.split(" "), "--url", `http://127.0.0.1:${port}`];
     const { stdout, stderr } = await runHere(words, { USER: "ada" });
     return stdout + stderr;
   };
-  return { ...started, gate, run, admin: adminOf(port) };
+  return { ...started, askForwardAuth, run, admin: adminOf(port) };
 }
 
-test("a gate takes the plan from its header, and an upgrade keeps the count", async (context) => {
-  const { gate, run } = await serve(context, { gates: { web: GATE } });
+test("a forward auth endpoint takes the plan from its header, and an upgrade keeps the count", async (context) => {
+  const { askForwardAuth, run } = await serve(context, { forwardAuth: { web: ENDPOINT } });
   const statuses = [];
   for (let count = 0; count < 4; count += 1)
-    statuses.push((await gate("web", { "x-plan": "free" })).status);
+    statuses.push((await askForwardAuth("web", { "x-plan": "free" })).status);
   assert.deepEqual(statuses, [200, 200, 200, 429]);
-  const { headers } = await gate("web", { "x-plan": "pro" });
+  const { headers } = await askForwardAuth("web", { "x-plan": "pro" });
   assert.match(String(headers["ratelimit-policy"]), /^"calls";q=10;.*"tokens";q=1000;/);
   assert.match(String(headers.ratelimit), /^"calls";r=6;/);
   assert.match(await run("explain api ann"), /Plan +pro\n.*calls: 6 of 10 left,/s);
 });
 
 test("the id of a denial explains the plan that denied", async (context) => {
-  const { gate, admin } = await serve(context, { gates: { web: GATE } });
-  for (let count = 0; count < 4; count += 1) await gate("web", { "x-plan": "pro" });
-  const { instance } = (await gate("web", { "x-plan": "free" })).json as { instance: string };
+  const { askForwardAuth, admin } = await serve(context, { forwardAuth: { web: ENDPOINT } });
+  for (let count = 0; count < 4; count += 1) await askForwardAuth("web", { "x-plan": "pro" });
+  const { instance } = (await askForwardAuth("web", { "x-plan": "free" })).json as {
+    instance: string;
+  };
   const { plan, allowed } = await admin.explain({ id: instance });
   assert.deepEqual([plan, allowed], ["free", false]);
 });
 
-test("a gate still limits if its header is missing or wrong, and reports that", async (context) => {
-  const gates = { web: GATE, app: { ...GATE, plan: "free" } };
-  const { gate, admin } = await serve(context, { gates });
+test("a forward auth endpoint still limits if its header is missing or wrong, and reports that", async (context) => {
+  const forwardAuth = { web: ENDPOINT, app: { ...ENDPOINT, plan: "free" } };
+  const { askForwardAuth, admin } = await serve(context, { forwardAuth });
   const limitOf = async (name: string, plan?: string) => {
-    const { headers } = await gate(name, plan === undefined ? {} : { "x-plan": plan });
+    const { headers } = await askForwardAuth(name, plan === undefined ? {} : { "x-plan": plan });
     return /q=(\d+)/.exec(String(headers["ratelimit-policy"]))![1];
   };
   assert.deepEqual(
@@ -81,9 +85,9 @@ test("a gate still limits if its header is missing or wrong, and reports that", 
     ["3", "3", "2", "2"],
   );
   assert.deepEqual((await admin.status()).nodes[0]!.problems, [
-    '/gate/app received "constructor" in X-Plan, which is no plan of api; the plan free applies',
-    "/gate/web received no X-Plan; the limits of the policy apply",
-    '/gate/web received "free, pro" in X-Plan, which is no plan of api; the limits of the policy apply',
+    '/forward-auth/app received "constructor" in X-Plan, which is no plan of api; the plan free applies',
+    "/forward-auth/web received no X-Plan; the limits of the policy apply",
+    '/forward-auth/web received "free, pro" in X-Plan, which is no plan of api; the limits of the policy apply',
   ]);
 });
 
@@ -151,12 +155,12 @@ test("the admin commands set and show plans, and the limits that an override lea
     assert.match(await run(line), output, line);
 });
 
-test("a change cannot remove a plan that an override, a gate or a rule uses", async (context) => {
+test("a change cannot remove a plan that an override, a forward auth endpoint or a rule uses", async (context) => {
   const { free, pro } = API.plans;
   for (const [sections, problem] of [
     [
-      { gates: { web: { ...GATE, plan: "pro" } } },
-      /gates.web.plan must be a plan of the policy api/,
+      { forwardAuth: { web: { ...ENDPOINT, plan: "pro" } } },
+      /forwardAuth.web.plan must be a plan of the policy api/,
     ],
     [edge(rule("a", { plan: "pro" })), /descriptors\[0\].plan must be a plan of the policy api/],
     [
@@ -194,14 +198,17 @@ const GOSSIP = {
 
 for (const [sections, problem] of [
   [
-    { gates: { web: { ...GATE, plan: "por" } } },
-    /gates.web.plan must be a plan .*did you mean pro/,
+    { forwardAuth: { web: { ...ENDPOINT, plan: "por" } } },
+    /forwardAuth.web.plan must be a plan .*did you mean pro/,
   ],
   [
-    { gates: { web: GATE }, policies: { api: { limits: API.limits } } },
+    { forwardAuth: { web: ENDPOINT }, policies: { api: { limits: API.limits } } },
     /planHeader must be left out, because/,
   ],
-  [{ gates: { web: GATE }, ...GOSSIP }, /planHeader must be left out for a policy with gossip/],
+  [
+    { forwardAuth: { web: ENDPOINT }, ...GOSSIP },
+    /planHeader must be left out for a policy with gossip/,
+  ],
   [
     { ...edge(rule("a", { plan: "pro" })), ...GOSSIP },
     /plan must be left out for a policy with gossip/,

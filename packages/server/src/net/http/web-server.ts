@@ -7,7 +7,9 @@ import type { Listening } from "../tcp-server.ts";
 import { http, watchHttp } from "./http-connection.ts";
 import { Lane, type LaneOptions } from "./lane.ts";
 
-/** A gate gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB. */
+/**
+ * Forward auth gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB.
+ */
 export const MAX_HEADER_BYTES = 65_536;
 
 const LIMITS = {

@@ -162,12 +162,12 @@ export class LivePolicies {
       this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
   }
 
-  /** Returns the keys that gates and Envoy build for a policy. */
+  /** Returns the keys that forward auth and Envoy build for a policy. */
   keyFormsOf(policy: string): readonly KeyForm[] {
     return this.#rules.keyForms.get(policy) ?? [];
   }
 
-  /** Describes the keys that gates and Envoy build for a policy, if `key` fits none of them. */
+  /** Describes the keys that forward auth and Envoy build for a policy, if `key` fits none of them. */
   findMisfit(policy: string, key: string, isOverride: boolean): string | undefined {
     return findMisfit(this.#rules.keyForms.get(policy), key, isOverride);
   }

@@ -192,7 +192,10 @@ export class PolicyBuild {
     }
   }
 
-  /** Returns undefined if the change does not fit. Reports that, and keys that no gate or Envoy rule builds. */
+  /**
+   * Returns undefined if the change does not fit. Reports that, and keys that no forward auth endpoint or Envoy rule
+   * builds.
+   */
   #overrideOf(change: Change): OverrideOptions | undefined {
     const override = optionsOf(change);
     const { key, plan } = override;

@@ -12,10 +12,13 @@ export interface ProposedPolicy {
   readonly otherUnits?: readonly (string | undefined)[];
 }
 
-/** The keys that one gate or rule builds. An override or a reset in another form reaches none of its requests. */
+/**
+ * The keys that one forward auth endpoint or rule builds. An override or a reset in another form reaches none of its
+ * requests.
+ */
 export interface KeyForm {
   readonly policy: string;
-  /** Names the gate or rule, and shows its keys. */
+  /** Names the forward auth endpoint or rule, and shows its keys. */
   readonly description: string;
   /** Whether a key can be one of them. `isOverride` also allows patterns and address ranges. */
   fits(key: string, isOverride: boolean): boolean;

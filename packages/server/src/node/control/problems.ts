@@ -7,7 +7,7 @@ import type { Logger } from "../../telemetry/logger.ts";
 export const TOPICS = [
   "xds",
   "envoy",
-  "gate",
+  "forward-auth",
   "file",
   "restart",
   "changes",

@@ -40,14 +40,14 @@ const UNUSUAL_FIELDS = [
   Array.from({ length: 101 }, (_, index) => `x${index}: `).join("\r\n"),
 ];
 const UNUSUAL_LINES = [
-  "HEAD /gate/web HTTP/1.1",
-  "POST /gate/web HTTP/1.1",
-  "GET /gate/web HTTP/1.0",
-  "GET /gate/web#a HTTP/1.1",
-  "GET http://a/gate/web HTTP/1.1",
+  "HEAD /forward-auth/web HTTP/1.1",
+  "POST /forward-auth/web HTTP/1.1",
+  "GET /forward-auth/web HTTP/1.0",
+  "GET /forward-auth/web#a HTTP/1.1",
+  "GET http://a/forward-auth/web HTTP/1.1",
   "GET /v1/check HTTP/1.1",
   "GET /healthz HTTP/1.1",
-  "\r\nGET /gate/web HTTP/1.1",
+  "\r\nGET /forward-auth/web HTTP/1.1",
 ];
 const SEPARATORS = ["\r", "\n", "\r\n", " ", "\t", ":", ",", "\0", "\x7f", "\xa0", "0", "1"];
 
@@ -92,7 +92,12 @@ function drawCall(random: SeededRandom) {
     const fields = ["Content-Type: application/json", `Content-Length: ${body.length}`];
     return { line: `POST ${path} HTTP/1.1`, fields, body };
   }
-  const path = random.pick(["/gate/web", "/gate/web", "/gate/keyed", `/v1/status?key=${key}`]);
+  const path = random.pick([
+    "/forward-auth/web",
+    "/forward-auth/web",
+    "/forward-auth/keyed",
+    `/v1/status?key=${key}`,
+  ]);
   const fields = [
     `X-Forwarded-For: 192.0.2.${key.slice(0, 2)}`,
     "X-Forwarded-Method: GET",

@@ -10,8 +10,8 @@ import { countTimed, createFakeLimiter } from "../../frontend-support.ts";
 import { createManualTimers, decisionWith } from "../../service-support.ts";
 import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
 
-const gate = (more = "") =>
-  `GET /gate/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.100\r\n${more}\r\n`;
+const authRequest = (more = "") =>
+  `GET /forward-auth/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.100\r\n${more}\r\n`;
 const post = (path: string, key: string, more = "") => {
   const body = JSON.stringify({ key });
   const fields = `Host: a\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n${more}`;
@@ -40,11 +40,11 @@ function openSlowPort(context: TestContext, overrides: Partial<FrontendContext> 
 }
 
 const CLIENTS = {
-  nginx: gate("X-Forwarded-Method: GET\r\nX-Forwarded-Uri: /a?b=c\r\nX-Plan: free\r\n"),
-  Envoy: gate(
+  nginx: authRequest("X-Forwarded-Method: GET\r\nX-Forwarded-Uri: /a?b=c\r\nX-Plan: free\r\n"),
+  Envoy: authRequest(
     "content-length: 0\r\nx-envoy-internal: true\r\nx-envoy-expected-rq-timeout-ms: 200\r\n",
   ),
-  Traefik: gate('Sec-Ch-Ua: "A";v="8"\r\nCookie: a=b; c=d\r\nAccept-Encoding: gzip\r\n'),
+  Traefik: authRequest('Sec-Ch-Ua: "A";v="8"\r\nCookie: a=b; c=d\r\nAccept-Encoding: gzip\r\n'),
   curl: post("/v1/check", "k", "User-Agent: curl/8.5.0\r\nAccept: */*\r\n"),
   fetch: post(
     "/v1/check",
@@ -65,9 +65,9 @@ for (const [client, request] of Object.entries(CLIENTS)) {
 
 test("after another request, a connection never returns to the lane; both are timed", async (context) => {
   const { connect, metrics } = openMemoryPort(context, true);
-  const socket = await send(connect(), gate(), gate("Host: b\r\n"), gate());
+  const socket = await send(connect(), authRequest(), authRequest("Host: b\r\n"), authRequest());
   assert.deepEqual([statuses(socket), socket.inLane], [[200, 200, 200], 1]);
-  assert.equal(new Map(await countTimed(metrics, "http")).get("gate"), 3);
+  assert.equal(new Map(await countTimed(metrics, "http")).get("forward-auth"), 3);
 });
 
 test("each request needs its own token, and a revoked token fails at once", async (context) => {
@@ -75,24 +75,24 @@ test("each request needs its own token, and a revoked token fails at once", asyn
   const reset = post("/v1/reset", "k", "Authorization: Bearer shop\r\n");
   const socket = await send(connect(), reset, post("/v1/reset", "k"), reset);
   access.update({ access: { callers: {} } });
-  await send(socket, reset, gate());
+  await send(socket, reset, authRequest());
   assert.deepEqual([statuses(socket), socket.inLane], [[200, 401, 200, 401, 401], 5]);
 });
 
 test("a stranger is asked to leave after 10 s", async (context) => {
   const { connect, access, timers } = openMemoryPort(context, true);
   access.update({ access: { callers: {} } });
-  const socket = await send(connect(), gate());
+  const socket = await send(connect(), authRequest());
   timers.advance(11_000);
-  await send(socket, gate());
+  await send(socket, authRequest());
   assert.match(socket.output, /401.*keep-alive.*401.*Connection: close/s);
   assert.ok(socket.destroyed);
 });
 
 test("the budget counts unfinished requests, and those that wait for the store", async (context) => {
-  const large = gate(`Cookie: ${"x".repeat(15_000)}\r\n`);
+  const large = authRequest(`Cookie: ${"x".repeat(15_000)}\r\n`);
   for (const [input, isCut] of [
-    [gate(), false],
+    [authRequest(), false],
     [large.slice(0, -2), true],
     [large, true],
   ] as const) {
@@ -105,18 +105,21 @@ test("the budget counts unfinished requests, and those that wait for the store",
 
 test("a silent or slow client gets the timeouts of node:http", async (context) => {
   const { connect, timers } = openMemoryPort(context, true);
-  const [silent, slow] = [connect(), await send(connect(), gate(), gate().slice(0, 30))];
+  const [silent, slow] = [
+    connect(),
+    await send(connect(), authRequest(), authRequest().slice(0, 30)),
+  ];
   timers.advance(1_500);
-  await send(slow, gate().slice(30, 40));
+  await send(slow, authRequest().slice(30, 40));
   timers.advance(500);
-  await Promise.all([send(silent, gate()), send(slow, gate().slice(40))]);
+  await Promise.all([send(silent, authRequest()), send(slow, authRequest().slice(40))]);
   assert.deepEqual([statuses(silent), silent.inLane], [[200], 0]);
   assert.deepEqual([statuses(slow), slow.inLane], [[200, 200], 1]);
 });
 
 test("a connection ends 73 s after its last answer, or after 20 s without one", async (context) => {
   const { connect, waiting, timers } = openSlowPort(context);
-  const [idle, busy] = [await send(connect(), gate()), await send(connect(), gate())];
+  const [idle, busy] = [await send(connect(), authRequest()), await send(connect(), authRequest())];
   const endedAfter = (seconds: number) => {
     timers.advance(1_000 * seconds);
     return [idle.destroyed, busy.destroyed];
@@ -145,7 +148,10 @@ test("a span has the status of the answer, or 499 if the client has left", async
   const ended: number[] = [];
   const tracing = { http: () => (status: number) => ended.push(status) } as unknown as Tracing;
   const { connect, waiting } = openSlowPort(context, { tracing });
-  const [, leaver] = [await send(connect(), gate()), await send(connect(), post("/v1/check", "k"))];
+  const [, leaver] = [
+    await send(connect(), authRequest()),
+    await send(connect(), post("/v1/check", "k")),
+  ];
   await send(connect(), post("/v1/reset", "k"));
   leaver.destroy();
   for (const answer of waiting) answer();
@@ -156,7 +162,7 @@ test("a span has the status of the answer, or 499 if the client has left", async
 test("a client that does not read is no longer read", async (context) => {
   const socket = openMemoryPort(context, true).connect();
   socket.isReading = false;
-  await send(socket, ...Array.from({ length: 30 }, () => gate()));
+  await send(socket, ...Array.from({ length: 30 }, () => authRequest()));
   assert.ok(socket.inLane > 0 && socket.seen.length < 10 && socket.isPaused());
 });
 
@@ -165,8 +171,8 @@ test("a drain answers the request in flight and closes all connections", async (
   const { connect, drain, waiting, timers } = openSlowPort(context, { readiness });
   const [idle, busy, stuck] = [
     connect(),
-    await send(connect(), gate()),
-    await send(connect(), gate()),
+    await send(connect(), authRequest()),
+    await send(connect(), authRequest()),
   ];
   readiness.draining = true;
   const drained = drain(10_000);

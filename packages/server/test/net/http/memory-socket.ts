@@ -5,9 +5,9 @@ import { Duplex } from "node:stream";
 import type { TestContext } from "node:test";
 import type { CheckRequest, Limiter } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
+import { createForwardAuthRoute } from "../../../src/frontends/forward-auth/forward-auth-route.ts";
+import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
 import type { FrontendContext } from "../../../src/frontends/frontend.ts";
-import { createGateRoute } from "../../../src/frontends/gate/gate-route.ts";
-import type { Gate } from "../../../src/frontends/gate/gate-settings.ts";
 import { createServer } from "../../../src/frontends/http/http-server.ts";
 import { createHttpRouter } from "../../../src/frontends/http/routes.ts";
 import type { PlainRequest } from "../../../src/net/http/plain-request.ts";
@@ -55,11 +55,11 @@ export class MemorySocket extends Duplex {
   }
 }
 
-const GATE = { policy: "api", cost: 1, trustedHops: 0 };
-const GATES = new Map([
-  ["web", { ...GATE, key: ["address"] }],
-  ["keyed", { ...GATE, key: ["header:x-api-key", "method", "path"], deniedStatus: 499 }],
-]) as Map<string, Gate>;
+const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0 };
+const ENDPOINTS = new Map([
+  ["web", { ...ENDPOINT, key: ["address"] }],
+  ["keyed", { ...ENDPOINT, key: ["header:x-api-key", "method", "path"], deniedStatus: 499 }],
+]) as Map<string, ForwardAuthEndpoint>;
 
 /** The decision depends on the key alone. Keys of even length need a promise, as with a shared store. */
 function createLimiter(): Limiter {
@@ -91,7 +91,9 @@ export function openMemoryPort(
   });
   const shop = { tokenHash: [hashToken("shop")], permissions: ["reset"] } as const;
   options.access.update({ access: { anonymous: { permissions: ["check"] }, callers: { shop } } });
-  options.httpRoutes["/gate/*"] = createGateRoute(options, (name) => GATES.get(name));
+  options.httpRoutes["/forward-auth/*"] = createForwardAuthRoute(options, (name) =>
+    ENDPOINTS.get(name),
+  );
   const { listener, answer } = recording(createHttpRouter(options));
   const { server, drain } = createServer(options, hasLane ? { listener, answer } : { listener });
   const connect = () => {

@@ -39,7 +39,7 @@ const RULES = `policies:
         until: 2099-01-01T00:00:00Z
   login:
     limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }]
-gates:
+forwardAuth:
   web: { policy: api, key: address }
 envoy:
   domains:
@@ -114,7 +114,7 @@ test("a reload never removes TLS", async () => {
 });
 
 for (const end of ["the file has settled", "SIGHUP"]) {
-  test(`a removed gate stays until ${end}`, async (context) => {
+  test(`a removed forward auth endpoint stays until ${end}`, async (context) => {
     const { source, service, http, problems } = await serve(context, RULES);
     const timers = createManualTimers();
     const loads: Reloaded[] = [];
@@ -127,14 +127,15 @@ for (const end of ["the file has settled", "SIGHUP"]) {
       });
     context.after(follower.stop);
     const headers = { "x-forwarded-for": "192.0.2.1" };
-    const gate = async () => (await http("GET", "/gate/web", undefined, { headers })).status;
-    writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/gates:\n.*\n/, ""));
+    const askForwardAuth = async () =>
+      (await http("GET", "/forward-auth/web", undefined, { headers })).status;
+    writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/forwardAuth:\n.*\n/, ""));
     await applyNext(POLL_FILES_MS);
-    assert.match(await problems(), /it removes gates.web, and may be half written/);
-    assert.equal(await gate(), 429);
+    assert.match(await problems(), /it removes forwardAuth.web, and may be half written/);
+    assert.equal(await askForwardAuth(), 429);
     if (end === "SIGHUP") follower.reload();
     await applyNext(end === "SIGHUP" ? 0 : POLL_FILES_MS);
-    assert.equal(await gate(), 404);
+    assert.equal(await askForwardAuth(), 404);
     assert.equal(await problems(), "");
   });
 }

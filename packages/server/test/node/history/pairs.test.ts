@@ -31,7 +31,7 @@ test("a denial at each frontend is once in the log, and once in a hashed history
     resp: { port: 0 },
     access: ACCESS,
     policies: { web: { limits: bucket(2) } },
-    gates: { "cost-3": { policy: "web", key: "header:X-Key", cost: 3 } },
+    forwardAuth: { "cost-3": { policy: "web", key: "header:X-Key", cost: 3 } },
     envoy: { domains: { edge: { descriptors: [rule] } } },
     history: { keys: "hashed", secret: "sixteen characters" },
     log: { denials: { file } },
@@ -46,7 +46,7 @@ test("a denial at each frontend is once in the log, and once in a hashed history
   };
   const long = "k".repeat(300);
   for (const frontend of frontends.filter(({ name }) =>
-    /^(HTTP|gRPC|Redis.*|gate|Envoy)$/.test(name),
+    /^(HTTP|gRPC|Redis.*|forward auth|Envoy)$/.test(name),
   )) {
     const isProxy = frontend.peek === undefined;
     await frontend.check!(next(isProxy ? "k" : "k\u009b\u2028\n"), {});

@@ -172,7 +172,7 @@ export class Guard<Request extends object, Response> {
     return this.#decideLater(request, response, await Promise.all(questions));
   }
 
-  /** As at a gate, a caller whose plan does not exist is neither locked out nor unlimited. */
+  /** As with forward auth, a caller whose plan does not exist is neither locked out nor unlimited. */
   #questionOf(request: Question["request"]): Question {
     try {
       return createQuestion(this.#options.limiter, request);

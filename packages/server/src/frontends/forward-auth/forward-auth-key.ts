@@ -1,4 +1,4 @@
-// Builds the key of a gate from the headers that a proxy sends.
+// Builds the key of an endpoint from the headers that a proxy sends.
 
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
@@ -6,13 +6,16 @@ import { unescape as percentDecode } from "node:querystring";
 import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { escapePart, joinParts, type KeyPart } from "../key-forms.ts";
-import type { Gate } from "./gate-settings.ts";
+import type { ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
 /**
  * Returns the parts of the key joined by "|", such as "192.0.2.1|/login".
  * @throws ProblemError if the proxy did not send an X-Forwarded header that the key needs.
  */
-export function gateKey({ key, trustedHops }: Gate, headers: IncomingHttpHeaders): string {
+export function forwardAuthKey(
+  { key, trustedHops }: ForwardAuthEndpoint,
+  headers: IncomingHttpHeaders,
+): string {
   return joinParts(key.map((part) => escapedPart(part, headers, trustedHops)));
 }
 
@@ -25,7 +28,7 @@ function escapedPart(part: KeyPart, headers: IncomingHttpHeaders, trustedHops: n
   return value ? escapePart(value) : `|${clientAddress(headers, trustedHops)}`;
 }
 
-/** The result needs no escapes. `trustedHops` counts the proxies in front of the one that asks the gate. */
+/** The result needs no escapes. `trustedHops` counts the proxies in front of the one that asks the endpoint. */
 function clientAddress(headers: IncomingHttpHeaders, trustedHops: number): string {
   const address = forwardedAddress(required(headers, "x-forwarded-for"), trustedHops + 1);
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
@@ -40,6 +43,6 @@ function required(headers: IncomingHttpHeaders, field: string): string {
   const value = headers[field];
   if (value) return value.toString();
   const name = field.replace(/\b[a-z]/g, (letter) => letter.toUpperCase());
-  const detail = `The key of this gate needs the header ${name}. Set it in the proxy; see docs/gates.md.`;
+  const detail = `This endpoint's key needs the header ${name}. Set it in the proxy; see docs/forward-auth.md.`;
   throw new ProblemError("invalid-request", detail, name);
 }

@@ -1,4 +1,4 @@
-// The section `gates`. A gate is a URL that a proxy asks before it passes a request on.
+// The section `forwardAuth`. Each endpoint is a URL that a proxy asks before it passes a request on.
 
 import { MAX_UNITS } from "tidegate/validation";
 import {
@@ -15,8 +15,8 @@ import {
 import { policyReference } from "../../node/policy-settings.ts";
 import type { KeyPart } from "../key-forms.ts";
 
-/** The start of the path of every gate. */
-export const GATE_PREFIX = "/gate/";
+/** The start of the path of every endpoint. */
+export const FORWARD_AUTH_PREFIX = "/forward-auth/";
 
 const EXAMPLE = "{ policy: api, key: address }";
 
@@ -31,7 +31,7 @@ const key = convert(oneOrMany(keyPart), (parts): readonly KeyPart[] => [
   ...new Set(parts.map((part) => part.toLowerCase() as KeyPart)),
 ]);
 
-const gate = section(
+const endpoint = section(
   {
     policy: described(policyReference, "the policy that decides"),
     key: described(key, "the parts of the key: `address`, `path`, `method` or `header:NAME`"),
@@ -42,7 +42,7 @@ const gate = section(
     }),
     planHeader: optional(text("the name of a header, such as X-Plan", /^[\w-]+$/), {
       description:
-        "a header with the name of a plan. The proxy must [set it itself](gates.md#choose-a-plan)",
+        "a header with the name of a plan. The proxy must [set it itself](forward-auth.md#choose-a-plan)",
     }),
     deniedStatus: optional(whole(400, 599), {
       description: "status of a denial instead of 429, for a proxy that passes on only some",
@@ -58,13 +58,13 @@ const gate = section(
 
 const name = text('1 to 64 letters, digits, "_" or "-"', /^[\w-]{1,64}$/);
 
-export const gateSchema = {
-  gates: optional(named(name, gate, `{ web: ${EXAMPLE} }`), {
+export const forwardAuthSchema = {
+  forwardAuth: optional(named(name, endpoint, `{ web: ${EXAMPLE} }`), {
     default: {},
     reloads: true,
     description:
-      "[URLs that nginx, HAProxy, Caddy or Traefik ask](gates.md#choose-the-key), each with a policy and a key",
+      "[URLs that nginx, HAProxy, Caddy or Traefik ask](forward-auth.md#choose-the-key), each with a policy and a key",
   }),
 };
 
-export type Gate = OutputOf<typeof gate>;
+export type ForwardAuthEndpoint = OutputOf<typeof endpoint>;

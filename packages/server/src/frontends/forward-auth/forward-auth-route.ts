@@ -1,4 +1,4 @@
-// GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
+// GET /forward-auth/NAME: answers a proxy with a status, from the headers of a request alone.
 
 import type { IncomingMessage } from "node:http";
 import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
@@ -10,32 +10,35 @@ import { CALLS, describeDecision } from "../../calls/calls.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { gateKey } from "./gate-key.ts";
-import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
+import { forwardAuthKey } from "./forward-auth-key.ts";
+import { FORWARD_AUTH_PREFIX, type ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
-type GateLookup = (name: string) => Gate | undefined;
-type GateRequest = Pick<IncomingMessage, "socket" | "url" | "headers">;
+type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
+type ProxyRequest = Pick<IncomingMessage, "socket" | "url" | "headers">;
 
-/** Creates the route of all gates. It throws a ProblemError if the proxy is configured wrongly. */
-export function createGateRoute(context: FrontendContext, gateOf: GateLookup): AnsweringRoute {
+/** Creates the route of all endpoints. It throws a ProblemError if the proxy is configured wrongly. */
+export function createForwardAuthRoute(
+  context: FrontendContext,
+  endpointOf: EndpointLookup,
+): AnsweringRoute {
   const { limiter, metrics, timers, tracing } = context;
-  const observe = metrics.timer("http", "gate");
+  const observe = metrics.timer("http", "forward-auth");
   return {
     method: "GET",
     answer(request) {
       const startedMs = timers.now();
       const { headers } = request;
-      const gate = authorizedGate(context, gateOf, request);
-      const { policy, cost } = gate;
+      const endpoint = authorizedEndpoint(context, endpointOf, request);
+      const { policy, cost } = endpoint;
       const asked = {
         policy,
-        key: gateKey(gate, headers),
+        key: forwardAuthKey(endpoint, headers),
         cost,
-        plan: planOf(context, gate, request),
+        plan: planOf(context, endpoint, request),
       };
-      const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
+      const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
       return andThen(limiter.checkNow(asked) ?? limiter.check(asked), (decision) => {
-        const answer = answerOf(context, gate, asked, decision);
+        const answer = answerOf(context, endpoint, asked, decision);
         endSpan?.(answer.status, decision);
         observe(timers.now() - startedMs);
         return answer;
@@ -44,35 +47,35 @@ export function createGateRoute(context: FrontendContext, gateOf: GateLookup): A
   };
 }
 
-function authorizedGate(
+function authorizedEndpoint(
   { access }: FrontendContext,
-  gateOf: GateLookup,
-  request: GateRequest,
-): Gate {
+  endpointOf: EndpointLookup,
+  request: ProxyRequest,
+): ForwardAuthEndpoint {
   const { socket, headers } = request;
   // Not Authorization: proxies pass on that header of their client.
   const token = headers["tidegate-token"];
   try {
     const caller = access.identify(socket, { authorization: token && `Bearer ${token}` });
-    const name = pathOf(request).slice(GATE_PREFIX.length);
-    const gate = gateOf(name);
-    if (gate === undefined)
+    const name = pathOf(request).slice(FORWARD_AUTH_PREFIX.length);
+    const endpoint = endpointOf(name);
+    if (endpoint === undefined)
       throw new ProblemError(
         "not-found",
-        `There is no gate ${show(name)}. Add it to "gates" in the configuration.`,
+        `There is no forward auth endpoint ${show(name)}. Add it to "forwardAuth" in the configuration.`,
       );
-    access.require(caller, CALLS.check.permission, gate.policy);
-    return gate;
+    access.require(caller, CALLS.check.permission, endpoint.policy);
+    return endpoint;
   } catch (error) {
     throw error instanceof TokenNeeded ? error.sentAs("Tidegate-Token:") : error;
   }
 }
 
-/** If the header names no plan of the policy, the gate's own plan or the policy's limits still apply. */
+/** If the header names no plan of the policy, the endpoint's own plan or the policy's limits still apply. */
 function planOf(
   { node }: FrontendContext,
-  { policy, plan, planHeader }: Gate,
-  request: GateRequest,
+  { policy, plan, planHeader }: ForwardAuthEndpoint,
+  request: ProxyRequest,
 ): string | undefined {
   if (planHeader === undefined) return plan;
   const { policies, problems } = node.control;
@@ -86,14 +89,18 @@ function planOf(
       : `no ${planHeader}`;
     const instead =
       plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
-    problems.recur("gate", `${path} ${Boolean(named)}`, `${path} received ${wrong}; ${instead}`);
+    problems.recur(
+      "forward-auth",
+      `${path} ${Boolean(named)}`,
+      `${path} received ${wrong}; ${instead}`,
+    );
   }
   return plan;
 }
 
 function answerOf(
   { limiter, node }: FrontendContext,
-  { deniedStatus = 429 }: Gate,
+  { deniedStatus = 429 }: ForwardAuthEndpoint,
   request: CheckRequest,
   decision: Decision,
 ): HttpAnswer {

@@ -1,4 +1,5 @@
-// Follows docs/gates.md with the real proxies. Files and commands come from the page; only ports and timeouts change.
+// Follows docs/forward-auth.md with the real proxies. Files and commands come from the page; only ports and timeouts
+// change.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -19,7 +20,7 @@ import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-const PAGE = readFileSync(new URL("../../../docs/gates.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../../docs/forward-auth.md", import.meta.url), "utf8");
 const PROXIES = [
   { name: "nginx", ifDown: 200, ifFrozen: 200 },
   { name: "HAProxy", ifDown: 200, ifFrozen: 200 },
@@ -33,9 +34,9 @@ function blocksOf(heading: string): string[] {
   return parseCodeBlocks(section).map(({ code }) => code);
 }
 
-const [YAML, FOUR_REQUESTS] = blocksOf("Start a gate") as [string, string];
+const [YAML, FOUR_REQUESTS] = blocksOf("Start the service") as [string, string];
 
-/** On a busy machine, the gate may take longer than a second. */
+/** On a busy machine, the endpoint may take longer than a second. */
 const patiently = (file: string) => file.replaceAll(" 1s", " 60s");
 
 async function listen(
@@ -51,7 +52,7 @@ async function listen(
 async function startProxy(
   context: TestContext,
   name: string,
-  gatePort: number,
+  tidegatePort: number,
   edit = patiently,
 ): Promise<string> {
   const application = createServer({ maxHeaderSize: 65_536 }, async (request, response) => {
@@ -62,7 +63,7 @@ async function startProxy(
     socket.on("error", () => {}),
   );
   const ports: Record<string, number> = {
-    8080: gatePort,
+    8080: tidegatePort,
     3000: await listen(context, application),
     8000: await freePort(),
   };
@@ -70,7 +71,7 @@ async function startProxy(
     edit(block).replace(/\b(8080|3000|8000)\b/g, (port) => `${ports[port]}`),
   );
   const command = blocks.pop();
-  const cwd = temporaryFolder("gate");
+  const cwd = temporaryFolder("forward-auth");
   for (const file of blocks) writeFileSync(join(cwd, /^\S+ (\S+)/.exec(file)![1]!), file);
   // The workers of nginx may run as another user.
   chmodSync(cwd, 0o755);
@@ -96,7 +97,7 @@ async function startProxy(
   return url;
 }
 
-async function startGate(context: TestContext, yaml: string) {
+async function startTidegate(context: TestContext, yaml: string) {
   const read = async (file: string) => ({
     ...accepted(await load(file)),
     ports: { http: 0, grpc: 0, admin: 0 },
@@ -181,30 +182,30 @@ async function visit(url: string, [name, status, options, body]: Visit) {
   return response.headers;
 }
 
-test("nginx without @gate passes on the status that the gate has chosen", async (context) => {
-  const gate = await startGate(
+test("nginx without @tidegate passes on the status that the endpoint has chosen", async (context) => {
+  const tidegate = await startTidegate(
     context,
     YAML.replace("key: address", "key: address, cost: 4, deniedStatus: 403"),
   );
-  const url = await startProxy(context, "nginx", gate.port, (file) =>
-    patiently(file).replace("error_page 500 = @gate;", ""),
+  const url = await startProxy(context, "nginx", tidegate.port, (file) =>
+    patiently(file).replace("error_page 500 = @tidegate;", ""),
   );
   assert.equal((await fetch(url)).status, 403);
 });
 
 test("Traefik behind a load balancer sends the address of the client", async (context) => {
-  const gate = await startGate(
+  const tidegate = await startTidegate(
     context,
     YAML.replace("key: address", "key: address, trustedHops: 1"),
   );
-  const url = await startProxy(context, "Traefik", gate.port, (file) =>
+  const url = await startProxy(context, "Traefik", tidegate.port, (file) =>
     file
       .replace("trustForwardHeader: false", "trustForwardHeader: true")
       .replace(/^traefik /, "traefik --entrypoints.web.forwardedHeaders.trustedIPs=127.0.0.1 "),
   );
   await fetch(url, { headers: { "X-Forwarded-For": "192.0.2.1" } });
   assert.match(
-    (await gate.http("GET", "/v1/status?policy=visitors&key=192.0.2.1")).text,
+    (await tidegate.http("GET", "/v1/status?policy=visitors&key=192.0.2.1")).text,
     /"remaining":2/,
   );
 });
@@ -212,31 +213,31 @@ test("Traefik behind a load balancer sends the address of the client", async (co
 for (const { name, ifDown, ifFrozen } of PROXIES) {
   test(`${name} serves a realistic site, and counts each request once`, async (context) => {
     const yaml = YAML.replace("capacity: 3", "capacity: 100");
-    const gate = await startGate(context, yaml.replaceAll("visitors", "start"));
-    const url = await startProxy(context, name, gate.port, withSite);
-    await gate.reload(yaml);
+    const tidegate = await startTidegate(context, yaml.replaceAll("visitors", "start"));
+    const url = await startProxy(context, name, tidegate.port, withSite);
+    await tidegate.reload(yaml);
     const visits = name === "nginx" ? [...VISITS, ...NGINX_VISITS] : VISITS;
     for (const [index, one] of visits.entries()) {
       const { ratelimit } = await visit(url, one);
-      const { text } = await gate.http("GET", "/v1/status?policy=visitors&key=127.0.0.1");
+      const { text } = await tidegate.http("GET", "/v1/status?policy=visitors&key=127.0.0.1");
       assert.equal(JSON.parse(text).remaining, 99 - index, one[0]);
       if (name !== "Traefik")
         assert.match(String(ratelimit), new RegExp(`^"visitors";r=${99 - index};t=\\d+$`), one[0]);
     }
 
-    await gate.reload(yaml.replace("key: address", "key: address, cost: 101"));
+    await tidegate.reload(yaml.replace("key: address", "key: address, cost: 101"));
     const never = await visit(url, ["a cost above the limit", 429, {}]);
     assert.deepEqual([never["retry-after"], never["x-should-retry"]], [undefined, "false"]);
 
-    await gate.service.drain();
+    await tidegate.service.drain();
     if (ifDown === 200) for (const one of visits) await visit(url, one);
   });
 
   test(`${name} allows three requests, denies the fourth, and answers ${ifDown} without Tidegate`, async (context) => {
     // The request that finds the proxy ready counts under another policy.
-    const gate = await startGate(context, YAML.replaceAll("visitors", "start"));
-    const url = await startProxy(context, name, gate.port);
-    await gate.reload(YAML);
+    const tidegate = await startTidegate(context, YAML.replaceAll("visitors", "start"));
+    const url = await startProxy(context, name, tidegate.port);
+    await tidegate.reload(YAML);
     const { stdout } = await promisify(execFile)("sh", [
       "-c",
       FOUR_REQUESTS.replace("http://127.0.0.1:8000", url),
@@ -256,7 +257,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const planOf = (limit: number) =>
       `[{ algorithm: fixed-window, name: visitors, limit: ${limit}, window: 1d }]`;
     const plans = `  visitors:\n    plans: { free: ${planOf(2)}, pro: ${planOf(9)} }\n`;
-    await gate.reload(
+    await tidegate.reload(
       YAML.replace("  visitors:\n", plans).replace(
         "key: address",
         "key: address, cost: 3, planHeader: X-Plan",
@@ -269,14 +270,14 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
       "a client cannot choose its plan",
     );
 
-    await gate.reload(YAML.replace("web:", "other:"));
+    await tidegate.reload(YAML.replace("web:", "other:"));
     assert.equal(
       (await fetch(url)).status,
       name === "nginx" ? 500 : 404,
-      "an unknown gate admits nobody",
+      "an unknown endpoint admits nobody",
     );
 
-    await gate.service.drain();
+    await tidegate.service.drain();
     const alone = await fetch(url, { method: "POST", body: "text" });
     assert.equal(alone.status, ifDown);
     if (alone.ok) assert.match(await alone.text(), /"body":"text"/);
@@ -284,11 +285,11 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
 
   test(`${name} sends its token and all parts of a key, and passes the request on`, async (context) => {
     const access = `access: { callers: { proxy: { tokenHash: "${hashToken("YOUR_TOKEN")}", permissions: [check] } } }`;
-    const gate = await startGate(
+    const tidegate = await startTidegate(
       context,
       YAML.replace("address", "[address, header:X-Api-Key, method, path]") + access,
     );
-    const url = await startProxy(context, name, gate.port, (file) =>
+    const url = await startProxy(context, name, tidegate.port, (file) =>
       patiently(file).replace(/(#|--) (?=.*YOUR_TOKEN)/, ""),
     );
     const headers = {
@@ -305,7 +306,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
       name === "Traefik" ? [null, null] : ['"visitors";r=2;t=3600', '"visitors";q=3;w=10800'],
     );
     const query = new URLSearchParams({ policy: "visitors", key: "127.0.0.1|ann|POST|/orders" });
-    const status = await gate.http("GET", `/v1/status?${query}`, undefined, {
+    const status = await tidegate.http("GET", `/v1/status?${query}`, undefined, {
       headers: { authorization: "Bearer YOUR_TOKEN" },
     });
     assert.match(status.text, /"remaining":2/);
@@ -313,16 +314,16 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
 
   test(`${name} follows onStoreFailure while Redis is down`, async (context) => {
     const yaml = `${YAML}store: redis://127.0.0.1:${await freePort()}`;
-    const gate = await startGate(context, yaml);
-    const url = await startProxy(context, name, gate.port);
+    const tidegate = await startTidegate(context, yaml);
+    const url = await startProxy(context, name, tidegate.port);
     assert.equal((await fetch(url)).status, 200);
-    await gate.reload(yaml.replace("limits:", "onStoreFailure: deny\n    limits:"));
+    await tidegate.reload(yaml.replace("limits:", "onStoreFailure: deny\n    limits:"));
     const denied = await fetch(url);
     assert.deepEqual([denied.status, denied.headers.has("retry-after")], [503, true]);
   });
 
   if (ifFrozen === undefined) continue;
-  test(`${name} asks a frozen gate once, and answers ${ifFrozen}`, async (context) => {
+  test(`${name} asks a frozen endpoint once, and answers ${ifFrozen}`, async (context) => {
     const paths: string[] = [];
     const frozen = createServer(({ headers }) => paths.push(String(headers["x-forwarded-uri"])));
     const url = await startProxy(context, name, await listen(context, frozen), (file) => file);

@@ -4,14 +4,14 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { hashToken } from "../../../src/access/token.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import { gateFrontend } from "../../../src/frontends/gate/gate-frontend.ts";
-import { gateKey } from "../../../src/frontends/gate/gate-key.ts";
-import type { Gate } from "../../../src/frontends/gate/gate-settings.ts";
+import { forwardAuthFrontend } from "../../../src/frontends/forward-auth/forward-auth-frontend.ts";
+import { forwardAuthKey } from "../../../src/frontends/forward-auth/forward-auth-key.ts";
+import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
 import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";
 import { createManualStore, POLICIES, startTestService } from "../../service-support.ts";
 
-const GATE: Gate = { policy: "api", key: ["address"], cost: 60, trustedHops: 0 };
+const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["address"], cost: 60, trustedHops: 0 };
 const FROM = { "x-forwarded-for": "192.0.2.1" };
 
 async function start(
@@ -19,14 +19,14 @@ async function start(
   settings: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ) {
-  const gates = { web: GATE, login: { ...GATE, policy: "login", cost: 1 } };
-  const started = await startTestService(context, { gates, ...settings }, ports);
+  const forwardAuth = { web: ENDPOINT, login: { ...ENDPOINT, policy: "login", cost: 1 } };
+  const started = await startTestService(context, { forwardAuth, ...settings }, ports);
   const ask = (name: string, headers = {}) =>
-    started.http("GET", `/gate/${name}`, undefined, { headers: { ...FROM, ...headers } });
+    started.http("GET", `/forward-auth/${name}`, undefined, { headers: { ...FROM, ...headers } });
   return { ...started, ask };
 }
 
-test("a gate answers 200, then 429 with headers and problem details", async (context) => {
+test("an endpoint answers 200, then 429 with headers and problem details", async (context) => {
   const { ask } = await start(context);
   const [allowed, denied] = [await ask("web"), await ask("web")];
   assert.deepEqual(
@@ -40,12 +40,12 @@ test("a gate answers 200, then 429 with headers and problem details", async (con
   assert.equal((await ask("web", { "x-forwarded-for": "192.0.2.2" })).status, 200);
 });
 
-test("a gate chooses the status of its denials", async (context) => {
+test("an endpoint chooses the status of its denials", async (context) => {
   const file = (status: number) =>
-    `${FILE}gates: { web: { policy: api, key: address, deniedStatus: ${status} } }`;
-  const { deniedStatus } = accepted(await load(file(403))).gates.web!;
+    `${FILE}forwardAuth: { web: { policy: api, key: address, deniedStatus: ${status} } }`;
+  const { deniedStatus } = accepted(await load(file(403))).forwardAuth.web!;
   const { ask } = await start(context, {
-    gates: { web: { ...GATE, deniedStatus: deniedStatus! } },
+    forwardAuth: { web: { ...ENDPOINT, deniedStatus: deniedStatus! } },
   });
   const [allowed, denied] = [await ask("web"), await ask("web")];
   assert.deepEqual(
@@ -64,7 +64,7 @@ test("trap 31: the client of a proxy chooses neither its key nor its cost", asyn
   assert.equal(answer.status, 429);
 });
 
-const KEYS: readonly (readonly [Partial<Gate>, Record<string, string>, string])[] = [
+const KEYS: readonly (readonly [Partial<ForwardAuthEndpoint>, Record<string, string>, string])[] = [
   [{}, { "x-forwarded-for": "2001:db8::1" }, "2001:db8::/64"],
   [{}, { "x-forwarded-for": "unix:" }, "unknown"],
   [{ trustedHops: 1 }, { "x-forwarded-for": "10.0.0.1, 10.0.0.2, 10.0.0.3" }, "10.0.0.2"],
@@ -79,28 +79,31 @@ const KEYS: readonly (readonly [Partial<Gate>, Record<string, string>, string])[
   ],
   [{ key: ["path"] }, { "x-forwarded-uri": "/100%" }, "/100%25"],
 ];
-for (const [gate, headers, key] of KEYS) {
-  test(`${JSON.stringify(gate)} counts ${JSON.stringify(headers)} as ${key}`, () => {
-    assert.equal(gateKey({ ...GATE, ...gate }, { ...FROM, ...headers }), key);
+for (const [endpoint, headers, key] of KEYS) {
+  test(`${JSON.stringify(endpoint)} counts ${JSON.stringify(headers)} as ${key}`, () => {
+    assert.equal(forwardAuthKey({ ...ENDPOINT, ...endpoint }, { ...FROM, ...headers }), key);
   });
 }
 
-test("a gate names the mistake of a proxy", async (context) => {
+test("an endpoint names the mistake of a proxy", async (context) => {
   const { ask, http } = await start(context);
-  assert.match((await ask("constructor")).text, /404.*There is no gate/);
-  assert.match((await http("GET", "/gate/web")).text, /400.*needs the header X-Forwarded-For/);
+  assert.match((await ask("constructor")).text, /404.*There is no forward auth endpoint/);
+  assert.match(
+    (await http("GET", "/forward-auth/web")).text,
+    /400.*needs the header X-Forwarded-For/,
+  );
 });
 
-test("a gate does not wait for an announced body, and closes that connection", async (context) => {
+test("an endpoint does not wait for an announced body, and closes that connection", async (context) => {
   const { service } = await start(context);
   const socket = connect(service.addresses.http);
   socket.write(
-    "GET /gate/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: ::1\r\nContent-Length: 9\r\n\r\n",
+    "GET /forward-auth/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: ::1\r\nContent-Length: 9\r\n\r\n",
   );
   assert.match(await text(socket), /^HTTP\/1.1 200.*Connection: close/s);
 });
 
-test("a gate needs the permission for its policy, and reads the token from Tidegate-Token", async (context) => {
+test("an endpoint needs the permission for its policy, and reads the token from Tidegate-Token", async (context) => {
   const proxy = {
     tokenHash: [hashToken("secret")],
     permissions: ["check"],
@@ -119,7 +122,7 @@ test("a gate needs the permission for its policy, and reads the token from Tideg
 });
 
 for (const shadow of [false, true]) {
-  test("a gate answers by policy if the store hangs", async (context) => {
+  test("an endpoint answers by policy if the store hangs", async (context) => {
     const policies = {
       ...POLICIES,
       login: { ...POLICIES.login!, onStoreFailure: "deny" as const, shadow },
@@ -133,8 +136,8 @@ for (const shadow of [false, true]) {
 }
 
 test("trap 31: a header too long for a key is counted by its hash", async (context) => {
-  const gates = { web: { ...GATE, key: Array(9).fill("header:x-user") } };
-  const { ask } = await start(context, { gates });
+  const forwardAuth = { web: { ...ENDPOINT, key: Array(9).fill("header:x-user") } };
+  const { ask } = await start(context, { forwardAuth });
   const headers = { "x-user": "%".repeat(3_000) };
   assert.deepEqual(
     [(await ask("web", headers)).status, (await ask("web", headers)).status],
@@ -142,34 +145,34 @@ test("trap 31: a header too long for a key is counted by its hash", async (conte
   );
 });
 
-test("a reload replaces the gates", async (context) => {
+test("a reload replaces the endpoints", async (context) => {
   const { ask, service, log } = await start(context);
   const configuration = accepted(
-    await load(`${FILE}gates: { new: { policy: api, key: [header:X-User, address] } }`),
+    await load(`${FILE}forwardAuth: { new: { policy: api, key: [header:X-User, address] } }`),
   );
   await service.reload({ configuration });
   assert.deepEqual([(await ask("new")).status, (await ask("web")).status], [200, 404]);
-  assert.doesNotMatch(JSON.stringify(log.lines), /gates was changed/);
-  assert.deepEqual(gateFrontend.describe!(configuration).Gates, [
-    "/gate/new: api by header:x-user and address",
+  assert.doesNotMatch(JSON.stringify(log.lines), /forwardAuth was changed/);
+  assert.deepEqual(forwardAuthFrontend.describe!(configuration)["Forward auth"], [
+    "/forward-auth/new: api by header:x-user and address",
   ]);
 });
 
-for (const [gate, problem] of [
-  ["web: { policy: apj, key: path }", /gates.web.policy must be .*api/],
-  ["web: { policy: api }", /gates.web.key is missing/],
+for (const [endpoint, problem] of [
+  ["web: { policy: apj, key: path }", /forwardAuth.web.policy must be .*api/],
+  ["web: { policy: api }", /forwardAuth.web.key is missing/],
   ["web: { policy: api, key: [] }", /a list of at least one/],
   ["web: { policy: api, key: { header: a } }", /header:X-Api-Key/],
-  ["web: { policy: api, key: path, cost: 0 }", /gates.web.cost must be/],
+  ["web: { policy: api, key: path, cost: 0 }", /forwardAuth.web.cost must be/],
   ["a/b: { policy: api, key: path }", /letters, digits/],
   ["web: { policy: jobs, key: path }", /without concurrency/],
 ] as const) {
-  test(`the file may not have the gate ${gate}`, async () => {
+  test(`the file may not have the endpoint ${endpoint}`, async () => {
     const file = FILE.replace(
       "api:",
       "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }, api:",
     );
-    const problems = await problemsOf(`${file}gates: { ${gate} }`);
+    const problems = await problemsOf(`${file}forwardAuth: { ${endpoint} }`);
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, problem);
   });

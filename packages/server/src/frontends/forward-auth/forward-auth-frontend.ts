@@ -1,0 +1,52 @@
+// The frontend for forward auth: URLs on the HTTP port that a proxy asks before it passes a request on. `open`
+// gives the section `forwardAuth` (forward-auth-settings.ts) to the handler of these URLs (forward-auth-route.ts).
+
+import { requirePolicy } from "../../node/policy-settings.ts";
+import type { Frontend } from "../frontend.ts";
+import { joinedForm } from "../key-forms.ts";
+import { proxyProblems } from "../proxy-policy.ts";
+import { FORWARD_AUTH_PREFIX, forwardAuthSchema } from "./forward-auth-settings.ts";
+
+export const forwardAuthFrontend: Frontend<typeof forwardAuthSchema> = {
+  schema: forwardAuthSchema,
+  check(settings, loading) {
+    for (const [name, { policy, key, trustedHops }] of Object.entries(settings.forwardAuth)) {
+      requirePolicy(settings, ["forwardAuth", name, "policy"], policy, loading);
+      if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
+        loading.unused.push(
+          `forwardAuth.${name}.trustedHops has no effect, because the key has no address`,
+        );
+    }
+  },
+  validatePolicy(policy, { forwardAuth }) {
+    const own = Object.entries(forwardAuth).filter(
+      ([, endpoint]) => endpoint.policy === policy.name,
+    );
+    return proxyProblems(
+      policy,
+      own.map(([name, endpoint]) => ({ ...endpoint, path: ["forwardAuth", name] })),
+    );
+  },
+  keyForms: ({ forwardAuth }) =>
+    Object.entries(forwardAuth).map(([name, { policy, key }]) =>
+      joinedForm(`forwardAuth.${name}`, policy, key),
+    ),
+  describe: ({ forwardAuth }) => ({
+    "Forward auth": Object.entries(forwardAuth).map(([name, { policy, key, plan, planHeader }]) => {
+      const plans = [planHeader && `from ${planHeader}`, plan].filter(Boolean).join(", or else ");
+      return `${FORWARD_AUTH_PREFIX}${name}: ${policy} by ${key.join(" and ")}${plans && `, plan ${plans}`}`;
+    }),
+  }),
+  async open(context, { forwardAuth }) {
+    const { createForwardAuthRoute } = await import("./forward-auth-route.ts");
+    let current = new Map(Object.entries(forwardAuth));
+    context.httpRoutes[`${FORWARD_AUTH_PREFIX}*`] = createForwardAuthRoute(context, (name) =>
+      current.get(name),
+    );
+    return {
+      reload(settings) {
+        current = new Map(Object.entries(settings.forwardAuth));
+      },
+    };
+  },
+};
