@@ -26,21 +26,16 @@ async function start(context: TestContext, ...args: string[]) {
 }
 
 /** Returns a function that inspects a Redis, and returns the codes of the new warnings. */
-async function watch(context: TestContext, url: string, window = "1h", edit = String) {
+async function watch(context: TestContext, url: string, window = "1h") {
   const connection = connectRedis(url);
   context.after(() => connection.close?.());
   await eventually(() => connection.send("", ["PING"], 1_000));
   const codes: string[] = [];
   const data = new DataWatch({
-    commands: {
-      cluster: connection.cluster,
-      ordered: true,
-      send: async (...call) => edit(await connection.send(...call)),
-    },
+    commands: connection,
     shards: { isKnown: true, groupOf: connection.cluster ? slotOf : undefined },
     prefix: "t",
     listeners: { all: [{ warned: ({ code }) => void codes.push(code) }] },
-    connect: () => connectRedis(url),
   });
   data.use(createPolicy("api", { limits: limitsOf(window) }));
   return async (nowUs = 0) => {
@@ -99,7 +94,6 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
       shards: { isKnown: true, groupOf: undefined },
       prefix: "t",
       listeners: { all: [{ warned: ({ message }) => void messages.push(message) }] },
-      connect: undefined,
     });
     await data.inspect(0);
     await client.del(MARK);
@@ -131,7 +125,7 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
   for (const [name, args, window, expected] of [
     ["no persistence", [], "1d", [UNSAVED]],
     ["only short windows", [], "23h", []],
-    ["snapshots", ["--save", "3600", "1"], "1d", []],
+    ["only snapshots", ["--save", "3600", "1"], "1d", [UNSAVED]],
     ["an append-only file", ["--appendonly", "yes"], "1d", []],
   ] as const) {
     test(`the warning about persistence, with ${name}`, async (context) => {
@@ -139,18 +133,6 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
       assert.deepEqual([await inspect(), await inspect()], [expected, []]);
     });
   }
-
-  test("without CONFIG, an hour without a snapshot causes the warning", async (context) => {
-    const { url, client } = await start(context);
-    await client.call("ACL", "SETUSER", "ann", "on", ">p", "~*", "+@all", "-config");
-    let age = "";
-    const edit = (reply: unknown) => String(reply).replace("rdb_last_save_time:", `$&${age}`);
-    const inspect = await watch(context, url.replace("//", "//ann:p@"), "1d", edit as never);
-    assert.deepEqual([await inspect(), await inspect()], [[], []]);
-    age = "1 ";
-    assert.deepEqual([await inspect(), await inspect(), await inspect()], [[], [UNSAVED], []]);
-    assert.deepEqual(await client.call("ACL", "LOG"), []);
-  });
 
   test("without CONFIG and INFO, a loss is still reported", async (context) => {
     const { url, client } = await start(context);

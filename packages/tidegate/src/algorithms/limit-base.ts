@@ -26,6 +26,8 @@ export interface LimitBase {
   readonly rule: string;
   /** Length of the state, in numbers. All zeros are the state of an unused key. */
   readonly width: number;
+  /** Whether the state also has the total of the window before. Only a calendar window can keep it. */
+  readonly keepsPrevious?: boolean;
 }
 
 /** Returns the end of the name under which a limit is counted: "", "/tokens", "/~share" or "/tokens~share". */

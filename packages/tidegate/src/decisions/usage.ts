@@ -56,7 +56,7 @@ export function usageOf(
       held: isPermits(limit) ? permits : claimed,
       remaining: remainingOf(limit, state),
       ...(hasPeriod && { periodStart: dateOf(start), periodEnd: dateOf(windowEnd(limit, state)) }),
-      ...(start !== undefined && limit.width > 3 && { previous: state.numbers[state.at + 3]! }),
+      ...(limit.keepsPrevious && { previous: state.numbers[state.at + 3]! }),
     };
   });
 }

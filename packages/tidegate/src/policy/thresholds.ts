@@ -6,6 +6,12 @@ import type { FieldName } from "../options/problem.ts";
 import type { PolicyBase } from "./policy-options.ts";
 
 const MAX_SHARES = 10;
+const QUOTAS: readonly CompiledLimit["algorithm"][] = [
+  "fixed-window",
+  "sliding-window",
+  "sliding-log",
+  "calendar-window",
+];
 
 /** Reads a share: "80%", or a number above 0 and up to 1. */
 export function readShare(field: FieldName, value: unknown): number {
@@ -18,7 +24,7 @@ export function readShare(field: FieldName, value: unknown): number {
 
 /** Whether a limit is a window or a log. Only these count all units, and keep them for a period. */
 export function isQuota({ algorithm }: CompiledLimit): boolean {
-  return /window|log/.test(algorithm);
+  return QUOTAS.includes(algorithm);
 }
 
 /** Returns the shares of the limit `own`, ascending. */

@@ -32,7 +32,7 @@ export function advanceCalendarWindow(
   { numbers, at, now }: State,
 ): void {
   const end = numbers[at + 2]!;
-  if (end <= now && limit.width > 3)
+  if (end <= now && limit.keepsPrevious)
     numbers[at + 3] = end >= limit.calendar.boundariesAround(now)[1]! ? numbers[at + 1]! : 0;
   if (end <= now) numbers[at + 1] = 0;
   const isUsed = numbers[at + 1]! > 0;
@@ -48,19 +48,19 @@ const LONGEST = 1.25;
 
 /** With `keepPrevious`, removes units from the total of the window before, if they were taken in it. */
 export function givePrevious(
-  { width }: LimitBase,
+  { keepsPrevious }: LimitBase,
   { numbers, at }: State,
   units: number,
   takenAt: number,
 ): void {
   const beforeUs = numbers[at]! - takenAt;
-  if (width > 3 && beforeUs > 0 && beforeUs < LONGEST * (numbers[at + 2]! - numbers[at]!))
+  if (keepsPrevious && beforeUs > 0 && beforeUs < LONGEST * (numbers[at + 2]! - numbers[at]!))
     numbers[at + 3] = Math.max(numbers[at + 3]! - units, 0);
 }
 
 /** Returns the microseconds for which a state with `keepPrevious` must be kept; at most 0 for all other limits. */
-export function keptForPrevious(limit: LimitBase & { algorithm: string }, state: State): number {
-  if (limit.algorithm !== "calendar-window" || limit.width === 3) return 0;
+export function keptForPrevious(limit: LimitBase, state: State): number {
+  if (!limit.keepsPrevious) return 0;
   const { numbers, at, now } = state;
   const end = numbers[at + 2]!;
   if (numbers[at + 1]! > 0) return end + LONGEST * (end - numbers[at]!) - now;

@@ -100,6 +100,7 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       windowUs: DAYS[period] * 86_400_000_000,
       rule: `${keepPrevious ? "cp" : "cw"},${period},${anchor.replaceAll(":", "")}`,
       width: keepPrevious ? 4 : 3,
+      keepsPrevious: keepPrevious,
     };
   },
 });

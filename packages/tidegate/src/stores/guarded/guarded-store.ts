@@ -109,8 +109,7 @@ export class GuardedStore implements Store {
   ): Decision | Promise<Decision> {
     const circuit = this.#circuits.of(policy, key);
     const check = { policy, key, cost, consume, circuit };
-    const away = circuit.state !== "closed";
-    const known = away || !this.#denials.isEmpty ? this.#decideKnown(check, away) : undefined;
+    const known = this.#decideKnown(check, circuit.state !== "closed");
     if (known !== undefined) return known;
     return circuit.queue.add(circuit.timeout, this.#checks, check, policy.plain ? 1 : HEAVY);
   }

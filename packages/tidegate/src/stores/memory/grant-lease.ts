@@ -1,5 +1,4 @@
-// Grants leases from memory, for a memory store that several limiters share. The store that a limiter creates for
-// itself grants none, so its bundle needs no part of this. Twin of lease() in redis/lua/commands.lua.
+// Grants leases from memory, for a memory store that several limiters share. Twin of lease() in redis/lua/commands.lua.
 
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";

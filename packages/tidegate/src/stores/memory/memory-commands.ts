@@ -46,7 +46,7 @@ export class MemoryCommands {
   constructor(space: KeySpace, maxBytes: number, sweeps: boolean) {
     this.#space = space;
     this.records = new Records(maxBytes / 2, sweeps);
-    this.keys = new MemoryKeys(space, (7 * maxBytes) / 16, sweeps);
+    this.keys = new MemoryKeys(space, maxBytes / 2, sweeps);
   }
 
   /** Decides a check or a peek, under any policy. */

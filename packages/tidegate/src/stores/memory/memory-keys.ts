@@ -33,7 +33,7 @@ import type { PartAnswer } from "../part-answer.ts";
 import { CommonBuckets } from "./common-buckets.ts";
 import { KeyHistories, type KeyHistory } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
-import type { OldestWaiters } from "./oldest-waiters.ts";
+import { OldestWaiters } from "./oldest-waiters.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
@@ -55,18 +55,18 @@ export interface Located extends PartAnswer {
 export class MemoryKeys {
   readonly space: KeySpace;
   readonly histories: KeyHistories;
-  /** Only in a store that several limiters or clients can share. */
-  waiters: OldestWaiters | undefined;
+  readonly waiters: OldestWaiters;
   readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
   /** Measures the units that were given back, for `onCharge`. */
   usedOf: ((policy: Policy, key: State) => number) | undefined;
 
-  /** @param maxBytes maximum size of all histories. */
+  /** @param maxBytes maximum size of all histories and waiters. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
     this.space = keys;
-    this.histories = new KeyHistories(maxBytes, sweeps);
+    this.histories = new KeyHistories((7 * maxBytes) / 8, sweeps);
+    this.waiters = new OldestWaiters(maxBytes / 8, sweeps);
   }
 
   /** Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if it has a token bucket. */

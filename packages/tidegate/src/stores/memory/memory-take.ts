@@ -20,7 +20,7 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
   const isAdmitted = findWaits(keys, command, located, now);
   for (let index = 0; index < parts.length; index += 1) {
     const part = parts[index]!;
-    if (command.waiter !== undefined) keys.waiters?.note(command.waiter, part, isAdmitted, now);
+    if (command.waiter !== undefined) keys.waiters.note(command.waiter, part, isAdmitted, now);
     const one = located[index]!;
     const { table, slot } = one.place;
     // In shadow mode, a part with a wait is admitted, but not taken.
@@ -52,7 +52,7 @@ function findWaits(
       : peek(policy.limits, one.state, cost, one.waits);
     one.blockedUs = blockedFor(one.state);
     one.wait = Math.max(own, deniedUs?.[index] ?? 0, one.blockedUs);
-    if (waiter !== undefined) one.wait ||= keys.waiters?.yieldFor(waiter, parts[index]!, now) ?? 0;
+    if (waiter !== undefined) one.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
     if (one.wait > 0 && !policy.shadow) isAdmitted = false;
     if (one.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
   }

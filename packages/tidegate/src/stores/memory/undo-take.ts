@@ -1,5 +1,5 @@
-// Undoes the take of one group of a call, because another group has denied. Only a store that limiters can share has
-// calls with several groups. Twin of a part of give() in redis/lua/commands.lua.
+// Undoes the take of one group of a call, because another group has denied. Twin of a part of give() in
+// redis/lua/commands.lua.
 
 import type { Command } from "../../ports/store.ts";
 import type { MemoryCommands } from "./memory-commands.ts";

@@ -27,7 +27,7 @@ const RECORDED_DENIAL = 6;
 /** The kind of a command; "peek" for a check that takes nothing. */
 export type AnswerKind = Command["kind"] | "peek";
 
-export const NO_NOTE = { blockedUs: 0, held: 0, chosen: "" };
+const NO_NOTE = { blockedUs: 0, held: 0, chosen: "" };
 
 /** Reads the note before an answer, if it has one: the rest of the block, the held units, and the last choice. */
 export function readNote(reply: NumberReader): typeof NO_NOTE {

@@ -3,19 +3,13 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { createState } from "../../algorithms/state.ts";
-import {
-  createDecision,
-  createHinted,
-  type Decision,
-  withCrossed,
-  withLimits,
-} from "../../decision.ts";
+import { createHinted, type Decision, withCrossed, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
-import { NO_NOTE, readAnswer, readCrossed, readNote } from "./answer.ts";
+import { readAnswer, readCrossed, readNote } from "./answer.ts";
 import {
   idOf,
   isShortLease,
@@ -176,8 +170,7 @@ export class ScriptBatch {
     const list = this.#listed.length === 0 ? undefined : this.#writeList(args);
     const hour = Math.floor(nowUs / HOUR_US);
     let policies = "";
-    let first = 0;
-    let endHour = 0;
+    let endHour: number | false = false;
     for (const { policy, keys: own } of this.#groups) {
       let text = texts.get(policy);
       if (text?.hour !== hour) {
@@ -185,8 +178,7 @@ export class ScriptBatch {
         texts.set(policy, text);
       }
       if (text.hasCalendar) endHour = hour + 2;
-      policies += first === 0 ? text.json : `,"",${text.size},${text.json}`;
-      first ||= text.size;
+      policies += policies === "" ? text.json : `,"",${text.json}`;
       for (const commands of own) {
         const count = commands.own.length;
         const one = commands.text === "1" ? ",true" : `,${commands.text}`;
@@ -196,7 +188,7 @@ export class ScriptBatch {
       }
     }
     args[HEAD - 1] = String(args.length - HEAD);
-    args.push(`${mayPack ? "[-" : "["}${first + 100 * endHour},${policies}]`);
+    args.push(`[${mayPack},${endHour},${policies}]`);
     if (list !== undefined) args.push(list);
     return args;
   }
@@ -320,8 +312,7 @@ function readCheck(
   const { numbers } = reply;
   const { numbers: scratch } = state;
   const now = numbers[0]!;
-  const hasNote = typeof numbers[reply.position] === "string";
-  const { blockedUs, held, chosen } = hasNote ? readNote(reply) : NO_NOTE;
+  const { blockedUs, held, chosen } = readNote(reply);
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;
@@ -345,9 +336,9 @@ function readCheck(
   if (!taken && wait === 0 && consume)
     throw new Error("the script denied a request within the limits");
   const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
-  const decision = (hasNote ? createHinted : createDecision)(policy, key, state, verdict, held);
+  const decision = createHinted(policy, key, state, verdict, held);
   const crossed =
     policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
   if (!consume) return withLimits(decision, policy, state, chosen);
-  return crossed === undefined ? decision : withCrossed(decision, crossed);
+  return withCrossed(decision, crossed);
 }

@@ -12,8 +12,6 @@ import { REPEAT_US, type Shards, spreadTags } from "./shards.ts";
 const DAY_US = 86_400_000_000;
 /** Shortest time between two inspections, if calls keep failing. */
 const SOON_US = 5_000_000;
-/** By default, Redis takes a snapshot an hour after a change at the latest. */
-const UNSAVED_SECONDS = 3_700;
 
 /**
  * A mark has the time of its first write, the number of its writes, and the format of its last writer. It lasts for a
@@ -25,16 +23,10 @@ since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
 redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${DAY_US / 1_000})
 return since .. ' ' .. writes .. ' ' .. (format or '')`;
 
-/**
- * A script, because twemproxy closes the connection on INFO. Returns "" if the user may not call that. It also asks
- * whether the user may call CONFIG, so that `ACL LOG` shows no refusal.
- */
-const PERSISTENCE = `
-local isKnown, mayAsk = pcall(function() return redis.acl_check_cmd('CONFIG', 'GET', 'save') end)
-local time = redis.call('TIME')[1]
+/** A script, because twemproxy closes the connection on INFO. Returns "" if the user may not call that. */
+const AOF_ENABLED = `
 local info = redis.pcall('INFO', 'persistence')
-if type(info) ~= 'string' then return '' end
-return info .. '\\nnow:' .. time .. '\\nmay_ask:' .. (isKnown and mayAsk and 1 or 0)`;
+return type(info) == 'string' and string.match(info, 'aof_enabled:(%d)') or ''`;
 
 const EVICTED = `
 local info = redis.pcall('INFO', 'stats')
@@ -70,14 +62,11 @@ export interface DataWatchOptions {
   readonly shards: Pick<Shards, "isKnown" | "groupOf">;
   readonly prefix: string;
   readonly listeners: Pick<Listeners, "all">;
-  /** Opens another connection. Undefined with a client of the application. */
-  readonly connect: (() => RedisCommands) | undefined;
 }
 
 export class DataWatch {
-  /** Call inspect() with a call to a Redis that answers, if its time differs from `at` by `waitUs`. */
-  at = Number.NEGATIVE_INFINITY;
-  waitUs = REPEAT_US;
+  #inspectedAt = Number.NEGATIVE_INFINITY;
+  #waitUs = REPEAT_US;
   readonly #options: DataWatchOptions;
   /** By Redis key, as last read. */
   readonly #marks = new Map<string, { since: string; writes: number; at: number }>();
@@ -86,8 +75,6 @@ export class DataWatch {
   /** A format other than KEY_VERSION that a mark had in this inspection. */
   #otherFormat: string | undefined;
   #isPersistenceKnown = false;
-  #hasAsked = false;
-  #wasUnsaved = false;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
@@ -98,33 +85,37 @@ export class DataWatch {
   }
 
   failed(): void {
-    this.waitUs = SOON_US;
+    this.#waitUs = SOON_US;
+  }
+
+  /** Call it with each call to a Redis that answers. */
+  inspectIfDue(now: number): void {
+    if (Math.abs(now - this.#inspectedAt) >= this.#waitUs) void this.inspect(now);
   }
 
   /** Never rejects. */
   async inspect(now: number): Promise<void> {
     const { shards, prefix, listeners } = this.#options;
     if (!shards.isKnown) return;
-    this.at = now;
-    this.waitUs = REPEAT_US;
+    this.#inspectedAt = now;
+    this.#waitUs = REPEAT_US;
     if (!listeners.all.some(({ warned }) => warned !== undefined)) return;
     const warn = (warning: Warning) => {
       for (const telemetry of listeners.all) telemetry.warned?.(warning);
     };
     const keys = (shards.groupOf ? spreadTags() : ["ping"]).map((tag) => `${prefix}:{${tag}}:mark`);
     const isAsked = this.#long !== undefined && !this.#isPersistenceKnown;
-    const [reason, ...losses] = await Promise.all([
-      isAsked ? this.#findUnsaved(keys[0]!).catch(() => undefined) : undefined,
+    const [isVolatile, ...losses] = await Promise.all([
+      isAsked && this.#lacksAppendOnlyFile(keys[0]!).catch(() => false),
       ...keys.map((key) => this.#isLost(key, now).catch(() => false)),
     ]);
     if (losses.includes(true)) warn(await this.#explainLoss(keys[losses.indexOf(true)]!));
     if (this.#otherFormat !== undefined) warn(otherVersion(this.#otherFormat));
     this.#otherFormat = undefined;
-    if (reason === undefined) return;
-    this.#isPersistenceKnown = true;
+    if (!isVolatile) return;
     const message =
-      `Redis has appendonly no, and ${reason}. A restart of Redis would reset the counts of policy ${this.#long}, ` +
-      "which last a day or more. Set appendonly yes in Redis.";
+      `Redis has appendonly no, but the counts of policy ${this.#long} last a day or more. A restart of Redis can ` +
+      "lose all that was counted since its last snapshot. Set appendonly yes in Redis.";
     warn({ code: "TIDEGATE_REDIS_NOT_PERSISTENT", message });
   }
 
@@ -148,31 +139,10 @@ export class DataWatch {
     return { code: "TIDEGATE_REDIS_EVICTS", message };
   }
 
-  /** Returns the reason to believe that Redis takes no snapshots, if it has no append-only file either. */
-  async #findUnsaved(key: string): Promise<string | undefined> {
-    const info = await this.#run(PERSISTENCE, key);
+  async #lacksAppendOnlyFile(key: string): Promise<boolean> {
+    const enabled = await this.#run(AOF_ENABLED, key);
     this.#isPersistenceKnown = true;
-    const read = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(info)?.[1]);
-    if (read("aof_enabled") !== 0) return undefined;
-    const save = read("may_ask") === 1 ? await this.#askForSave(key) : undefined;
-    if (save !== undefined) return save === "" ? 'save ""' : undefined;
-    this.#isPersistenceKnown = false;
-    // Twice in a row: a Redis that was idle takes its snapshot only after the next change.
-    const was = this.#wasUnsaved;
-    this.#wasUnsaved = read("now") - read("rdb_last_save_time") > UNSAVED_SECONDS;
-    return was && this.#wasUnsaved ? "has taken no snapshot for over an hour" : undefined;
-  }
-
-  /** Asks once, on another connection: scripts cannot call CONFIG, and a proxy may close the connection on it. */
-  async #askForSave(key: string): Promise<string | undefined> {
-    if (this.#hasAsked) return undefined;
-    this.#hasAsked = true;
-    const other = this.#options.connect?.();
-    const reply = await other
-      ?.send(key, ["CONFIG", "GET", "save"], CALL_TIMEOUT_MS)
-      .catch(() => []);
-    other?.close?.();
-    return (reply as string[] | undefined)?.[1];
+    return enabled === "0";
   }
 
   async #run(script: string, key: string): Promise<string> {

@@ -26,7 +26,7 @@ import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
-import { DataWatch, type DataWatchOptions, findOtherVersion } from "./data-watch.ts";
+import { DataWatch, findOtherVersion } from "./data-watch.ts";
 import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
 import type { KeyNames } from "./key.ts";
@@ -34,16 +34,13 @@ import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
 import type { Script } from "./script.ts";
 import { ScriptCalls } from "./script-calls.ts";
-import { REPEAT_US, type ShardOptions, Shards, spreadTags } from "./shards.ts";
+import { type ShardOptions, Shards, spreadTags } from "./shards.ts";
 
 /**
  * Commands in a turn from which the next turn sends its first half early. Redis then works while this process does,
  * instead of after it. With fewer, a second call would cost Redis more than a tenth of its time.
  */
 const MIN_SPLIT = 20;
-
-/** Attempts for a call whose calendar windows do not contain Redis' time. */
-const CALENDAR_TRIES = 3;
 
 /** Maximum of commands in flight. One process makes fewer in a second, and they take tens of megabytes. */
 const MAX_WAITING_COMMANDS = 100_000;
@@ -69,8 +66,8 @@ export interface InRedisOptions {
   readonly clock: Clock;
   /** Left out if there can be no proxy in front of Redis. */
   readonly proxy?: ShardOptions | undefined;
-  /** Left out if the store must not watch for lost data. */
-  readonly dataWatch?: Pick<DataWatchOptions, "connect"> | undefined;
+  /** Whether to warn if Redis loses its data. */
+  readonly watchesData?: boolean;
   readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
@@ -81,10 +78,9 @@ export class InRedis implements Store {
   readonly #script: Script;
   readonly #options: InRedisOptions;
   readonly #listeners = new Listeners();
-  /** The unsent batch of each group of keys. Without shards, all keys are in the first. */
-  #batches: (ScriptBatch | undefined)[] = [];
-  /** By group: the index of its batch. Only with shards, since a map would cost a lone check 1 %. */
-  #indexes = new Map<string | number, number>();
+  /** The unsent batch of each group of keys. Without shards, there is one group. */
+  #batches = new Map<string | number | undefined, ScriptBatch>();
+  #isFlushDue = false;
   /** Calls in flight. A set of them would keep answered ones alive, like the old tables in #flush(). */
   #waitingCalls = 0;
   /** Callbacks for the end of all calls in flight. */
@@ -114,12 +110,12 @@ export class InRedis implements Store {
     this.#commands = commands;
     this.#script = script;
     this.#options = options;
-    const { clock, prefix, dataWatch } = options;
+    const { clock, prefix, watchesData } = options;
     const warn = this.#warn;
     const listeners = this.#listeners;
     const shards = new Shards(commands, warn, options.proxy);
     this.#shards = shards;
-    this.#data = dataWatch && new DataWatch({ ...dataWatch, commands, shards, prefix, listeners });
+    this.#data = watchesData ? new DataWatch({ commands, shards, prefix, listeners }) : undefined;
     this.#calls = new ScriptCalls({
       commands,
       script,
@@ -183,28 +179,24 @@ export class InRedis implements Store {
     if (isFull && !IS_WORKER) throw OVERLOADED;
     const { nameOf, maxBatch, scheduler } = this.#options;
     const { groupOf } = this.#shards;
-    const index = groupOf === undefined ? 0 : this.#indexOf(groupOf(nameOf(policy.name, key)));
-    const last = this.#batches[index];
+    const group = groupOf?.(nameOf(policy.name, key));
+    const last = this.#batches.get(group);
     const before = last?.size ?? 0;
     let batch = last;
     if (batch === undefined || !batch.add(policy, key, pending)) {
       batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
-      if (this.#batches.length === 0) scheduler.afterTurn(this.#flush);
-      this.#batches[index] = batch;
+      if (!this.#isFlushDue) scheduler.afterTurn(this.#flush);
+      this.#isFlushDue = true;
+      this.#batches.set(group, batch);
     }
     this.#waitingCommands += batch === last ? batch.size - before : batch.size;
     if (this.#waitingCalls === 0 && this.#waitingCommands >= this.#half) this.#flush(true);
     else if (batch.size >= maxBatch) {
-      this.#batches[index] = undefined;
+      this.#batches.delete(group);
       this.#send(batch);
     }
-  }
-
-  #indexOf(group: string | number): number {
-    if (!this.#indexes.has(group)) this.#indexes.set(group, this.#indexes.size + 1);
-    return this.#indexes.get(group)!;
   }
 
   /** Sends all batches, at the end of their turn or earlier. */
@@ -218,14 +210,14 @@ export class InRedis implements Store {
       this.#turn = { endedAt: 0 };
     }
     const batches = this.#batches;
-    if (batches.length === 0) return;
-    this.#batches = [];
-    const release = this.#indexes.size > 1 ? this.#commands.holdWrites?.() : undefined;
+    this.#isFlushDue = false;
+    if (batches.size === 0) return;
+    const release = batches.size > 1 ? this.#commands.holdWrites?.() : undefined;
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
-    if (this.#indexes.size > 0) this.#indexes = new Map();
+    this.#batches = new Map();
     const connectedUs = this.connecting() === undefined ? nowUs : undefined;
-    for (const batch of batches) if (batch !== undefined) this.#send(batch, connectedUs, turn);
+    for (const batch of batches.values()) this.#send(batch, connectedUs, turn);
     release?.();
   };
 
@@ -249,21 +241,8 @@ export class InRedis implements Store {
       if (!this.#shards.isKnown) await this.#shards.find().then(() => calls.requireTime(call));
       if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
       else {
-        let reply: readonly number[] = [];
-        // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing. An async
-        // method for this loop, or a promise around the client's, would cost a lone check 1 %.
-        for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
-          if (tries > 0) calls.requireTime(call);
-          call.args = calls.write(batch, askedAt);
-          let got: unknown;
-          try {
-            got = await calls.send(call);
-          } catch (error) {
-            got = await calls.recover(call, error);
-          }
-          reply = calls.read(call, got);
-        }
-        if (Math.abs(askedAt - this.#shards.testedAt) >= REPEAT_US) this.#shards.refresh(askedAt);
+        const reply = await calls.sendBatch(call, batch);
+        this.#shards.refresh(askedAt);
         batch.resolve(reply);
       }
     } catch (error) {

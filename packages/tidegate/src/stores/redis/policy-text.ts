@@ -11,8 +11,7 @@ export const HOUR_US = 3_600_000_000;
 export interface PolicyText {
   /** The hour since the epoch for which it was written. */
   readonly hour: number;
-  /** Its first value, which counts all of them, and the others. */
-  readonly size: number;
+  /** Its values, with commas between them. The first one is their number. */
   readonly json: string;
   /** What its logs and permits append to the Redis key of a policy key. */
   readonly suffixes: readonly string[];
@@ -36,8 +35,7 @@ export function writePolicy(policy: Policy, hour: number): PolicyText {
   if (policy.thresholds !== undefined) values.push("watch");
   return {
     hour,
-    size: 1 + values.length,
-    json: values.map(jsonOf).join(),
+    json: [1 + values.length, ...values].map(jsonOf).join(),
     suffixes,
     hasCalendar: limits.some(({ algorithm }) => algorithm === "calendar-window"),
   };

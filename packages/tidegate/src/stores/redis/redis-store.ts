@@ -121,7 +121,7 @@ export function redisStore(options: RedisStoreOptions): Store {
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
-  const { url, tls, scheduler, hashTag, prefix, replicas, maxBatch } = options;
+  const { scheduler, hashTag, prefix, replicas, maxBatch } = options;
   const commands = commandsOf(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTurn = scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
@@ -137,9 +137,7 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
     proxy: commands.isServerless
       ? undefined
       : { prefix, sharesTags: hashTag !== undefined, timer: systemTimer },
-    dataWatch: commands.isServerless
-      ? undefined
-      : { connect: url === undefined ? undefined : () => connectRedis(url, tls) },
+    watchesData: !commands.isServerless,
     watchPauses,
   });
 }

@@ -12,6 +12,8 @@ import type { Script } from "./script.ts";
 
 /** Maximum of servers whose last load of the script is remembered. */
 const MAX_SERVERS = 1_000;
+/** Attempts for a call whose calendar windows do not contain Redis' time. */
+const CALENDAR_TRIES = 3;
 
 const SKIPPED: Warning = {
   code: "TIDEGATE_OTHER_VERSION",
@@ -72,14 +74,20 @@ export class ScriptCalls {
     this.#afterFirst = afterFirst;
   }
 
-  /** Returns the arguments for a batch, with the calendar windows around Redis' time. */
-  write(batch: ScriptBatch, askedAt: number): string[] {
+  /** Sends a batch, with the calendar windows around Redis' time. Returns the numbers of the reply. */
+  async sendBatch(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
     const mayPack = this.#commands.sendForBytes !== undefined;
-    return batch.write(this.#script.sha, askedAt + this.#aheadUs, mayPack);
+    for (let tries = 1; ; tries += 1) {
+      call.args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs, mayPack);
+      const reply = this.#read(call, await this.#send(call));
+      // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
+      if (reply.length > 1 || tries === CALENDAR_TRIES) return reply;
+      this.requireTime(call);
+    }
   }
 
   /** Returns the numbers in the reply to a batch, which begin with the time. */
-  read(call: ScriptCall, got: unknown): readonly number[] {
+  #read(call: ScriptCall, got: unknown): readonly number[] {
     this.#report(call, "ok");
     const reply = Array.isArray(got) ? got : unpack(got);
     // Texts may be Buffers, and some clients are configured to return numbers as strings.
@@ -96,17 +104,18 @@ export class ScriptCalls {
     return reply.slice(0, -1);
   }
 
-  /** Sends a call. Returns the client's own promise: pass its error to recover(). */
-  send(call: ScriptCall): Promise<unknown> {
+  async #send(call: ScriptCall): Promise<unknown> {
     const { operation, args, timeoutMs, askedAt } = call;
-    const data = this.#data;
     // Before the call, so that its answer is the last one: the process may be frozen right after it.
-    if (data && !this.isFailing && Math.abs(askedAt - data.at) >= data.waitUs)
-      void data.inspect(askedAt);
+    if (!this.isFailing) this.#data?.inspectIfDue(askedAt);
     call.loads = this.#loads;
-    return operation === "evalsha" && this.#commands.sendForBytes !== undefined
-      ? this.#commands.sendForBytes(args[3]!, args, timeoutMs)
-      : this.#commands.send(args[3]!, args, timeoutMs);
+    try {
+      return await (operation === "evalsha" && this.#commands.sendForBytes !== undefined
+        ? this.#commands.sendForBytes(args[3]!, args, timeoutMs)
+        : this.#commands.send(args[3]!, args, timeoutMs));
+    } catch (error) {
+      return this.#recover(call, error);
+    }
   }
 
   /**
@@ -115,7 +124,7 @@ export class ScriptCalls {
    * proxy: there all servers have the name "", and each round trip loads one more.
    * @throws any other error of the call.
    */
-  async recover(call: ScriptCall, error: unknown): Promise<unknown> {
+  async #recover(call: ScriptCall, error: unknown): Promise<unknown> {
     this.#report(call, "error");
     this.#data?.failed();
     if (call.args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
@@ -128,15 +137,7 @@ export class ScriptCalls {
       this.#lastLoads.set(server, this.#loads);
       call.args = call.args.toSpliced(0, 2, "EVAL", this.#script.text);
     }
-    return this.#sendOrRecover(call);
-  }
-
-  async #sendOrRecover(call: ScriptCall): Promise<unknown> {
-    try {
-      return await this.send(call);
-    } catch (error) {
-      return this.recover(call, error);
-    }
+    return this.#send(call);
   }
 
   #report({ operation, args }: ScriptCall, result: "ok" | "error"): void {
@@ -165,7 +166,7 @@ export class ScriptCalls {
     const askedAt = this.#clock.now();
     const call = { operation, askedAt, timeoutMs: CALL_TIMEOUT_MS, args, loads: 0 };
     try {
-      const reply = await this.#sendOrRecover(call);
+      const reply = await this.#send(call);
       this.#report(call, "ok");
       // The ping that opens a connection brings the time, so that the first checks need not be repeated.
       if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;

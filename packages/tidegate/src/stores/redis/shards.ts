@@ -36,8 +36,7 @@ export class Shards {
   groupOf: ((name: string) => string | number) | undefined;
   /** Whether `groupOf` is more than a guess. */
   isKnown: boolean;
-  /** When refresh() was last called, in microseconds. Call it again after REPEAT_US. */
-  testedAt = Number.NEGATIVE_INFINITY;
+  #testedAt = Number.NEGATIVE_INFINITY;
   readonly #commands: RedisCommands;
   readonly #options: ShardOptions | undefined;
   readonly #warn: (warning: Warning) => void;
@@ -58,10 +57,11 @@ export class Shards {
     if (!this.isKnown) throw new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
   }
 
-  /** Repeats the test in the background. The first call only starts the time, because find() has just tested. */
+  /** Repeats the test in the background, once a minute. The first call only starts that time. */
   refresh(now: number): void {
-    const isFirst = this.testedAt === Number.NEGATIVE_INFINITY;
-    this.testedAt = now;
+    if (Math.abs(now - this.#testedAt) < REPEAT_US) return;
+    const isFirst = this.#testedAt === Number.NEGATIVE_INFINITY;
+    this.#testedAt = now;
     if (isFirst || this.#options === undefined || this.groupOf !== undefined) return;
     this.#testOnce().catch(() => undefined);
   }

@@ -193,7 +193,7 @@ export class RowReader {
   #waiter([, name, id, since, headStartUs, expiresAt]: WaiterRow): void {
     const waiter = { name, id, since, headStartUs, expiresAt, bytes: 0 };
     const { waiters } = this.#memory.commands.keys;
-    waiters?.records.set({ ...waiter, before: undefined, after: undefined }, 0);
+    waiters.records.set({ ...waiter, before: undefined, after: undefined }, 0);
   }
 
   #record([, name, saved]: RecordRow): void {

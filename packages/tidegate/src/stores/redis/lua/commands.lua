@@ -2,10 +2,10 @@
 -- so change both sides.
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherClaims,
-  grantOf, claimOf, changeClaim, heldOf, reply, NEVER, blockedFor, block, placeTaken, historyOf, states, stateOf,
-  writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord, partText,
-  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge, settle, extend,
-  addLevels, pushLevels, values = ...
+  FIRST_POLICY, grantOf, claimOf, changeClaim, heldOf, reply, NEVER, blockedFor, block, placeTaken, historyOf, states,
+  stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
+  partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
+  settle, extend, addLevels, pushLevels, values = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -117,7 +117,7 @@ end
 
 -- Runs the commands that plain-checks.lua has left, then those of the list, and writes the keys.
 local function runCommands()
-  local from, isWatched = 1, false
+  local from, isWatched = FIRST_POLICY, false
   while given[from] do
     local first, policy = #policyOf + 1, readPolicy(from)
     if policy.limits[1].kind == 'fs' then readCommon(policy, first) end

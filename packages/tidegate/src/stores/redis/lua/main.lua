@@ -2,8 +2,11 @@
 --
 -- KEYS  policy keys in the order of ARGV, then records and waiters, then logs and permits; all in one slot.
 --       The common bucket of a fair share is a policy key without commands, see common-buckets.lua.
--- ARGV  1. The policies, as one JSON array, with "" between them. For each policy:
---         the number of its values, from this one up to those of its keys, which is below 100;
+-- ARGV  1. One JSON array. It begins with two values:
+--         whether the client can read a packed reply;
+--         the end of the three hours that the calendar windows cover, in hours since 1970; false if there are none.
+--       The policies follow, with "" between them. For each policy:
+--         the number of its values, from this one up to those of its keys;
 --         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
 --         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
 --           tb, lb  period in us; units, or false  fw  window in us; 1 if a key's first request starts it, or false
@@ -16,9 +19,6 @@
 --           true         one check of cost 1, which Redis reads faster than a number;
 --           "l…"         a lease request, see leases.lua;
 --           false        its commands are in the list.
---         Calendar windows cover three hours. If the call has any, 100 times the end of these, in hours since 1970, is
---         added to the first number of the array. An argument of its own would cost Redis 2,000 instructions.
---         That number is negative if the client can read a packed reply.
 --       2. Optionally the list, in JSON: the number of policy keys and records, then the commands.
 --       A command is its letter, the number of its parts and of its arguments, three values for each part, and the
 --       arguments. A part has the position of its key in KEYS, and its cost. Its third value is true in shadow mode;
@@ -67,10 +67,8 @@
 -- the other files, and defines each function on first use. `npm run lua` links them, as scripts/lua.mjs describes.
 
 local now, reply, list, given, pack, filled, MAX_NUMBERS = link('prelude')
-local mayPack, lead = given[1] < 0, given[1]
-if mayPack then lead = -lead end
-given[1] = lead % 100
-local leftUs = lead > 100 and (lead - given[1]) * (3600e6 / 100) - now
+local mayPack, endHour = given[1], given[2]
+local leftUs = endHour and endHour * 3600e6 - now
 if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then return { now } end
 link('leases')
 link('claims')
@@ -79,10 +77,6 @@ local nextKey, nextCommand = link('plain-checks')
 if nextKey or list and list[nextCommand] then
   local runCommands = linkOthers()
   runCommands()
-elseif mayPack and filled > 1 and filled <= 5 then
-  -- Most lone checks. Without rep() and unpack(), they take 1,200 instructions less.
-  local format = filled == 2 and '<dd' or filled == 3 and '<ddd' or filled == 4 and '<dddd' or '<ddddd'
-  return pack(format, now, reply[2], reply[3], reply[4], reply[5])
 elseif mayPack and filled < MAX_NUMBERS then
   return pack(string.rep('<d', filled), unpack(reply, 1, filled))
 end

@@ -2,7 +2,8 @@
 -- missing or of the same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
 local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, CLAIM_SIZE,
-  readLeaseRequest, otherClaims, grantOf, claimOf, readClaims, withClaim, partText, writeRecord, TAKEN, CLAIMED = ...
+  FIRST_POLICY, readLeaseRequest, otherClaims, grantOf, claimOf, readClaims, withClaim, partText, writeRecord, TAKEN,
+  CLAIMED = ...
 
 -- Brings the limits of the policy at given[from] to now, and takes the cost from each that admits it, if `isTaking`.
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
@@ -171,7 +172,7 @@ end
 local nextKey, nextCommand = nil, 2
 do
   -- By position in KEYS: the index of the key's policy in `given`.
-  local starts, from, index = list and list[2] == 'T' and {}, 1, given[1]
+  local starts, from, index = list and list[2] == 'T' and {}, FIRST_POLICY, FIRST_POLICY + given[FIRST_POLICY] - 1
   for position = 1, #values do
     index = index + 1
     local costs = given[index]

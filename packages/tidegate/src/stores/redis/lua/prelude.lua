@@ -12,13 +12,14 @@ local LARGEST = 2 ^ 53
 local NEVER = 2 ^ 1024
 -- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
 local MAX_NUMBERS = 7000
+-- The index in `given` at which the policies begin.
+local FIRST_POLICY = 3
 
 local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
 
 local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
--- Without unpack(), a call for one key takes about 200 instructions less.
-local values = KEYS[2] and call('MGET', unpack(KEYS, 1, list and list[1])) or call('MGET', KEYS[1])
+local values = call('MGET', unpack(KEYS, 1, list and list[1]))
 
 -- The numbers that the script returns. Here and elsewhere, `nil` makes room: a table that grows is copied.
 local reply, filled = { now, nil, nil, nil, nil }, 1
@@ -46,4 +47,4 @@ local function write(key, written, unused, before, stored)
 end
 
 return now, reply, list, given, pack, filled, MAX_NUMBERS, unpackNumbers, find, call, EXPIRY_SLACK_MS, LARGEST, NEVER,
-  values, write
+  values, write, FIRST_POLICY
