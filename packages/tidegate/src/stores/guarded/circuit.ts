@@ -12,10 +12,10 @@ import type { CircuitState, Telemetry } from "../../ports/telemetry.ts";
 import { CallQueue } from "./call-queue.ts";
 import { FailureReport } from "./failure-report.ts";
 import {
+  NoAnswerError,
   type ResultCounter,
   type TimedCall,
   Timeout,
-  TimeoutError,
   type Timing,
   withinTimeout,
 } from "./timeout.ts";
@@ -173,7 +173,7 @@ export class Circuit implements ResultCounter {
   report(error: Error, isLate = false): void {
     if (this.state !== "closed" || this.#stopped) return;
     if (isLate) this.#failures.explain(reasonOf(error));
-    else this.#failures.add(reasonOf(error), error instanceof TimeoutError);
+    else this.#failures.add(reasonOf(error), error instanceof NoAnswerError);
   }
 
   /** Whether at least this share of the last calls has failed. */
@@ -260,7 +260,7 @@ export class Circuit implements ResultCounter {
       await this.#probe.answer;
     } catch (error) {
       // The ping goes on after the timeout, and sets the reason when it ends.
-      this.#open(error instanceof TimeoutError ? this.reason : reasonOf(error));
+      this.#open(error instanceof NoAnswerError ? this.reason : reasonOf(error));
       return;
     }
     if (!this.#stopped) this.#close();

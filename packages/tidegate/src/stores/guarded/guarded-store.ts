@@ -24,7 +24,7 @@ import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
-import { type TimedCall, TimeoutError, withinTimeout } from "./timeout.ts";
+import { NoAnswerError, type TimedCall, withinTimeout } from "./timeout.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
 const PING_MS = 1_000;
@@ -211,7 +211,7 @@ export class GuardedStore implements Store {
     try {
       await ping.answer;
     } catch (error) {
-      if (!(error instanceof TimeoutError)) throw error;
+      if (!(error instanceof NoAnswerError)) throw error;
       throw unavailable(`the store gave ${error.message}`, error.message);
     } finally {
       if (this.#ping === ping) this.#ping = undefined;

@@ -9,7 +9,7 @@ import type { Store } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
 
 /** A call exceeded its timeout. */
-export class TimeoutError extends Error {
+export class NoAnswerError extends Error {
   constructor(timeoutMs: number) {
     super(`no answer within the timeout of ${timeoutMs} ms`);
   }
@@ -141,7 +141,7 @@ export class Timeout {
       }
       // If this process was blocked, answers may have arrived already: read them first.
       scheduler.afterTurn(() => {
-        const error = new TimeoutError(this.#ms);
+        const error = new NoAnswerError(this.#ms);
         for (const late of turn.calls.splice(0)) late.giveUp(error);
       });
     });
@@ -286,7 +286,7 @@ export interface TimedCall<T> {
   end(error: Error): void;
 }
 
-/** Starts a call. Its answer rejects with a TimeoutError after `timeoutMs`. */
+/** Starts a call. Its answer rejects with a NoAnswerError after `timeoutMs`. */
 export function withinTimeout<T>(
   timeoutMs: number,
   { timer, scheduler }: Pick<Timing, "timer" | "scheduler">,
@@ -295,7 +295,7 @@ export function withinTimeout<T>(
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const cancel = timer.after(timeoutMs, () => {
     // As above: read the answers that have arrived first.
-    scheduler.afterTurn(() => reject(new TimeoutError(timeoutMs)));
+    scheduler.afterTurn(() => reject(new NoAnswerError(timeoutMs)));
   });
   const end = (error: Error) => {
     cancel();

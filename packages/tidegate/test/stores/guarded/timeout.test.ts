@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { memoryStore, TidegateError } from "tidegate";
 import { Circuit } from "../../../src/stores/guarded/circuit.ts";
 import {
+  NoAnswerError,
   PendingCall,
   Timeout,
-  TimeoutError,
   withinTimeout,
 } from "../../../src/stores/guarded/timeout.ts";
 import { bareStore } from "../../support/bare-store.ts";
@@ -88,7 +88,7 @@ test("at the timeout, all calls get the replacement answer, with one vote", asyn
     new Set(["instead"]),
   );
   assert.equal(errors.length, 100);
-  assert.ok(errors.every((error) => error instanceof TimeoutError));
+  assert.ok(errors.every((error) => error instanceof NoAnswerError));
   assert.deepEqual([timer.size, votes], [0, [LATE]]);
 });
 
@@ -250,7 +250,7 @@ test("a single call ends with its answer, at its timeout, or early", async () =>
   ended.end(new Error("closed"));
   await assert.rejects(ended.answer, { message: "closed" });
   assert.equal(timer.size, 0);
-  const late = assert.rejects(withinTimeout(50, { timer, scheduler }, never).answer, TimeoutError);
+  const late = assert.rejects(withinTimeout(50, { timer, scheduler }, never).answer, NoAnswerError);
   await timer.advanceMs(50);
   scheduler.endTurn();
   await late;
