@@ -60,7 +60,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "timeout without a store",
     policy(`{ coordination: local, timeout: 20ms, limits: [${LIMIT}] }`),
-    '1:51: policies.api.timeout must be left out for coordination "local", which uses no store, got "20ms"',
+    '1:50: policies.api.timeout must be left out for coordination "local", which uses no store, got "20ms"',
   ],
   [
     "unsupported option",
@@ -121,12 +121,12 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "timeout without unit",
     setting("timeout: 50"),
-    '4:15: policies.api.timeout must be a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d", got 50',
+    '4:14: policies.api.timeout must be a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d", got 50',
   ],
   [
     "timeout too long",
     setting("timeout: 2s"),
-    '4:15: policies.api.timeout must be a duration of at most 1s, got "2s"',
+    '4:14: policies.api.timeout must be a duration of at most 1s, got "2s"',
   ],
   [
     "onStoreFailure misspelt",
