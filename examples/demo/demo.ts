@@ -49,7 +49,7 @@ export async function demo(options: DemoOptions, stopped: Promise<void>): Promis
       { redis: redis.url, shownAs: given, nodes },
       { ...SHARED, ...policiesFor(nodes) },
       (node) => ({
-        circuitChanged({ state }) {
+        onCircuitChange({ state }) {
           circuits[node] = state;
         },
       }),

@@ -50,7 +50,7 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
       credits: { limits: credits(1), onStoreFailure: "deny" },
     },
     telemetry: {
-      crossed: ({ key, used, limit }) =>
+      onThreshold: ({ key, used, limit }) =>
         sendMail(key, `You have used ${used} of ${limit} requests.`),
     },
   });

@@ -37,7 +37,7 @@ export interface ClientOptions {
   /** Default: warnings when an address becomes unavailable, and when it is back. */
   readonly telemetry?: Pick<
     Telemetry,
-    "decided" | "crossed" | "circuitChanged" | "shed" | "warned"
+    "onDecision" | "onThreshold" | "onCircuitChange" | "shed" | "onWarning"
   >;
   /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;

@@ -90,7 +90,7 @@ export class Mirror {
       this.#openLimiter(catalog);
     } catch (error) {
       const message = `The client cannot read the policies of the service; update it: ${messageOf(error)}`;
-      this.#telemetry.warned?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
+      this.#telemetry.onWarning?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
     }
   }
 
@@ -143,7 +143,7 @@ export class Mirror {
       `These policies have onStoreFailure: local, but the client has no local fallback: ${names.join(", ")}. ` +
       "While the service is unavailable, it admits their requests without a count. " +
       'Import localFallback from "tidegate-client", and pass it to createClient().';
-    this.#telemetry.warned?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
+    this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
   }
 
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {

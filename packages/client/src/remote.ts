@@ -81,7 +81,7 @@ export class Remote {
     this.resender = new Resender({
       timer,
       clock: this.#clock,
-      warn: (warning) => this.telemetry.warned?.(warning),
+      warn: (warning) => this.telemetry.onWarning?.(warning),
       // An edge runtime cancels the timers of a request when its response is sent.
       maxBytes: IS_PROCESS ? undefined : 0,
     });
@@ -133,7 +133,7 @@ export class Remote {
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
-    if (this.telemetry.crossed !== undefined)
+    if (this.telemetry.onThreshold !== undefined)
       for (const one of [answer.result].flat()) reportCrossed(this.telemetry, Object(one));
     if (answer.url && call.method === "reserve") this.#origins.set(answer.result!, answer.url);
     const { parts } = Object(answer.result) as { parts?: (Decision | null | undefined)[] };
@@ -156,10 +156,10 @@ export class Remote {
 
   /** Reports a decision with the cost of its own request. A cost by unit counts 1. */
   reported<Result extends Decision>(decision: Result, body: RequestsBody): Result {
-    if (this.telemetry.decided === undefined) return decision;
+    if (this.telemetry.onDecision === undefined) return decision;
     const { cost } =
       listIn(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
-    this.telemetry.decided(decision, typeof cost === "number" ? cost : 1);
+    this.telemetry.onDecision(decision, typeof cost === "number" ? cost : 1);
     return decision;
   }
 

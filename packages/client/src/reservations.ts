@@ -100,7 +100,7 @@ async function settle(
       if (attempts === 1 || isUnavailable(error)) throw error;
       // The caller has moved on and cannot correct it, so at least release the permits.
       const message = `A pending settlement was refused, and the estimate stays charged: ${messageOf(error)}`;
-      remote.telemetry.warned?.({ code: "TIDEGATE_SETTLEMENT_LOST", message });
+      remote.telemetry.onWarning?.({ code: "TIDEGATE_SETTLEMENT_LOST", message });
       return post(undefined);
     }
   };

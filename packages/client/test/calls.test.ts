@@ -205,7 +205,7 @@ test("trap 20: each call of a batch needs its own permission", async (t) => {
 
 test("close() waits for the calls in flight, and telemetry receives their decisions", async (t) => {
   const decided = t.mock.fn();
-  const client = connect(t, { url: (await serve(t)).url, telemetry: { decided } });
+  const client = connect(t, { url: (await serve(t)).url, telemetry: { onDecision: decided } });
   const [decision] = await Promise.all([client.check({ ...API, cost: 2 }), client.close()]);
   assert.equal(decision.source, "local");
   assert.deepEqual(decided.mock.calls[0]!.arguments, [decision, 2]);

@@ -75,7 +75,7 @@ test("a list is degraded if the client lacks one of its policies", async (t) => 
 test("a failed call is reported although the circuit stays closed", async (t) => {
   const network = createNetwork();
   const warnings: Warning[] = [];
-  const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
+  const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
   const { url } = await serve(t);
   const client = connect(t, { url, fetch: network.fetch, telemetry });
   await client.ping();

@@ -10,7 +10,7 @@ test("each frontend reports a crossing, and the service logs it once", async (t)
   const policies = { api: { limits, thresholds: { quota: ["20%", "40%", "60%", "80%"] } } };
   const { url, http, grpc, log } = await serve(t, { policies });
   const hooked: Crossing[] = [];
-  const client = connect(t, { url, telemetry: { crossed: (one) => void hooked.push(one) } });
+  const client = connect(t, { url, telemetry: { onThreshold: (one) => void hooked.push(one) } });
   const at = (used: number) => ({
     ...API,
     limitName: "quota",

@@ -18,7 +18,7 @@ async function connectBoth(t: TestContext) {
   const send = (to: string, init: RequestInit) =>
     network.isUp ? fetch(to, init) : Promise.reject(new Error("the network is down"));
   const warnings: Warning[] = [];
-  const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
+  const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
   const small = createClient({ url, timeout: "1m", fetch: send, telemetry });
   t.after(() => small.close());
   const full = connect(t, { url, fetch: send });

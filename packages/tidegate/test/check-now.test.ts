@@ -11,7 +11,7 @@ test("checkNow decides at once in memory, like check", async () => {
   const decided: boolean[] = [];
   const limiter = createLimiter({
     policies: { api: { limits: LIMITS, overrides: [{ key: "staff", unlimited: true }] } },
-    telemetry: { decided: ({ allowed }) => void decided.push(allowed) },
+    telemetry: { onDecision: ({ allowed }) => void decided.push(allowed) },
   });
   const request = { policy: "api", key: "k" };
   assert.equal(limiter.checkNow(request)?.remaining, 1);

@@ -13,7 +13,7 @@ function createTestLimiter() {
   const told: Decision[] = [];
   const limiter = createLimiter({
     clock,
-    telemetry: { decided: (decision) => told.push(decision) },
+    telemetry: { onDecision: (decision) => told.push(decision) },
     policies: {
       api: { limits: [tokenBucket({ capacity: 100, refill: "10/s" })] },
       login: { limits: [fixedWindow({ limit: 2, window: "1m" })] },

@@ -151,7 +151,7 @@ export function libraryWorld(
         clock,
         timer,
         random: { next },
-        telemetry: { warned() {} },
+        telemetry: { onWarning() {} },
         gossip: coordination === "gossip" ? gossip({ transport, interval: "250ms" }) : undefined,
       });
     });

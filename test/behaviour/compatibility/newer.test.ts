@@ -96,7 +96,7 @@ function watchedLimiter(context: TestContext, options: RedisStoreOptions) {
   const limiter = createLimiter({
     store: redisStore(options),
     policies: patient(DIVISIBLE),
-    telemetry: { warned: ({ code, message }) => void warnings.push(`${code} ${message}`) },
+    telemetry: { onWarning: ({ code, message }) => void warnings.push(`${code} ${message}`) },
   });
   context.after(() => limiter.close());
   return { limiter, warnings };
@@ -169,7 +169,7 @@ const newerMessage = (text: string) => Buffer.from(text, "base64").fill(4, 2, 3)
 
 test("gossip in a newer format is rejected, with one warning", async (context) => {
   const codes: string[] = [];
-  const b = openPeer(context, "b", undefined, { warned: ({ code }) => void codes.push(code) });
+  const b = openPeer(context, "b", undefined, { onWarning: ({ code }) => void codes.push(code) });
   for (const message of readSample("gossip-messages")) await b.receive(newerMessage(message));
   assert.deepEqual(codes, ["TIDEGATE_OTHER_VERSION"]);
 });
@@ -278,7 +278,7 @@ test("the client ignores new fields of an answer, and warns about policies that 
     localFallback,
     onServiceFailure: "local",
     fetch: async () => new Response(responses[0]!.replaceAll("sliding-window", "new")),
-    telemetry: { warned: ({ code }) => void codes.push(code) },
+    telemetry: { onWarning: ({ code }) => void codes.push(code) },
   });
   assert.equal((await client.check({ policy: "bucket", key: "ann", cost: 3 })).remaining, 7);
   assert.deepEqual(codes, ["TIDEGATE_CLIENT_OUTDATED"]);

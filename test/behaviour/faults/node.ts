@@ -109,7 +109,7 @@ function open(setup: Setup): void {
     leased({ kind, units }) {
       opened!.unitsLeased += kind === "granted" ? units : -units;
     },
-    circuitChanged({ node, timeoutMs, state }) {
+    onCircuitChange({ node, timeoutMs, state }) {
       circuits.push({ atMs: monotonicMs(), circuit: `${node} ${timeoutMs}`, state });
     },
     storeCalled(operation) {

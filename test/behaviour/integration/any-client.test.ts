@@ -29,7 +29,7 @@ describe("any client", { skip: withoutRedis }, () => {
     const limiter = createLimiter({
       store: redisStore(options),
       policies: { api },
-      telemetry: { warned: ({ message }) => void warnings.push(message) },
+      telemetry: { onWarning: ({ message }) => void warnings.push(message) },
       ...more,
     });
     t.after(() => limiter.close());

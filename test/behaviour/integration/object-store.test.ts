@@ -90,7 +90,7 @@ test("a failing object has a circuit of its own, which later calls close without
     policies: { api: { limits } },
     clock,
     timer: { after: () => () => {} },
-    telemetry: { circuitChanged: ({ node, state }) => states.push(`${node} ${state}`) },
+    telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
   });
   const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
   for (let count = 0; count < 20; count += 1)
@@ -116,7 +116,7 @@ test("the default timeout is 500 ms", async () => {
   const limiter = createLimiter({
     store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
     policies: { api: { limits } },
-    telemetry: { circuitChanged: ({ timeoutMs }) => timeouts.push(timeoutMs) },
+    telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs) },
   });
   for (let count = 0; count < 10; count += 1) await limiter.check({ policy: "api", key: "k" });
   assert.equal(timeouts[0], 500);

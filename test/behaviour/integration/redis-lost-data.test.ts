@@ -35,7 +35,7 @@ async function watch(context: TestContext, url: string, window = "1h") {
     commands: connection,
     shards: { isKnown: true, groupOf: connection.cluster ? slotOf : undefined },
     prefix: "t",
-    listeners: { all: [{ warned: ({ code }) => void codes.push(code) }] },
+    listeners: { all: [{ onWarning: ({ code }) => void codes.push(code) }] },
   });
   data.use(createPolicy("api", { limits: limitsOf(window) }));
   return async (nowUs = 0) => {
@@ -53,7 +53,7 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
     const limiter = createLimiter({
       store: redisStore({ url: first.url, prefix: "t" }),
       policies: patient({ api: { limits: limitsOf("1d") } }),
-      telemetry: { warned: ({ code }) => void (code.includes("_REDIS_") && codes.push(code)) },
+      telemetry: { onWarning: ({ code }) => void (code.includes("_REDIS_") && codes.push(code)) },
     });
     context.after(() => limiter.close());
     const warns = (...expected: string[]) =>
@@ -93,7 +93,7 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
       },
       shards: { isKnown: true, groupOf: undefined },
       prefix: "t",
-      listeners: { all: [{ warned: ({ message }) => void messages.push(message) }] },
+      listeners: { all: [{ onWarning: ({ message }) => void messages.push(message) }] },
     });
     await data.inspect(0);
     await client.del(MARK);

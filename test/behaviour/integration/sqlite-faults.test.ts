@@ -112,7 +112,7 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
   const limiter = createLimiter({
     store: sqliteStore({ file }),
     policies: { api: { limits } },
-    telemetry: { circuitChanged: ({ reason }) => reasons.push(reason) },
+    telemetry: { onCircuitChange: ({ reason }) => reasons.push(reason) },
   });
   context.after(() => limiter.close());
   await limiter.ping();
@@ -130,7 +130,7 @@ test("the default timeout is 250 ms, and local policies get none", async (contex
   const limiter = createLimiter({
     store: sqliteStore({ file }),
     policies: { api: { limits }, own: { limits, coordination: "local" } },
-    telemetry: { circuitChanged: ({ timeoutMs }) => timeouts.push(timeoutMs) },
+    telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs) },
   });
   context.after(() => limiter.close());
   await limiter.check(request);

@@ -38,7 +38,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
     store: redisStore(options),
     telemetry: {
       // The servers of tests save nothing.
-      warned: (warning) => void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
+      onWarning: (warning) => void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
     },
     policies: {
       ...POLICIES,

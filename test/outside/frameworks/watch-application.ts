@@ -23,7 +23,7 @@ interface Application {
 
 /** Returns a function that sends a request to each policy. */
 async function start(t: TestContext, { meter, url }: Application): Promise<() => Promise<void>> {
-  const telemetry = openTelemetry({ meter, warned() {} });
+  const telemetry = openTelemetry({ meter, onWarning() {} });
   const listen = `127.0.0.1:${await freePort()}`;
   const transport = await httpTransport({ listen, members: [listen] });
   const limits = [tokenBucket({ capacity: 1_000, refill: "100/s" })];

@@ -272,7 +272,7 @@ test("the circuit opens and closes, and the default timeout is 250 ms", async (c
     store: postgresStore({ pool }),
     policies: { api },
     telemetry: {
-      circuitChanged: ({ state, timeoutMs }) => changes.push(`${state} ${timeoutMs}`),
+      onCircuitChange: ({ state, timeoutMs }) => changes.push(`${state} ${timeoutMs}`),
     },
   });
   context.after(() => limiter.close());

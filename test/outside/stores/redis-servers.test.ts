@@ -52,7 +52,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
   const telemetry = {
     // The servers of these tests save nothing.
-    warned: (warning: Warning) =>
+    onWarning: (warning: Warning) =>
       void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
   };
   const limiter = createLimiter({ store: redisStore(options), policies, telemetry });

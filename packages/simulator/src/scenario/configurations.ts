@@ -167,7 +167,7 @@ function fitStream(
 function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: CheckedTraffic): void {
   const limiter = createLimiter({
     policies: { [POLICY]: { limits, plans } },
-    telemetry: { warned() {} },
+    telemetry: { onWarning() {} },
   });
   limiter.checkNow({ policy: POLICY, key: "key", cost, plan });
 }

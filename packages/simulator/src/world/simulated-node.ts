@@ -285,8 +285,8 @@ export class SimulatedNode {
       random,
       telemetry: {
         // The ideal limiter gets the same requests, and warns once for all nodes.
-        warned() {},
-        decided: (decision) => {
+        onWarning() {},
+        onDecision: (decision) => {
           this.#answer = decision;
         },
         leasesHeld: (unitsHeld) => {

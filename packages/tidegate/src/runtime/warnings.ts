@@ -72,13 +72,13 @@ export function createWarningTelemetry(
   let quietUntil = Number.NEGATIVE_INFINITY;
   let shedQuietUntil = Number.NEGATIVE_INFINITY;
   return {
-    warned: warn,
+    onWarning: warn,
     shed() {
       if (clock.steady() < shedQuietUntil) return;
       shedQuietUntil = clock.steady() + QUIET_US;
       warn(OVERLOADED);
     },
-    circuitChanged({ node, timeoutMs, state, reason }) {
+    onCircuitChange({ node, timeoutMs, state, reason }) {
       const circuit = `${timeoutMs} ${node}`;
       if (state === "closed") {
         open.delete(circuit);

@@ -40,7 +40,7 @@ function measureShares(groups: readonly Tenants[], pauseMs = 1) {
   ]);
   const { limiter, clock } = createTestLimiter(
     { api: { limits: [SHARE], plans: Object.fromEntries(plans) } },
-    { telemetry: { warned: ({ code }) => void warnings.add(code) } },
+    { telemetry: { onWarning: ({ code }) => void warnings.add(code) } },
   );
   const sent = groups.map(() => 0);
   const rates = groups.map(() => 0);

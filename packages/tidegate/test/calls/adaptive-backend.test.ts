@@ -38,7 +38,7 @@ async function run({ nodes, load, high = 0, meanMs = 20, seconds }: Scenario) {
   const startUs = clock.now();
   const setMs = (ms: number) => clock.setUs(startUs + Math.round(1_000 * ms));
   const warnings: Warning[] = [];
-  const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
+  const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
   const policies = { api: { limits: [adaptive({ target: TARGET_MS })] } };
   const limiters = Array.from({ length: nodes }, () =>
     createLimiter<string>({ policies, clock, telemetry }),
@@ -143,7 +143,7 @@ test("an absurd latency leaves the target a number", async () => {
   const targets: number[] = [];
   const limiter = createLimiter({
     policies: { api: { limits: [adaptive({ target: TARGET_MS, floor: 8 })] } },
-    telemetry: { adapted: (_policy, _key, { targetMs }) => targets.push(targetMs), warned() {} },
+    telemetry: { adapted: (_policy, _key, { targetMs }) => targets.push(targetMs), onWarning() {} },
   });
   for (let count = 0; count < 5; count += 1) {
     const held = await limiter.reserve({ policy: "api", key: "backend" });

@@ -29,7 +29,7 @@ function create(policy: Partial<PolicyOptions> = {}) {
   const warnings: Warning[] = [];
   const steps: Adaptation[] = [];
   const telemetry = {
-    warned: (warning: Warning) => void warnings.push(warning),
+    onWarning: (warning: Warning) => void warnings.push(warning),
     adapted: (_policy: string, _key: string, step: Adaptation) => void steps.push(step),
   };
   const own = createTestLimiter(

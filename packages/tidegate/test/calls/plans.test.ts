@@ -101,7 +101,7 @@ test("a reservation keeps its limits, permits included", async () => {
 });
 
 test("a check that holds no permit is not the last charge", async () => {
-  const { limiter } = createTestLimiter({ api: API }, { telemetry: { warned() {} } });
+  const { limiter } = createTestLimiter({ api: API }, { telemetry: { onWarning() {} } });
   await limiter.check({ ...ann, plan: "pro" });
   await limiter.check({ ...ann, limits: [concurrency({ limit: 5, ttl: "1m" })] });
   assert.equal((await limiter.peek(ann)).plan, "pro");

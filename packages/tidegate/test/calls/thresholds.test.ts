@@ -24,7 +24,7 @@ const k = { policy: "api", key: "k" };
 /** Returns a telemetry, and the `used` of the crossings that it has received. */
 function listen() {
   const used: number[] = [];
-  return { used, telemetry: { crossed: (one: Crossing) => void used.push(one.used) } };
+  return { used, telemetry: { onThreshold: (one: Crossing) => void used.push(one.used) } };
 }
 
 test("thresholds must name a window or a log, and have shares", () => {

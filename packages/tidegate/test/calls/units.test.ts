@@ -28,7 +28,8 @@ function create(options: Partial<PolicyOptions> = {}) {
   const store = createSharedStore(clock, { slots: true });
   const warnings: string[] = [];
   const telemetry = {
-    warned: ({ code }: Warning) => void (code === "TIDEGATE_STORE_FAILED" || warnings.push(code)),
+    onWarning: ({ code }: Warning) =>
+      void (code === "TIDEGATE_STORE_FAILED" || warnings.push(code)),
   };
   const policies = { ai: { limits, ...options }, jobs: { limits: [limits[3]!] } };
   return { ...createTestLimiter(policies, { clock, store, telemetry }), store, warnings };

@@ -10,7 +10,7 @@ function createTelemetry() {
   const codes: string[] = [];
   const telemetry = createWarningTelemetry(withSteady(clock), ({ code }) => void codes.push(code));
   const change = (state: CircuitState, node = "", timeoutMs = 50) => {
-    telemetry.circuitChanged!({ node, timeoutMs, state, reason: "refused" });
+    telemetry.onCircuitChange!({ node, timeoutMs, state, reason: "refused" });
   };
   return { clock, codes, change };
 }

@@ -26,7 +26,7 @@ export function createTestLimiter(
   const clock = options.clock ?? createManualClock();
   const timer = createManualTimer(clock);
   const told: Decision[] = [];
-  const telemetry = { decided: (decision: Decision) => void told.push(decision) };
+  const telemetry = { onDecision: (decision: Decision) => void told.push(decision) };
   const limiter = createLimiter({ telemetry, timer, ...options, clock, policies });
   return { limiter, clock, timer, told };
 }

@@ -29,8 +29,8 @@ const limiter = createLimiter({
     local: { ...bucket, onStoreFailure: "local" },
   },
   telemetry: {
-    warned: ({ message }) => warnings.push(message),
-    circuitChanged: ({ reason }) => warnings.push(reason),
+    onWarning: ({ message }) => warnings.push(message),
+    onCircuitChange: ({ reason }) => warnings.push(reason),
   },
 });
 

@@ -32,7 +32,7 @@ export class RequestReports {
       const { decision, kind, hits } = one;
       const units = kind === "charge" ? hits : 0;
       const isAlsoAdmitted = isAdmitted && one !== strictest && requests.includes(one);
-      if (one === strictest) this.#telemetry.decided(decision!, isAdmitted ? units : hits || 1);
+      if (one === strictest) this.#telemetry.onDecision(decision!, isAdmitted ? units : hits || 1);
       if (one !== strictest || !isAdmitted)
         this.#telemetry.alsoUsed(decision!, units, isAlsoAdmitted);
     }

@@ -27,7 +27,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
   ],
 };
 
-/** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.decided`. */
+/** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.onDecision`. */
 export function deniedCost(
   { limitName, cost = 1 }: Pick<RankedKey, "limitName" | "cost">,
   limits: readonly Pick<PresentLimit, "name" | "unit">[],

@@ -230,7 +230,7 @@ export class ServiceTelemetry implements Telemetry {
     return this.#others === undefined ? series : series.set(OTHER_POLICIES, this.#others);
   }
 
-  decided(decision: Decision, cost = 1, byUnit?: Cost): void {
+  onDecision(decision: Decision, cost = 1, byUnit?: Cost): void {
     const policy = this.#find(decision.policy);
     const { counts } = policy;
     policy.requests += 1;
@@ -303,7 +303,7 @@ export class ServiceTelemetry implements Telemetry {
     if (name === "memory_overflow") watched.overflows += 1;
   }
 
-  circuitChanged(change: CircuitChange): void {
+  onCircuitChange(change: CircuitChange): void {
     this.circuits.change(change);
   }
 
@@ -311,12 +311,12 @@ export class ServiceTelemetry implements Telemetry {
     this.#listeners.overload?.shed();
   }
 
-  warned({ code, message }: Warning): void {
+  onWarning({ code, message }: Warning): void {
     const cause = code === "TIDEGATE_STORE_FAILED" && this.#listeners.loggedCause?.();
     if (!cause || !message.includes(cause)) this.#listeners.logger?.warn({ code }, message);
   }
 
-  crossed(crossing: Crossing): void {
+  onThreshold(crossing: Crossing): void {
     this.#listeners.logger?.info(crossing, "a key has reached a threshold");
   }
 

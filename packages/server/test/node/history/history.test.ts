@@ -188,7 +188,7 @@ function record(store: StepStore) {
   });
   const deny = (key: string, times = 1, limitName = "api") => {
     for (let count = 0; count < times; count += 1)
-      telemetry.decided(decisionWith({ key, allowed: false, limitName }));
+      telemetry.onDecision(decisionWith({ key, allowed: false, limitName }));
   };
   const rotate = async () => {
     jump(10_000);

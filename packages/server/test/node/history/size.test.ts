@@ -61,7 +61,7 @@ test("a week of 100 busy policies is within the bound", {
         const rank =
           Math.floor(5_000 ** (((round * 1_000 + count + index * 12_000) * 0.618_034) % 1)) - 1;
         const key = `user:${hash("sha1", `${index} ${rank}`).slice(0, 8)}`;
-        telemetry.decided(decisionWith({ policy, key, allowed: rank > 2 || count % 2 === 0 }));
+        telemetry.onDecision(decisionWith({ policy, key, allowed: rank > 2 || count % 2 === 0 }));
       }
     }
     jump(300_000);

@@ -32,7 +32,7 @@ function watch() {
     createObservableGauge: creator("gauge"),
   };
   const warnings: Warning[] = [];
-  const telemetry = openTelemetry({ meter, warned: (warning) => warnings.push(warning) });
+  const telemetry = openTelemetry({ meter, onWarning: (warning) => warnings.push(warning) });
   async function scrape(): Promise<string> {
     let text = "";
     for (const { name, type, read } of instruments) {
@@ -53,12 +53,12 @@ function sendEvents(telemetry: Telemetry): void {
   for (const [index, source] of SOURCES.entries()) {
     for (const remaining of REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]).slice(index)) {
       const flags = { allowed: remaining % 3 > 0, soft: remaining === 5, nearLimit: remaining < 3 };
-      telemetry.decided!(decisionWith({ source, remaining, ...flags }), 1);
+      telemetry.onDecision!(decisionWith({ source, remaining, ...flags }), 1);
     }
   }
   const trial = decisionWith({ policy: "trial", shadow: true });
-  telemetry.decided!(trial, 1);
-  telemetry.decided!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
+  telemetry.onDecision!(trial, 1);
+  telemetry.onDecision!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
   const adaptation = { normal: 7, high: 9, targetMs: 1, unloadedMs: undefined, isStarved: false };
   telemetry.adapted!("api", "ada", adaptation);
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
@@ -68,11 +68,11 @@ function sendEvents(telemetry: Telemetry): void {
   telemetry.leased!({ policy: "api", kind: "expired", units: 3 });
   telemetry.count!("lease_waits", "api");
   telemetry.answeredLate!(decisionWith());
-  telemetry.circuitChanged!(change("a:1", "open"));
-  telemetry.circuitChanged!(change("a:1", "closed", 100));
-  telemetry.circuitChanged!(change("b:1", "half-open"));
-  telemetry.circuitChanged!(change("c:1", "open"));
-  telemetry.circuitChanged!(change("c:1", "closed"));
+  telemetry.onCircuitChange!(change("a:1", "open"));
+  telemetry.onCircuitChange!(change("a:1", "closed", 100));
+  telemetry.onCircuitChange!(change("b:1", "half-open"));
+  telemetry.onCircuitChange!(change("c:1", "open"));
+  telemetry.onCircuitChange!(change("c:1", "closed"));
   telemetry.shed!();
   const status = {
     joined: true,
@@ -120,8 +120,8 @@ test("the same events give the same names, types, labels and values as in the se
 test("policies and nodes beyond the first hundred share a label", async () => {
   const { telemetry, scrape } = watch();
   for (let index = 0; index < 300; index += 1) {
-    telemetry.decided(decisionWith({ policy: `p${index % 150}`, allowed: false }), 1);
-    telemetry.circuitChanged(change(`n${index % 150}:1`, index === 299 ? "open" : "closed"));
+    telemetry.onDecision(decisionWith({ policy: `p${index % 150}`, allowed: false }), 1);
+    telemetry.onCircuitChange(change(`n${index % 150}:1`, index === 299 ? "open" : "closed"));
   }
   const series = readSeries(await scrape());
   assert.equal([...series.keys()].filter((name) => /_(hits_total|state)\{/.test(name)).length, 202);
@@ -140,12 +140,12 @@ test("each warning arrives once, and names Redis or the address of the service",
   const { telemetry, warnings } = watch();
   for (const node of ["", "http://a:1", "unix:/b"])
     for (const state of ["open", "half-open", "open", "closed"] as const)
-      telemetry.circuitChanged(change(node, state));
+      telemetry.onCircuitChange(change(node, state));
   for (const policy of ["api", "login"]) {
     telemetry.shed();
     telemetry.count("memory_overflow", policy);
   }
-  telemetry.warned({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
+  telemetry.onWarning({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
   const expected = [
     /STORE_UNAVAILABLE .*Check that it runs/,
     /STORE_BACK The shared store/,
@@ -164,13 +164,16 @@ test("each warning arrives once, and names Redis or the address of the service",
 
 test("warnings go to the process by default", (t) => {
   const emitWarning = t.mock.method(process, "emitWarning", () => undefined);
-  openTelemetry({ meter: watch().meter }).circuitChanged!(change("", "open"));
+  openTelemetry({ meter: watch().meter }).onCircuitChange!(change("", "open"));
   assert.match(String(emitWarning.mock.calls[0]?.arguments[0]), /Limits are not enforced/);
 });
 
 test("wrong options are rejected by name", () => {
   const { meter } = watch();
   assert.throws(() => openTelemetry({ meter: {} as never }), /meter must be a Meter/);
-  assert.throws(() => openTelemetry({ meter, warned: 1 as never }), /warned must be a function/);
-  assert.throws(() => openTelemetry({ meter, warn: 1 } as never), /did you mean "warned"/);
+  assert.throws(
+    () => openTelemetry({ meter, onWarning: 1 as never }),
+    /onWarning must be a function/,
+  );
+  assert.throws(() => openTelemetry({ meter, warn: 1 } as never), /did you mean "onWarning"/);
 });

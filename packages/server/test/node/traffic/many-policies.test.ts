@@ -25,7 +25,7 @@ function createNode(names = NAMES) {
     scrape: async () => readSeries(await metrics.write(timers)),
     deny(policy: string, times = 1) {
       for (let count = 0; count < times; count += 1)
-        telemetry.decided(decisionWith({ policy, key: "ann", allowed: false }));
+        telemetry.onDecision(decisionWith({ policy, key: "ann", allowed: false }));
     },
     passMinute() {
       for (let count = 0; count < 6; count += 1) telemetry.rotate();

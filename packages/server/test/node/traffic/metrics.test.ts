@@ -113,10 +113,10 @@ test("flags that a policy can set have a series from the start", async () => {
     'rate_limiter_shadow_denied_total{policy="trial"}': 0,
   };
   assert.deepEqual(await flagSeries(telemetry), start);
-  telemetry.decided(decisionWith({ soft: true, nearLimit: true }));
-  telemetry.decided(decisionWith({ allowed: false, nearLimit: true }));
-  telemetry.decided(decisionWith({ shadow: true, nearLimit: true, policy: "trial" }));
-  telemetry.decided(decisionWith({ policy: "trial" }));
+  telemetry.onDecision(decisionWith({ soft: true, nearLimit: true }));
+  telemetry.onDecision(decisionWith({ allowed: false, nearLimit: true }));
+  telemetry.onDecision(decisionWith({ shadow: true, nearLimit: true, policy: "trial" }));
+  telemetry.onDecision(decisionWith({ policy: "trial" }));
   assert.deepEqual(await flagSeries(telemetry), {
     ...start,
     'rate_limiter_hits_total{policy="api"}': 1,
@@ -180,11 +180,11 @@ test("an unknown policy creates no series", async () => {
   const telemetry = new ServiceTelemetry({ api: LOCAL });
   const before = Object.keys(await flagSeries(telemetry));
   for (let index = 0; index < 100; index += 1) {
-    telemetry.decided(decisionWith({ policy: `unknown-${index}`, allowed: false, soft: true }));
+    telemetry.onDecision(decisionWith({ policy: `unknown-${index}`, allowed: false, soft: true }));
     telemetry.count("memory_evictions", `unknown-${index}`);
     telemetry.count("memory_overflow", "__proto__");
   }
-  telemetry.decided(decisionWith({ allowed: false }));
+  telemetry.onDecision(decisionWith({ allowed: false }));
   assert.deepEqual(Object.keys(await flagSeries(telemetry)), before);
   assert.equal((await flagSeries(telemetry))['rate_limiter_hits_total{policy="api"}'], 1);
 });
@@ -243,16 +243,16 @@ test("store failures have a series from the start, only for possible modes", asy
   };
   assert.deepEqual(await failureSeries(telemetry), start);
   assert.ok(telemetry.storeCalls.has("announce"), "nodes that share are counted");
-  telemetry.decided(decisionWith({ source: "fail-open" }));
-  telemetry.decided(decisionWith({ source: "fail-open", allowed: false }));
-  telemetry.decided(decisionWith({ source: "fail-closed", allowed: false, policy: "login" }));
-  telemetry.decided(decisionWith({ source: "fallback", policy: "search" }));
-  telemetry.decided(decisionWith({ source: "cache", allowed: false }));
-  telemetry.decided(decisionWith({ source: "store" }));
-  telemetry.decided(decisionWith({ source: "fail-open", policy: "nope" }));
+  telemetry.onDecision(decisionWith({ source: "fail-open" }));
+  telemetry.onDecision(decisionWith({ source: "fail-open", allowed: false }));
+  telemetry.onDecision(decisionWith({ source: "fail-closed", allowed: false, policy: "login" }));
+  telemetry.onDecision(decisionWith({ source: "fallback", policy: "search" }));
+  telemetry.onDecision(decisionWith({ source: "cache", allowed: false }));
+  telemetry.onDecision(decisionWith({ source: "store" }));
+  telemetry.onDecision(decisionWith({ source: "fail-open", policy: "nope" }));
   telemetry.answeredLate(decisionWith({ policy: "login" }));
   telemetry.answeredLate(decisionWith({ policy: "nope" }));
-  telemetry.circuitChanged({ node: "", timeoutMs: 50, state: "open", reason: "refused" });
+  telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "open", reason: "refused" });
   assert.deepEqual(await failureSeries(telemetry), {
     ...start,
     'rate_limiter_store_circuit_state{node=""}': 2,
@@ -261,7 +261,7 @@ test("store failures have a series from the start, only for possible modes", asy
     'rate_limiter_degraded_total{policy="search",mode="local"}': 1,
     'rate_limiter_late_answers_total{policy="login"}': 1,
   });
-  telemetry.circuitChanged({ node: "", timeoutMs: 50, state: "half-open", reason: undefined });
+  telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "half-open", reason: undefined });
   const state = 'rate_limiter_store_circuit_state{node=""}';
   assert.equal((await failureSeries(telemetry))[state], 1);
 });

@@ -90,7 +90,7 @@ export class GossipingStore implements Store {
     );
     this.#peers = peers;
     const states = new KeyStates(context, replica);
-    const warn = (warning: Warning) => telemetry?.warned?.(warning);
+    const warn = (warning: Warning) => telemetry?.onWarning?.(warning);
     const stateTransfer = new StateTransfer(context, {
       replica,
       peers,

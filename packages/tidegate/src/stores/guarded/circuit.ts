@@ -210,7 +210,7 @@ export class Circuit implements ResultCounter {
       `The shared store answered after ${tookMs} ms. The timeout is ${this.timeoutMs} ms, so onStoreFailure ` +
       `decides instead. If the store is always that slow, set the policy's timeout to "${enoughMs}ms", or use a ` +
       "closer store.";
-    telemetry?.warned?.({ code: "TIDEGATE_STORE_SLOW", message });
+    telemetry?.onWarning?.({ code: "TIDEGATE_STORE_SLOW", message });
   }
 
   /** Stops the probes, including one in flight. */
@@ -299,7 +299,7 @@ export class Circuit implements ResultCounter {
   #change(state: CircuitState, reason: string | undefined): void {
     this.state = state;
     const change = { node: this.node, timeoutMs: this.timeoutMs, state, reason };
-    this.#options.telemetry?.circuitChanged?.(change);
+    this.#options.telemetry?.onCircuitChange?.(change);
   }
 }
 

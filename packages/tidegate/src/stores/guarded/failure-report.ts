@@ -61,7 +61,7 @@ export class FailureReport {
       const message =
         `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${this.#where} failed (${this.reason}). ` +
         "Checks without an answer are not limited as configured: onStoreFailure of their policy decides.";
-      telemetry?.warned?.({ code: "TIDEGATE_STORE_FAILED", message });
+      telemetry?.onWarning?.({ code: "TIDEGATE_STORE_FAILED", message });
     }
     this.#calls = 0;
     this.#cancel = this.reason = this.#reported = undefined;

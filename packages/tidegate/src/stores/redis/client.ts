@@ -103,7 +103,7 @@ export interface RedisCommands {
 export interface ConnectionEvents {
   /** An open connection was closed, as after Redis' `timeout`. The client opens a new one. */
   lost(): void;
-  warned(warning: Warning): void;
+  onWarning(warning: Warning): void;
 }
 
 /** Stores share the listeners of a client. Node would warn of more than ten. */
@@ -174,7 +174,7 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
       const { options } = client as {
         options?: { sentinels?: unknown; failoverDetector?: boolean };
       };
-      if (options?.sentinels && !options.failoverDetector) events.warned(MISSES_FAILOVERS);
+      if (options?.sentinels && !options.failoverDetector) events.onWarning(MISSES_FAILOVERS);
       return () => watchers.delete(events);
     },
   };

@@ -99,9 +99,9 @@ export class DataWatch {
     if (!shards.isKnown) return;
     this.#inspectedAt = now;
     this.#waitUs = REPEAT_US;
-    if (!listeners.all.some(({ warned }) => warned !== undefined)) return;
+    if (!listeners.all.some(({ onWarning }) => onWarning !== undefined)) return;
     const warn = (warning: Warning) => {
-      for (const telemetry of listeners.all) telemetry.warned?.(warning);
+      for (const telemetry of listeners.all) telemetry.onWarning?.(warning);
     };
     const keys = (shards.groupOf ? spreadTags() : ["ping"]).map((tag) => `${prefix}:{${tag}}:mark`);
     const isAsked = this.#long !== undefined && !this.#isPersistenceKnown;

@@ -260,7 +260,7 @@ export class InRedis implements Store {
   }
 
   readonly #warn = (warning: Warning): void => {
-    for (const telemetry of this.#listeners.all) telemetry.warned?.(warning);
+    for (const telemetry of this.#listeners.all) telemetry.onWarning?.(warning);
   };
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
@@ -341,7 +341,7 @@ export class InRedis implements Store {
       if (!this.#calls.isFailing || this.#connecting.pending !== undefined) interrupted();
     };
     this.#pauses = this.#options.watchPauses?.(interrupted);
-    this.#stopWatching = this.#commands.watch?.({ lost, warned: this.#warn });
+    this.#stopWatching = this.#commands.watch?.({ lost, onWarning: this.#warn });
   }
 
   async detach(telemetry: Telemetry | undefined): Promise<void> {

@@ -72,7 +72,7 @@ export class OwnConnection implements RedisCommands {
     client.on("ready", () => void this.#greet(client as Redis, endSetUp));
     if (address.kind !== "sentinel") return;
     this.#stopSentinels = followSentinels(client as Redis, address, systemTimer, (warning) => {
-      this.#events?.warned(warning);
+      this.#events?.onWarning(warning);
     });
   }
 

@@ -46,7 +46,7 @@ export interface ClusterOptions {
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly nodes: number;
   readonly random: Random;
-  readonly telemetry?: Pick<Telemetry, "crossed">;
+  readonly telemetry?: Pick<Telemetry, "onThreshold">;
   readonly interval?: string;
   readonly regionInterval?: string;
   readonly region?: (node: number) => string;
@@ -177,7 +177,7 @@ export class Cluster {
           node.status = status;
         },
         peerChanged: (change) => void node.changes.push(change),
-        warned: ({ code }) => void node.warnings.push(code),
+        onWarning: ({ code }) => void node.warnings.push(code),
         gossiped: (message) => void node.messages.push(message),
       },
     });

@@ -31,7 +31,7 @@ function createTestBreaker(random = 0) {
     timer,
     random: { next: () => random },
     scheduler: { afterTurn: setImmediate },
-    telemetry: { circuitChanged: ({ state, reason }) => void changes.push([state, reason]) },
+    telemetry: { onCircuitChange: ({ state, reason }) => void changes.push([state, reason]) },
   });
   const fail = (times = 1) => {
     for (let time = 0; time < times; time += 1) breaker.failed(breaker.generation, "gone");

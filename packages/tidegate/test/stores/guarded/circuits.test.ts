@@ -28,7 +28,7 @@ function createTestCircuits({ cluster = false, scheduler = ofTurns } = {}) {
     timer,
     scheduler,
     random: { next: () => 0 },
-    telemetry: { circuitChanged: (change) => void changes.push(change) },
+    telemetry: { onCircuitChange: (change) => void changes.push(change) },
   });
   /** Opens the circuit of a key. */
   const open = (key: string, one = policy) => {

@@ -78,9 +78,9 @@ export function createGuardedLimiter(
     random: { next: () => 0 },
     scheduler: { afterTurn: (work) => void setImmediate(work) },
     telemetry: {
-      circuitChanged: (change) => void changes.push(change),
+      onCircuitChange: (change) => void changes.push(change),
       answeredLate: (decision) => void late.push(decision),
-      warned: (warning) => void warnings.push(warning),
+      onWarning: (warning) => void warnings.push(warning),
     },
     policies,
     ...rest,

@@ -33,7 +33,7 @@ function createPaced(options: Partial<PolicyOptions> = {}, paced = createPacedSt
     timer: paced.timer,
     telemetry: {
       shed: () => void events.shed++,
-      circuitChanged: () => void events.opened++,
+      onCircuitChange: () => void events.opened++,
     },
     coordination: options.coordination ?? "central",
     policies: {

@@ -27,7 +27,7 @@ async function warningsOf(info: string | Error): Promise<string[]> {
       clock: createManualClock(),
     },
   );
-  store.attach({ warned: ({ message }) => void warnings.push(message) });
+  store.attach({ onWarning: ({ message }) => void warnings.push(message) });
   for (let time = 0; time < 3; time += 1) await store.ping();
   await settled();
   return warnings;

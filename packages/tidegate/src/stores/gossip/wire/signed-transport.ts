@@ -64,7 +64,7 @@ export function withSignatures(
         const reason = accept(bytes, read);
         if (reason === undefined) return true;
         telemetry?.gossiped?.({ direction: "refused", bytes: bytes.length, reason });
-        if (reason === "version" && !hasWarned) telemetry?.warned?.(OTHER_VERSION);
+        if (reason === "version" && !hasWarned) telemetry?.onWarning?.(OTHER_VERSION);
         hasWarned ||= reason === "version";
         return false;
       }, maxBytes),
