@@ -42,7 +42,7 @@ callers:
   only-checks: [check]
 
 cases:
-  a check is admitted until the limit is used:
+  a check is allowed until the limit is used:
     - open: {}
     - { ping: {}, expect: {} }
     - { check: { policy: api }, expect: { allowed: true, source: local, limitName: daily, limit: 2, remaining: 1 } }
@@ -225,7 +225,7 @@ cases:
   a burst does not switch the limit off:
     - open: { url: [slow], timeoutMs: 2000 }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
-    - { burst: { policy: api, count: 2000 }, expect: { admitted: 0 } }
+    - { burst: { policy: api, count: 2000 }, expect: { allowed: 0 } }
     - { warnings: {}, expect: { count: 0 } }
 
   a token that was never accepted is an error:
@@ -241,7 +241,7 @@ cases:
     - open: { url: [secure], ca: certificate.pem }
     - { check: { policy: api }, expect: { error: /401/ } }
 
-  a client that has never had an answer admits, unless its option denies:
+  a client that has never had an answer allows, unless its option denies:
     - open: { url: [dead] }
     - { check: { policy: closed }, times: 3, expect: { allowed: true, source: fail-open } }
     - { ping: {}, expect: { error: /unavailable/ } }
@@ -409,7 +409,7 @@ cases:
     - serve: { policy: month, plan: pro }
     - { get: {}, expect: { status: 200, ratelimit-policy: /q=100;/ } }
 
-  a middleware with a misspelt policy admits nobody:
+  a middleware with a misspelt policy allows nobody:
     - open: {}
     - serve: { policy: misspelt }
     - { get: {}, times: 7, expect: { status: 500 } }

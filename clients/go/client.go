@@ -1,7 +1,7 @@
 // Package tidegate calls a Tidegate service, and limits the requests of a net/http server.
 //
 // A denial is a [Decision], and so is the answer during an outage: the policy's onStoreFailure gives it. An error is a
-// mistake, of the type [*Problem], or the error of the caller's context. It never admits a request.
+// mistake, of the type [*Problem], or the error of the caller's context. It never allows a request.
 package tidegate
 
 import (
@@ -65,7 +65,7 @@ func New(options Options) (*Client, error) {
 	return &Client{newRemote(options), newFallback(options), lines{byName: map[string]*line{}}}, nil
 }
 
-// Check takes the cost of a request, if it is admitted. Several requests are decided as one: all or nothing.
+// Check takes the cost of a request, if it is allowed. Several requests are decided as one: all or nothing.
 func (c *Client) Check(ctx context.Context, requests ...Request) (Decision, error) {
 	return decisionOf(c.decide(ctx, "check", nil, requests...))
 }
@@ -82,7 +82,7 @@ func decisionOf(reservation *Reservation, err error) (Decision, error) {
 	return reservation.Decision, nil
 }
 
-// Reserve takes an estimate and permits, if the requests are admitted. Pass the work to [Reservation.Run], or call
+// Reserve takes an estimate and permits, if the requests are allowed. Pass the work to [Reservation.Run], or call
 // [Reservation.Settle] after it.
 func (c *Client) Reserve(ctx context.Context, requests ...Request) (*Reservation, error) {
 	return c.decide(ctx, "reserve", nil, requests...)

@@ -206,7 +206,7 @@ func TestMiddlewareOptions(t *testing.T) {
 	testservice.Equal(t, fmt.Sprint(statuses), "[404 429 404 404 404]")
 }
 
-func TestARequestThatEndsInTheQueueIsNotAdmitted(t *testing.T) {
+func TestARequestThatEndsInTheQueueIsNotAllowed(t *testing.T) {
 	limit := testservice.Start(t).Client.Middleware(tidegate.MiddlewareOptions{Policy: "queue"})
 	testservice.Equal(t, status(t.Context(), limit, "/"), http.StatusNotFound)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)

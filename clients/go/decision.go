@@ -68,7 +68,7 @@ func copyOf(cost Cost) Cost {
 	return cost
 }
 
-// A Decision admits or denies a request. Its numbers belong to the most restrictive limit.
+// A Decision allows or denies a request. Its numbers belong to the most restrictive limit.
 type Decision struct {
 	Allowed    bool
 	Policy     string
@@ -78,10 +78,10 @@ type Decision struct {
 	Limit      int64
 	Remaining  int64
 	RetryAfter time.Duration     // the wait after a denial, or Never
-	Delay      time.Duration     // the wait of an admitted request in the queue of a leaky bucket
+	Delay      time.Duration     // the wait of an allowed request in the queue of a leaky bucket
 	OnlyHeld   bool              // the denial ends when a reservation is settled, so RetryAfter is only a hint
 	Headers    map[string]string // for the response
-	Denial     *Problem          // the body of the response; nil if the request is admitted
+	Denial     *Problem          // the body of the response; nil if the request is allowed
 	Crossed    []Crossing        // the thresholds that this request has reached
 	Parts      []*Decision       // for several requests: one for each; nil if another was denied before it was decided
 	Limits     []LimitStatus     // only from Peek

@@ -111,7 +111,7 @@ func newFallback(options Options) *fallback {
 	return &fallback{Options: options, seed: maphash.MakeSeed(), buckets: map[bucketID]*bucket{}}
 }
 
-// decide charges the requests one by one, and takes all charges back unless all are admitted.
+// decide charges the requests one by one, and takes all charges back unless all are allowed.
 func (f *fallback) decide(known *catalog, method string, requests []Request, isOverload bool) (*Reservation, error) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
@@ -281,7 +281,7 @@ func (d Decision) denied(wait time.Duration) Decision {
 		Type:             problemTypes + "quota-exceeded",
 		Title:            "Request cannot be satisfied as assigned quota has been exceeded",
 		Status:           http.StatusTooManyRequests,
-		Detail:           "The request costs more than the " + name + " can ever admit; waiting does not help.",
+		Detail:           "The request costs more than the " + name + " can ever allow; waiting does not help.",
 		ViolatedPolicies: []string{d.LimitName},
 	}
 	if wait == Never {

@@ -54,7 +54,7 @@ func (g Guard[R]) Serve(
 		respond(ctx, Decision{Allowed: true})
 		return nil
 	}
-	reservation, err := g.admit(ctx, client, r, peer)
+	reservation, err := g.decide(ctx, client, r, peer)
 	if err != nil {
 		if ctx.Err() == nil {
 			client.remote.Logger.ErrorContext(ctx, "The rate limiter failed.", "policy", g.Policy, "error", err)
@@ -85,7 +85,7 @@ func (g Guard[R]) Serve(
 	return nil
 }
 
-func (g Guard[R]) admit(ctx context.Context, client *Client, r R, peer Peer) (*Reservation, error) {
+func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*Reservation, error) {
 	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
 	request.Limits = optional(g.Limits, r)
 	if request.Key == "" {
@@ -101,14 +101,14 @@ func (g Guard[R]) admit(ctx context.Context, client *Client, r R, peer Peer) (*R
 	}
 	if !client.remote.catalog.Load().lacksPlan(request) {
 		// The answer may bring the catalog.
-		reservation, err := client.decide(ctx, "admit", nil, request)
+		reservation, err := client.decide(ctx, "guard", nil, request)
 		if err == nil || !client.remote.catalog.Load().lacksPlan(request) {
 			return reservation, err
 		}
 	}
 	client.remote.warn("The limits of policy " + g.Policy + " apply in place of an unknown plan.")
 	request.Plan = ""
-	return client.decide(ctx, "admit", nil, request)
+	return client.decide(ctx, "guard", nil, request)
 }
 
 func optional[R, T any](option func(R) T, r R) (value T) {

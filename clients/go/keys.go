@@ -39,7 +39,7 @@ func (c *Client) Usage(ctx context.Context, requests ...Request) (all []Usage, e
 	return all, nil
 }
 
-// Refund returns the cost of a request that was admitted.
+// Refund returns the cost of a request that was allowed.
 func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
 	refund := requestBody(request)
 	refund.ID = text(request.ID)

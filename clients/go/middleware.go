@@ -36,7 +36,7 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 				return respond(ctx, w, r, decision.Headers, options.Denied)
 			})
 			if err != nil && r.Context().Err() != nil {
-				http.Error(w, "The request ended before it was admitted.", http.StatusServiceUnavailable)
+				http.Error(w, "The request ended before it was allowed.", http.StatusServiceUnavailable)
 			} else if err != nil {
 				http.Error(w, "The rate limiter failed.", http.StatusInternalServerError)
 			}

@@ -240,7 +240,7 @@ func (r *remote) takeTurn() {
 }
 
 func (r *remote) outage() error {
-	// Without policies, the fallback would admit everybody for ever.
+	// Without policies, the fallback would allow everybody for ever.
 	if rejection := r.rejection.Load(); rejection != nil && r.catalog.Load() == nil {
 		return rejection
 	}

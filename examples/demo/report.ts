@@ -37,10 +37,10 @@ export function sayPeriod(label: string, period: Period): string {
   const { redis, circuits, seconds, tally } = period;
   const perSecond = (count: number) => String(Math.round(count / seconds)).padStart(4);
   const cells = MODES.map((mode) => {
-    const { admitted, denied, sources } = tally.counts.get(mode)!;
+    const { allowed, denied, sources } = tally.counts.get(mode)!;
     const [first, ...others] = [...sources].sort(([, one], [, other]) => other - one);
     const by = `${first?.[0] ?? ""}${others.length > 0 ? "+" : ""}`.padEnd(MODE_WIDTH - 10);
-    return `${paint("green", perSecond(admitted))} ${paint("red", perSecond(denied))} ${by}`;
+    return `${paint("green", perSecond(allowed))} ${paint("red", perSecond(denied))} ${by}`;
   });
   const slowestMs = tally.slowest.tookMs;
   const slowest = slowestMs < 10 ? `${slowestMs.toFixed(1)} ms` : sayDuration(slowestMs);

@@ -22,7 +22,7 @@ export const SHARED: Readonly<Record<string, PolicyOptions>> = {
 };
 
 /**
- * Runs the race. Returns its description, and whether the nodes together admitted exactly the limit.
+ * Runs the race. Returns its description, and whether the nodes together allowed exactly the limit.
  * @throws DemoError if Redis keeps leaving checks without an answer.
  */
 export async function shareLimit(

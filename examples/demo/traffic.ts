@@ -14,7 +14,7 @@ import { every } from "./timers.ts";
 export const MODES = ["allow", "deny", "local"] as const;
 export type Mode = (typeof MODES)[number];
 
-/** Checks of one policy by one node. The limit admits half of them. */
+/** Checks of one policy by one node. The limit allows half of them. */
 export const CHECKS_PER_SECOND = 20;
 /** The capacity of the limit, for each node. */
 export const BURST = 2;
@@ -49,12 +49,12 @@ export class DemoTally {
   /** The longest time of an answer without its stalls. */
   ownMs = 0;
   readonly counts = new Map(
-    MODES.map((mode) => [mode, { admitted: 0, denied: 0, sources: new Map<Source, number>() }]),
+    MODES.map((mode) => [mode, { allowed: 0, denied: 0, sources: new Map<Source, number>() }]),
   );
 
   add(mode: Mode, { allowed, source }: Decision, timing: DemoTiming): void {
     const count = this.counts.get(mode)!;
-    count[allowed ? "admitted" : "denied"] += 1;
+    count[allowed ? "allowed" : "denied"] += 1;
     count.sources.set(source, (count.sources.get(source) ?? 0) + 1);
     this.answers += 1;
     if (timing.tookMs > this.slowest.tookMs) this.slowest = timing;

@@ -27,19 +27,19 @@ if (cluster.isPrimary) {
   const service = await startService(configuration);
   const workers = Array.from({ length: WORKERS }, () => cluster.fork({ SOCKET: socket }));
   const reports = await Promise.all(workers.map((worker) => once(worker, "message")));
-  const admitted = reports.reduce((sum, [count]) => sum + count, 0);
-  console.log(`${WORKERS} workers made ${WORKERS * REQUESTS} requests; ${admitted} were admitted`);
+  const allowed = reports.reduce((sum, [count]) => sum + count, 0);
+  console.log(`${WORKERS} workers made ${WORKERS * REQUESTS} requests; ${allowed} were allowed`);
   cluster.disconnect();
   await service.drain();
   await rm(directory, { recursive: true });
 } else {
   // No user waits for these requests, so an exact answer matters more than a fast one.
   const limiter = createClient({ url: `unix:${process.env.SOCKET}`, timeout: "30s" });
-  let admitted = 0;
+  let passed = 0;
   for (let request = 0; request < REQUESTS; request += 1) {
     const { allowed } = await limiter.check({ policy: "api", key: "user:42" });
-    if (allowed) admitted += 1;
+    if (allowed) passed += 1;
   }
   await limiter.close();
-  process.send!(admitted);
+  process.send!(passed);
 }

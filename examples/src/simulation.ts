@@ -1,4 +1,4 @@
-// Calculates how many requests a limit admits during an outage. Runs the real limiters in virtual time; your tests can
+// Calculates how many requests a limit allows during an outage. Runs the real limiters in virtual time; your tests can
 // do the same. `tidegate simulate` does it from YAML.
 // Run: node --conditions=@tidegate/source examples/src/simulation.ts
 
@@ -23,10 +23,10 @@ const { configurations } = await simulate({
   faults: [{ fault: "store-hangs", at: "12s", for: "3s", loses: "1s" }],
 });
 
-for (const { name, admittedOverIdeal, storeCalls, requests, latencyMs } of configurations) {
+for (const { name, allowedOverIdeal, storeCalls, requests, latencyMs } of configurations) {
   const calls = (storeCalls / requests).toFixed(2);
   process.stdout.write(
-    `${name.padEnd(8)} admits ${admittedOverIdeal!.toFixed(3)} of the allowed units, ` +
+    `${name.padEnd(8)} allows ${allowedOverIdeal!.toFixed(3)} of the ideal units, ` +
       `calls Redis ${calls} times per request, decides 99 % within ${latencyMs.p99} ms\n`,
   );
 }

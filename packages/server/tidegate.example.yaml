@@ -27,7 +27,7 @@ store: memory
 #   gossip    each node decides in its memory and sends its counts to the other nodes; needs no Redis
 coordination: local
 
-# A policy has a name and one or more limits. A request is admitted if all of them admit it.
+# A policy has a name and one or more limits. A request is allowed if all of them allow it.
 policies:
   api:
     limits:

@@ -20,7 +20,7 @@ export async function askFor<Answer extends { readonly allowed: boolean }>(
     taking.unanswered();
     throw error;
   }
-  if (answer.allowed) taking.admitted(answer);
+  if (answer.allowed) taking.allowed(answer);
   else taking.denied(answer);
   return answer;
 }

@@ -1,5 +1,5 @@
 // Proves that a limit is kept exactly: sends concurrent gRPC requests to two service processes on one Redis, and
-// compares the admitted units with the units that the limit allows by the clock of Redis. The integration test and the
+// compares the allowed units with the units that the limit allows by the clock of Redis. The integration test and the
 // benchmark share this file and differ only in size.
 
 import { createRequire } from "node:module";
@@ -45,24 +45,24 @@ export interface ExactnessOptions {
 }
 
 /**
- * Results of a run, in units. The limit was exact if `admitted` equals `allowed`. If requests timed out, as
- * on a busy machine, Redis may have admitted some of the `unanswered` ones too.
+ * Results of a run, in units. The limit was exact if `allowed` equals `expected`. If requests timed out, as
+ * on a busy machine, Redis may have allowed some of the `unanswered` ones too.
  */
 export interface ExactnessResult {
   readonly limit: "fixed window" | "token bucket";
   readonly requests: number;
   readonly errors: number;
-  readonly admitted: number;
-  readonly unanswered: number;
   readonly allowed: number;
-  /** Units that Redis has recorded: in the current window, or since the start in the bucket. Equals `admitted`. */
+  readonly unanswered: number;
+  readonly expected: number;
+  /** Units that Redis has recorded: in the current window, or since the start in the bucket. Equals `allowed`. */
   readonly recorded: number;
   readonly seconds: number;
-  /** Explains the calculation of `allowed`. */
+  /** Explains the calculation of `expected`. */
   readonly account: string;
 }
 
-/** Resolves to whether the request was admitted; undefined if Redis timed out. */
+/** Resolves to whether the request was allowed; undefined if Redis timed out. */
 type Check = (policy: string, key: string, cost?: number) => Promise<boolean | undefined>;
 
 /** Access to the two processes and their Redis. */
@@ -114,7 +114,7 @@ export async function showExactness(
 }
 
 /**
- * A window admits LIMIT units in each minute of Redis' clock if more are requested. The run starts with room in its
+ * A window allows LIMIT units in each minute of Redis' clock if more are requested. The run starts with room in its
  * minute. If it still crosses into the next one, that minute's count is read from Redis.
  */
 async function showWindow(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
@@ -126,18 +126,18 @@ async function showWindow(world: World, options: ExactnessOptions): Promise<Exac
   const run = await hit(world, "window", "exact", options);
   const [startUs, recorded] = await world.state("window", "exact");
   const last = startUs / WINDOW_US;
-  const allowed = last === first ? LIMIT : (last - first) * LIMIT + recorded;
+  const expected = last === first ? LIMIT : (last - first) * LIMIT + recorded;
   return {
     limit: "fixed window",
     ...run,
-    allowed,
+    expected,
     recorded: (last - first) * LIMIT + recorded,
     account: `${last - first + 1} window(s) of ${LIMIT} by Redis' clock`,
   };
 }
 
 /**
- * A bucket that never fills up admits LIMIT + floor((t - t0) / PERIOD_US) units between its first check at t0 and a
+ * A bucket that never fills up allows LIMIT + floor((t - t0) / PERIOD_US) units between its first check at t0 and a
  * denial at t. The first check takes OPENING units, so that the bucket cannot be full before the others arrive; t0 is
  * then in Redis. No response contains t, but it lies between two readings of the clock. So the run ends with checks
  * until one is denied between two readings of the same period.
@@ -147,18 +147,18 @@ async function showBucket(world: World, options: ExactnessOptions): Promise<Exac
   const [firstTat] = await world.state("bucket", "exact");
   const startUs = firstTat - OPENING * PERIOD_US;
   const run = await hit(world, "bucket", "exact", { ...options, requests: options.requests - 1 });
-  let { requests, admitted, unanswered } = run;
+  let { requests, allowed, unanswered } = run;
   requests += 1;
-  admitted += OPENING;
-  let allowed: number | undefined;
-  while (allowed === undefined) {
+  allowed += OPENING;
+  let expected: number | undefined;
+  while (expected === undefined) {
     const before = Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
     const taken = await world.check("bucket", "exact");
     const after = Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
     requests += 1;
     if (taken === undefined) unanswered += 1;
-    else if (taken) admitted += 1;
-    else if (before === after) allowed = LIMIT + before;
+    else if (taken) allowed += 1;
+    else if (before === after) expected = LIMIT + before;
   }
   const [tat] = await world.state("bucket", "exact");
   return {
@@ -166,11 +166,11 @@ async function showBucket(world: World, options: ExactnessOptions): Promise<Exac
     errors: run.errors,
     seconds: run.seconds,
     requests,
-    admitted,
-    unanswered,
     allowed,
+    unanswered,
+    expected,
     recorded: (tat - startUs) / PERIOD_US,
-    account: `${LIMIT} + ${allowed - LIMIT} refilled by Redis' clock`,
+    account: `${LIMIT} + ${expected - LIMIT} refilled by Redis' clock`,
   };
 }
 
@@ -179,9 +179,9 @@ async function hit(
   policy: string,
   key: string,
   options: ExactnessOptions,
-): Promise<Pick<ExactnessResult, "requests" | "errors" | "admitted" | "unanswered" | "seconds">> {
+): Promise<Pick<ExactnessResult, "requests" | "errors" | "allowed" | "unanswered" | "seconds">> {
   let sent = 0;
-  let admitted = 0;
+  let allowed = 0;
   let unanswered = 0;
   let errors = 0;
   const started = performance.now();
@@ -191,7 +191,7 @@ async function hit(
       try {
         const taken = await world.check(policy, key);
         if (taken === undefined) unanswered += 1;
-        else if (taken) admitted += 1;
+        else if (taken) allowed += 1;
       } catch {
         errors += 1;
       }
@@ -199,7 +199,7 @@ async function hit(
   }
   await Promise.all(Array.from({ length: options.concurrency }, worker));
   const seconds = (performance.now() - started) / 1_000;
-  return { requests: sent, errors, admitted, unanswered, seconds };
+  return { requests: sent, errors, allowed, unanswered, seconds };
 }
 
 interface CheckLimit extends Client {

@@ -68,8 +68,8 @@ export function createPacedStore({ slots = 1 } = {}) {
 }
 
 /**
- * Sends the flood, and asserts that the flooder gets its limit, and at least 99 % of the quiet keys are admitted.
- * @param ask sends a call for each key, and resolves to whether each was admitted.
+ * Sends the flood, and asserts that the flooder gets its limit, and at least 99 % of the quiet keys are allowed.
+ * @param ask sends a call for each key, and resolves to whether each was allowed.
  * @param arrival resolves when the call of this key has reached the limiter.
  */
 export async function assertFloodIsLimited(
@@ -77,13 +77,13 @@ export async function assertFloodIsLimited(
   ask: (keys: readonly string[]) => Promise<readonly boolean[]>,
   arrival: (key: string) => Promise<unknown> = settled,
 ): Promise<void> {
-  const admitted = { flood: 0, quiet: 0 };
+  const allowed = { flood: 0, quiet: 0 };
   let open = 0;
-  const send = async (kind: keyof typeof admitted, keys: readonly string[]) => {
+  const send = async (kind: keyof typeof allowed, keys: readonly string[]) => {
     open += 1;
     const answers = await ask(keys).finally(() => (open -= 1));
     assert.equal(answers.length, keys.length);
-    admitted[kind] += answers.filter(Boolean).length;
+    allowed[kind] += answers.filter(Boolean).length;
   };
   const sent: Promise<void>[] = [];
   for (let round = 0; round < ROUNDS; round += 1) {
@@ -94,6 +94,6 @@ export async function assertFloodIsLimited(
   }
   while (open > 0) await paced.advanceMs(1);
   await Promise.all(sent);
-  assert.equal(admitted.flood, FLOOD_LIMIT);
-  assert.ok(admitted.quiet >= 0.99 * QUIET_KEYS, `${admitted.quiet} quiet keys were admitted`);
+  assert.equal(allowed.flood, FLOOD_LIMIT);
+  assert.ok(allowed.quiet >= 0.99 * QUIET_KEYS, `${allowed.quiet} quiet keys were allowed`);
 }

@@ -12,8 +12,8 @@ export interface Entry {
 
 /** A request in flight. */
 export interface Taking {
-  /** Records an admission. Throws, showing the decision, if there cannot have been room. */
-  admitted(decision: object): void;
+  /** Records an allowed request. Throws, showing the decision, if there cannot have been room. */
+  allowed(decision: object): void;
   /** Records a denial. Throws, showing the decision, if there was room for all entries all the time. */
   denied(decision: object): void;
   /** Records that the request has no answer: it may or may not have been carried out. */
@@ -71,12 +71,12 @@ export class Ledger {
       for (const flight of flights) flight.account.flights.delete(flight);
     };
     return {
-      admitted(decision) {
+      allowed(decision) {
         end();
         for (const { account, cost, least } of flights) {
           const { policy, key, limit } = account;
           const said = `${cost} of ${policy}:${key}, where at least ${least} of ${limit} were in use`;
-          if (cost > 0 && least + cost > limit) fail(`admitted ${said}`, decision);
+          if (cost > 0 && least + cost > limit) fail(`allowed ${said}`, decision);
           change(account, cost, 0);
         }
       },

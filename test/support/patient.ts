@@ -33,7 +33,7 @@ export function extendTimeouts(): () => void {
   };
 }
 
-/** Returns policies with the longest timeout, which admit nothing after it. */
+/** Returns policies with the longest timeout, which allow nothing after it. */
 export function patient<Name extends string>(
   policies: Readonly<Record<Name, PolicyOptions>>,
 ): Record<Name, PolicyOptions> {
@@ -44,7 +44,7 @@ export function patient<Name extends string>(
   >;
 }
 
-/** Returns policy options with the longest timeout, which admit nothing after it. */
+/** Returns policy options with the longest timeout, which allow nothing after it. */
 export function patiently(options: PolicyOptions): PolicyOptions {
   return { timeout: LONGEST_MS, onStoreFailure: "deny", ...options };
 }

@@ -56,7 +56,7 @@ async function loop(count: number): Promise<void> {
     if (at === keyCount) at = 0;
   }
   position = at;
-  if (allowed !== count) throw new Error(`${algorithm} admitted ${allowed} of ${count}`);
+  if (allowed !== count) throw new Error(`${algorithm} allowed ${allowed} of ${count}`);
 }
 
 async function measureMemory(sliceMs: number): Promise<number> {

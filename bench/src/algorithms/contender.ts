@@ -31,7 +31,7 @@ for (let from = 0; from < keyCount; from += CHUNK) {
   await Promise.all(some.map((key) => subject.hold?.(limiter, key)));
 }
 
-/** Requests `count` keys in turn, one at a time. Returns the number of admitted requests. */
+/** Requests `count` keys in turn, one at a time. Returns the number of allowed requests. */
 async function loop(from: number, count: number): Promise<number> {
   let allowed = 0;
   for (let index = 0, at = from; index < count; index += 1) {
@@ -51,7 +51,7 @@ async function measureMemory(sliceMs: number): Promise<Record<string, number>> {
   let decisions = 0;
   do {
     const allowed = await loop(position, CHUNK);
-    if (allowed !== CHUNK) throw new Error(`${name} admitted ${allowed} of ${CHUNK}`);
+    if (allowed !== CHUNK) throw new Error(`${name} allowed ${allowed} of ${CHUNK}`);
     decisions += CHUNK;
     position = (position + CHUNK) % keyCount;
   } while (performance.now() - started < sliceMs);

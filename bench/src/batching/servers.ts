@@ -60,7 +60,7 @@ async function connectHttp(port: number): Promise<Send> {
     socket.write(`GET /${KEYS[index % KEYS.length]} HTTP/1.1\r\nHost: shop.example\r\n\r\n`);
     // A response without a body arrives in one piece.
     const [response] = await once(socket, "data");
-    if (!response.startsWith("HTTP/1.1 204")) throw new Error(`not admitted: ${response}`);
+    if (!response.startsWith("HTTP/1.1 204")) throw new Error(`not allowed: ${response}`);
   };
 }
 
@@ -73,6 +73,6 @@ async function connectGrpc(port: number): Promise<Send> {
   const connection = await Http2Connection.open(port);
   return async (index) => {
     const decision = await connection.ask(HEADERS, MESSAGES[index % MESSAGES.length]!);
-    if (decision[0] !== ALLOWED) throw new Error(`not admitted: ${decision}`);
+    if (decision[0] !== ALLOWED) throw new Error(`not allowed: ${decision}`);
   };
 }

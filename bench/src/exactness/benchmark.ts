@@ -7,7 +7,7 @@ import { figure, type Goal, type Measurement } from "../report/section.ts";
 
 const FULL = { requests: 110_000, concurrency: 512, roomMs: 30_000 };
 const QUICK = { requests: 10_000, concurrency: 512, roomMs: 10_000 };
-const ALLOWED = "allowed";
+const EXPECTED = "expected";
 const RECORDED = "taken, as Redis holds it";
 
 export const exactnessBenchmark: Benchmark = {
@@ -18,8 +18,8 @@ export const exactnessBenchmark: Benchmark = {
       title: "Exactness",
       how:
         `Requests for one key through two service processes over gRPC on one Redis, ${FULL.concurrency} in flight. ` +
-        `Allowed are ${results.map(({ account }) => account).join(", and ")}.`,
-      valuesTitle: "admitted",
+        `Expected are ${results.map(({ account }) => account).join(", and ")}.`,
+      valuesTitle: "allowed",
       measurements: results.map(rowOf),
       goals: results.flatMap(promisesOf),
     };
@@ -28,21 +28,21 @@ export const exactnessBenchmark: Benchmark = {
     const limits = section!.measurements.map(({ contender }) => contender);
     const value = (limit: string, column?: string) => figure(section!, limit, column).value;
     const ratios = limits.map((limit) => {
-      return `**${show(value(limit) / value(limit, ALLOWED), "of ideal")}** the limit of a ${limit}`;
+      return `**${show(value(limit) / value(limit, EXPECTED), "of ideal")}** the limit of a ${limit}`;
     });
     return [
       {
         question: "How exact is a shared limit?",
         text:
           `Two services with \`central\` get ${shown(section!, limits[0]!, "requests")} requests for one key, ` +
-          `${count(FULL.concurrency)} at once. Together they admit ${ratios.join(", and ")}.`,
+          `${count(FULL.concurrency)} at once. Together they allow ${ratios.join(", and ")}.`,
         name: "exactness",
         chart: {
-          title: "Units admitted by two services",
+          title: "Units allowed by two services",
           hint: "equal bars are exact",
           groups: limits.map((limit) => [
-            { ...barOf(section!, limit), label: `${limit}, admitted`, tone: "ours" },
-            { ...barOf(section!, limit, ALLOWED), label: `${limit}, allowed` },
+            { ...barOf(section!, limit), label: `${limit}, allowed`, tone: "ours" },
+            { ...barOf(section!, limit, EXPECTED), label: `${limit}, expected` },
           ]),
         },
         section: section!,
@@ -53,23 +53,23 @@ export const exactnessBenchmark: Benchmark = {
 
 function rowOf({
   limit,
-  admitted,
   allowed,
+  expected,
   recorded,
   requests,
   errors,
 }: ExactnessResult): Measurement {
-  const figures = { [ALLOWED]: allowed, [RECORDED]: recorded, requests, errors };
+  const figures = { [EXPECTED]: expected, [RECORDED]: recorded, requests, errors };
   const columns = Object.entries(figures).map(([title, value]) => {
     return { title, unit: "units" as const, value };
   });
-  return { contender: limit, unit: "units", values: [admitted], columns };
+  return { contender: limit, unit: "units", values: [allowed], columns };
 }
 
-function promisesOf({ limit: contender, allowed }: ExactnessResult): Goal[] {
-  const exact = { contender, atLeast: allowed, atMost: allowed, isPromise: true };
+function promisesOf({ limit: contender, expected }: ExactnessResult): Goal[] {
+  const exact = { contender, atLeast: expected, atMost: expected, isPromise: true };
   return [
-    { ...exact, title: `central, ${contender}: units admitted` },
+    { ...exact, title: `central, ${contender}: units allowed` },
     { ...exact, title: `central, ${contender}: units taken in Redis`, column: RECORDED },
     { ...exact, title: `central, ${contender}: errors`, column: "errors", atLeast: 0, atMost: 0 },
   ];

@@ -81,7 +81,7 @@ function sharesOf(fair: Counts, common: Counts, seconds: number): Section {
     how:
       `${NODES} processes share ${RATE}/s with a capacity of ${BUCKET.capacity}, for ${seconds} s after a start of ` +
       `${WARM_UP_S} s. The flooder asks for 1,000 times its share. Each newcomer has a new key.`,
-    valuesTitle: "admitted",
+    valuesTitle: "allowed",
     measurements,
     goals: measurements.map(({ contender }): Goal => {
       return { title: `${contender}: deviation`, contender, column: DEVIATION, atMost: 5 };
@@ -132,7 +132,7 @@ function chartOf(shares: Section): Chart {
   });
   return {
     title: `${RATE}/s for all tenants`,
-    hint: "admitted by a fair share, and in grey by one token bucket",
+    hint: "allowed by a fair share, and in grey by one token bucket",
     groups,
   };
 }

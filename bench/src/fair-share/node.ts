@@ -21,7 +21,10 @@ const store = redisStore({ url: process.argv[3]! });
 const limiter = createLimiter({ store, policies: patient(POLICIES), telemetry: {} });
 await limiter.ping();
 
-/** Returns, by key, the measured admissions and denials; as "all" every admission; and the answers by source. */
+/**
+ * Returns, by key, the measured allowed requests and denials; as "all" every allowed request; and the answers by
+ * source.
+ */
 async function run({ policy, tenants, startMs, fromMs, untilMs }: Orders) {
   const counts: Record<string, number> = {};
   const add = (name: string) => {

@@ -51,7 +51,7 @@ async function scenarioSection(
     how:
       `In turn: ${describePhases(scenario.phases)}. ${count(results[1]!.requestsPerSecond)} requests/s were sent in ` +
       "the steady phase.",
-    valuesTitle: "admitted ÷ ideal",
+    valuesTitle: "allowed ÷ ideal",
     measurements: results.map((result) => rowOf(result, cpuWithout)),
     goals: [{ title: BOUND, contender: "2 against 3", column: BOUND, atMost: 1, isPromise: true }],
     remarks: [`The latest request was asked ${count(run.latestMs)} ms after it was due.`],

@@ -1,6 +1,6 @@
 // Compares a run with the ideal limiter, phase by phase.
 
-import { admittedByIdeal } from "../traffic/ideal.ts";
+import { allowedByIdeal } from "../traffic/ideal.ts";
 import { bordersOf, boundWhileCut, type Scenario, USERS } from "./scenario.ts";
 
 /** Requests to one node and its decisions, in order of time. Unanswered requests are left out. */
@@ -8,8 +8,8 @@ export interface Answers {
   /** Microseconds after the start. */
   readonly askedUs: Uint32Array;
   readonly keys: Uint16Array;
-  /** 1 if admitted. */
-  readonly admitted: Uint8Array;
+  /** 1 if allowed. */
+  readonly allowed: Uint8Array;
 }
 
 /** Gossip traffic of one phase. */
@@ -34,7 +34,7 @@ export interface PhaseResult extends PhaseTraffic {
   readonly name: string;
   readonly requestsPerSecond: number;
   readonly ratio: number;
-  /** Highest ratio of admitted to ideal units in one second. */
+  /** Highest ratio of allowed to ideal units in one second. */
   readonly worstSecond: number;
   /** Units beyond the ideal of the key that exceeds it most. */
   readonly mostOver: number;
@@ -79,20 +79,20 @@ export function judgeRun(scenario: Scenario, { answers, traffic }: Run): readonl
   const borders = bordersOf(scenario.phases);
   const durationMs = borders.at(-1)!;
   const ideal = new Units(durationMs);
-  const admitted = new Units(durationMs);
+  const allowed = new Units(durationMs);
   const asked = new Units(durationMs);
-  admittedByIdeal(USERS, answers, (key, atUs) => ideal.add(key, atUs));
+  allowedByIdeal(USERS, answers, (key, atUs) => ideal.add(key, atUs));
   for (const node of answers) {
     node.askedUs.forEach((atUs, index) => {
       asked.add(node.keys[index]!, atUs);
-      if (node.admitted[index] === 1) admitted.add(node.keys[index]!, atUs);
+      if (node.allowed[index] === 1) allowed.add(node.keys[index]!, atUs);
     });
   }
   return scenario.phases.map(({ name, seconds, begins }, phase) => {
     const from = borders[phase]! / BIN_MS;
     const to = borders[phase + 1]! / BIN_MS;
     const ratioOf = (begin: number, end: number) => {
-      return admitted.sum(begin, end) / ideal.sum(begin, end);
+      return allowed.sum(begin, end) / ideal.sum(begin, end);
     };
     const keys = Array.from({ length: USERS.keys }, (_, key) => key);
     const bound = begins === "cut" ? boundWhileCut(scenario, seconds) : Number.NaN;
@@ -106,9 +106,9 @@ export function judgeRun(scenario: Scenario, { answers, traffic }: Run): readonl
       ratio: ratioOf(from, to),
       worstSecond: Math.max(...whole.map((bin) => ratioOf(bin, bin + BINS_PER_SECOND))),
       mostOver: Math.max(
-        ...keys.map((key) => admitted.sum(from, to, key) - ideal.sum(from, to, key)),
+        ...keys.map((key) => allowed.sum(from, to, key) - ideal.sum(from, to, key)),
       ),
-      ofBound: Math.max(...keys.map((key) => admitted.sum(from, to, key))) / bound,
+      ofBound: Math.max(...keys.map((key) => allowed.sum(from, to, key))) / bound,
       backMs:
         begins === undefined || begins === "cut" || back === undefined
           ? Number.NaN

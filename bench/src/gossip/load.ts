@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";
-import { encodeBatch, framed, readAdmitted } from "../grpc/messages.ts";
+import { encodeBatch, framed, readAllowed } from "../grpc/messages.ts";
 import { createSchedule } from "../traffic/schedule.ts";
 import type { LoadOrder, LoadReport } from "./load-orders.ts";
 import { BATCH_MS, PER_SECOND, USER_NAMES, USERS } from "./scenario.ts";
@@ -70,7 +70,7 @@ class Target {
     this.askedUs.fill(nowUs, from, this.#next);
     const keys = Array.from(this.keys.subarray(from, this.#next), (key) => USER_NAMES[key]!);
     const answered = connection.ask(HEADERS, framed(encodeBatch("users", keys))).then(
-      (message) => void readAdmitted(message, this.outcomes, from),
+      (message) => void readAllowed(message, this.outcomes, from),
       () => {
         // The connection is closed, and its open requests stay unanswered.
         if (this.#connection === connection) this.#connection = undefined;
@@ -112,7 +112,7 @@ async function run(order: LoadOrder): Promise<void> {
       return {
         askedUs: askedUs.filter(isAnswered),
         keys: keys.filter(isAnswered),
-        admitted: outcomes.filter(isAnswered),
+        allowed: outcomes.filter(isAnswered),
       };
     }),
     latestMs: Math.max(...targets.map(({ latestMs }) => latestMs)),

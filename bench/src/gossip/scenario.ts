@@ -80,8 +80,8 @@ export function bordersOf(phases: readonly Phase[]): readonly number[] {
 }
 
 /**
- * Returns the most units of one key that may be admitted during a partition of this length. With `full`, each side
- * admits the whole limit. With `share`, all sides together admit the limit, plus the units of four rounds, until nodes
+ * Returns the most units of one key that may be allowed during a partition of this length. With `full`, each side
+ * allows the whole limit. With `share`, all sides together allow the limit, plus the units of four rounds, until nodes
  * notice the silence of the others.
  */
 export function boundWhileCut({ partition, intervalMs }: Scenario, seconds: number): number {

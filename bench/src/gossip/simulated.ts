@@ -29,9 +29,9 @@ export const partitionBenchmark: Benchmark = {
     const measurements: Measurement[] = [];
     for (const scenario of scenarios) measurements.push(await simulateScenario(scenario));
     yield {
-      title: "Admitted units in each phase",
+      title: "Allowed units in each phase",
       how:
-        `In turn: ${describePhases(scenarios[0]!.phases)}. The figures are admitted ÷ ideal. The simulator also ` +
+        `In turn: ${describePhases(scenarios[0]!.phases)}. The figures are allowed ÷ ideal. The simulator also ` +
         "checks the documented bound of each key, and the recovery after the partition.",
       valuesTitle: "whole run",
       measurements,
@@ -54,15 +54,15 @@ export const partitionBenchmark: Benchmark = {
     };
     return [
       {
-        question: "What does gossip admit if the network splits?",
+        question: "What does gossip allow if the network splits?",
         text:
-          `${NODES} nodes without Redis admit **${shown(section!, full!, "steady")}** as much as one ideal limiter. ` +
-          `While ${CUT_OFF.length} of them are cut off, they admit **${cut(full!)}** with \`partition: full\`, which ` +
+          `${NODES} nodes without Redis allow **${shown(section!, full!, "steady")}** as much as one ideal limiter. ` +
+          `While ${CUT_OFF.length} of them are cut off, they allow **${cut(full!)}** with \`partition: full\`, which ` +
           `gives each side the whole limit, and **${cut(share!)}** with \`share\`. These figures are from the ` +
           `[simulator](simulation.md), with gossip every ${scenariosOf(false)[0]!.intervalMs} ms.`,
         name: "gossip",
         chart: {
-          title: "Admitted ÷ ideal with gossip",
+          title: "Allowed ÷ ideal with gossip",
           hint: "1 × is exact; logarithmic scale",
           isRatios: true,
           groups: [bars(full!, "full"), bars(share!, "share")],
@@ -73,7 +73,7 @@ export const partitionBenchmark: Benchmark = {
   },
 };
 
-/** Returns the row of a scenario: admitted ÷ ideal in the whole run and in each phase, and the failed checks. */
+/** Returns the row of a scenario: allowed ÷ ideal in the whole run and in each phase, and the failed checks. */
 export async function simulateScenario(scenario: Scenario): Promise<Measurement> {
   const { intervalMs, partition, phases, seed } = scenario;
   const limits = [tokenBucket({ capacity: USERS.capacity, refill: `${USERS.refillPerSecond}/s` })];
@@ -88,12 +88,12 @@ export async function simulateScenario(scenario: Scenario): Promise<Measurement>
     },
     faults: faultsOf(phases),
   });
-  const { admittedOverIdeal, timeline, verdicts } = configurations[0]!;
+  const { allowedOverIdeal, timeline, verdicts } = configurations[0]!;
   const borders = bordersOf(phases);
   return {
     contender: `every ${intervalMs} ms, ${partition}`,
     unit: "of ideal",
-    values: [admittedOverIdeal!],
+    values: [allowedOverIdeal!],
     columns: [
       ...phases.map(({ name }, phase) => {
         const value = ratioBetween(timeline, borders[phase]!, borders[phase + 1]!);
@@ -123,5 +123,5 @@ function ratioBetween(timeline: Timeline, fromMs: number, toMs: number): number 
     const part = units.slice(fromMs / timeline.intervalMs, toMs / timeline.intervalMs);
     return part.reduce((total, one) => total + one, 0);
   };
-  return sum(timeline.admittedUnits) / sum(timeline.idealUnits);
+  return sum(timeline.allowedUnits) / sum(timeline.idealUnits);
 }

@@ -19,9 +19,9 @@ export function encodeBatch(policy: string, keys: readonly string[], cost?: numb
 }
 
 /**
- * Reads from a CheckLimitsResponse which requests were admitted. Writes them to `admitted`, starting at index `from`.
+ * Reads from a CheckLimitsResponse which requests were allowed. Writes them to `allowed`, starting at index `from`.
  */
-export function readAdmitted(message: Buffer, admitted: Uint8Array, from: number): number {
+export function readAllowed(message: Buffer, allowed: Uint8Array, from: number): number {
   let place = from;
   for (let at = 0; at < message.length; place += 1) {
     if (message[at] !== 0x0a) throw new Error("the response is not a list of decisions");
@@ -34,7 +34,7 @@ export function readAdmitted(message: Buffer, admitted: Uint8Array, from: number
     } while (message[at]! >= 0x80);
     at += 1;
     // The first field is `allowed`. It is left out if false.
-    admitted[place] = message[at] === 0x08 && message[at + 1] === 1 ? 1 : 0;
+    allowed[place] = message[at] === 0x08 && message[at + 1] === 1 ? 1 : 0;
     at += length;
   }
   return place - from;

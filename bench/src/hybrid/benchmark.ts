@@ -49,7 +49,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
   return {
     title: workload.title,
     how: describe(workload, [...results.values()]),
-    valuesTitle: "admitted ÷ ideal",
+    valuesTitle: "allowed ÷ ideal",
     measurements: [...results].map(([name, result]) => row(NAMES[name], result)),
     goals: [promise(NAMES.hybrid, OVER, 0), promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST)],
     remarks: [deciders.join("\n")],
@@ -71,7 +71,7 @@ function answerOf(sections: readonly Section[]): Answer {
       `In each of ${sections.length} workloads, ${NODES} nodes with \`hybrid\` send at least ` +
       `**${percent(1 - Math.max(...all(COMMANDS)))} fewer** commands than one per request. A command can update ` +
       `many keys: Redis writes up to ${show(Math.max(...all(UPDATES)), "per request")} values per request. The ` +
-      `nodes admit **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
+      `nodes allow **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
       "as much as one ideal limiter.",
     name: "hybrid",
     chart: {
@@ -103,7 +103,7 @@ function row(contender: string, result: RunResult): Measurement {
   return {
     contender,
     unit: "of ideal",
-    values: [result.admitted / result.ideal],
+    values: [result.allowed / result.ideal],
     columns: [
       { title: OVER, unit: "units", value: result.over },
       each(COMMANDS, redis.calls),

@@ -36,7 +36,7 @@ export interface NodeReport {
   /** Time and key of each request, in microseconds after the start. */
   readonly askedUs: Uint32Array;
   readonly keys: Uint16Array;
-  /** For each decision, twice the index of its source, plus one if admitted. */
+  /** For each decision, twice the index of its source, plus one if allowed. */
   readonly outcomes: Uint8Array;
   /** Counts of a Histogram: time from request to decision. */
   readonly latency: Uint32Array<ArrayBuffer>;

@@ -1,11 +1,11 @@
-// Runs one contender on one workload, with real nodes on a Redis of its own. Compares the admitted requests with the
+// Runs one contender on one workload, with real nodes on a Redis of its own. Compares the allowed requests with the
 // ideal limiter, and with the limit itself.
 
 import type { Decision } from "tidegate";
 import { startRedis } from "../../../test/support/redis-server.ts";
 import { HERE } from "../against/checkout.ts";
 import { Histogram } from "../process/histogram.ts";
-import { admittedByIdeal } from "../traffic/ideal.ts";
+import { allowedByIdeal } from "../traffic/ideal.ts";
 import { type Nodes, startNodes } from "./nodes.ts";
 import { type NodeReport, SOURCES } from "./orders.ts";
 import { beginAccount, type RedisUse, secondsOf } from "./redis-use.ts";
@@ -32,8 +32,8 @@ export interface RunResult {
   readonly requests: number;
   /** Requests per second, as sent. */
   readonly perSecond: number;
-  readonly admitted: number;
-  /** Units that the ideal limiter admits for the same requests. */
+  readonly allowed: number;
+  /** Units that the ideal limiter allows for the same requests. */
   readonly ideal: number;
   /** Units beyond capacity + refill × time by the clock of Redis, over all keys. */
   readonly over: number;
@@ -79,7 +79,7 @@ function judge(
   reports: readonly NodeReport[],
   seconds: number,
 ): Omit<RunResult, "redis"> {
-  const admitted = new Uint32Array(workload.keys);
+  const allowed = new Uint32Array(workload.keys);
   const bySource: Partial<Record<Decision["source"], number>> = {};
   const latency = new Histogram();
   const lateness = new Histogram();
@@ -90,7 +90,7 @@ function judge(
     report.outcomes.forEach((outcome, index) => {
       const source = SOURCES[outcome >> 1]!;
       bySource[source] = (bySource[source] ?? 0) + 1;
-      if (outcome % 2 === 1) admitted[report.keys[index]!]! += 1;
+      if (outcome % 2 === 1) allowed[report.keys[index]!]! += 1;
     });
     requests += report.outcomes.length;
     nodeCpuUs += report.cpuUs;
@@ -98,13 +98,13 @@ function judge(
     latency.merge(new Histogram(report.latency));
     lateness.merge(new Histogram(report.lateness));
   }
-  const allowed = Math.floor(workload.capacity + workload.refillPerSecond * seconds);
+  const most = Math.floor(workload.capacity + workload.refillPerSecond * seconds);
   return {
     requests,
     perSecond: (1e6 * requests) / lastUs,
-    admitted: sum(admitted),
-    ideal: sum(admittedByIdeal(workload, reports)),
-    over: sum(admitted.map((units) => Math.max(units - allowed, 0))),
+    allowed: sum(allowed),
+    ideal: sum(allowedByIdeal(workload, reports)),
+    over: sum(allowed.map((units) => Math.max(units - most, 0))),
     nodeCpuUs,
     latency,
     lateness,

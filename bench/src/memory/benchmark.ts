@@ -15,9 +15,9 @@ const SCENARIOS = [
     how:
       "One loop that awaits each decision before the next, over the keys in turn. None is denied, and none is new. " +
       "Tidegate has a token bucket, and rate-limiter-flexible its fixed window.",
-    args: ["100000", "admit"],
+    args: ["100000", "allow"],
   },
-  { title: "In memory, 1 key", how: "The same loop on one key.", args: ["1", "admit"] },
+  { title: "In memory, 1 key", how: "The same loop on one key.", args: ["1", "allow"] },
   {
     title: "In memory, 100,000 keys, all denied",
     how: "The same loop if every decision is a denial. rate-limiter-flexible rejects its promise for each.",

@@ -1,5 +1,5 @@
 // One in-memory limiter in its own process: fills its keys, then measures decisions per second.
-// Arguments: name of the limiter, number of keys, "admit" or "deny".
+// Arguments: name of the limiter, number of keys, "allow" or "deny".
 
 import { RateLimiterMemory } from "rate-limiter-flexible";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -98,6 +98,6 @@ answerMeasurements(async ({ sliceMs }) => {
     elapsedMs = performance.now() - started;
   } while (elapsedMs < (sliceMs as number));
   const expected = denying ? 0 : decisions;
-  if (allowed !== expected) throw new Error(`${which} admitted ${allowed} of ${decisions}`);
+  if (allowed !== expected) throw new Error(`${which} allowed ${allowed} of ${decisions}`);
   return { perSecond: (1_000 * decisions) / elapsedMs };
 });

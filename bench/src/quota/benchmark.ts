@@ -35,7 +35,7 @@ export const quotaBenchmark: Benchmark = {
       "One real Envoy has nine tenths of the demand; the n-th simulated one has an n-th of the demand of the first. " +
       `After ${steady} s, a node is killed, and its Envoys must reconnect. The busiest Envoy stops too, unless it is ` +
       "alone, and the others get its requests. Messages count in both directions.";
-    return [{ title: "Admitted ÷ limit", how, valuesTitle: `first ${steady} s`, measurements }];
+    return [{ title: "Allowed ÷ limit", how, valuesTitle: `first ${steady} s`, measurements }];
   },
 };
 
@@ -78,7 +78,7 @@ async function runSimulated(
   });
   const { timeline, messagesPerEnvoySecond } = configurations[0]!;
   const used = new Array<number>(endSecond).fill(0);
-  for (const [index, units] of timeline.admittedUnits.entries()) {
+  for (const [index, units] of timeline.allowedUnits.entries()) {
     used[Math.floor((index * timeline.intervalMs) / 1_000)]! += units / rate;
   }
   return { used, messages: messagesPerEnvoySecond! };

@@ -5,7 +5,7 @@ import { startQuotaEnvoy, sumOfMetric } from "../../../test/outside/proxies/quot
 import { startRedis } from "../../../test/support/redis-server.ts";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 
-/** Requests for each one that the limit admits. */
+/** Requests for each one that the limit allows. */
 export const DEMAND = 1.5;
 const MESSAGES = "rate_limiter_quota_messages_total";
 
@@ -15,7 +15,7 @@ export interface Phases {
 }
 
 export interface Result {
-  /** Admitted ÷ limit, for each second. */
+  /** Allowed ÷ limit, for each second. */
   readonly used: readonly number[];
   /** Per Envoy and second. */
   readonly messages: number;

@@ -11,7 +11,7 @@ const FIRST_SECOND = 12;
 const EVERY_SECONDS = 10;
 const END_SECOND = FIRST_SECOND + 2 * EVERY_SECONDS + 15;
 const CONTENDER = "3 real Envoys, 100/s";
-const MOST = "most admitted in 5 s ÷ limit";
+const MOST = "most allowed in 5 s ÷ limit";
 
 export const quotaRestartBenchmark: Benchmark = {
   name: "quota-restart",
@@ -38,7 +38,7 @@ async function measure(): Promise<{ denied: number; most: number }> {
   const ports = nodes.map(({ grpcPort }) => grpcPort);
   const start = (index: number) => startQuotaEnvoy(index % 2 === 0 ? ports : ports.toReversed());
   const envoys = await Promise.all([0, 1, 2].map(start));
-  const admitted = new Array<number>(END_SECOND).fill(0);
+  const allowed = new Array<number>(END_SECOND).fill(0);
   const counts = { all: 0, denied: 0 };
   const send = async (second: number) => {
     // A request fails if its Envoy is killed under it.
@@ -47,7 +47,7 @@ async function measure(): Promise<{ denied: number; most: number }> {
     );
     if (response === undefined || second < FIRST_SECOND) return;
     counts.all += 1;
-    if (response.ok) admitted[Math.floor(second)]! += 1;
+    if (response.ok) allowed[Math.floor(second)]! += 1;
     else counts.denied += 1;
   };
   const replace = async (index: number) => {
@@ -60,6 +60,6 @@ async function measure(): Promise<{ denied: number; most: number }> {
   } finally {
     await Promise.all([...envoys, ...nodes, redis].map((one) => one.stop()));
   }
-  const sums = admitted.map((_, at) => admitted.slice(at, at + 5).reduce((a, b) => a + b));
+  const sums = allowed.map((_, at) => allowed.slice(at, at + 5).reduce((a, b) => a + b));
   return { denied: counts.denied / counts.all, most: Math.max(...sums) / (5 * RATE) };
 }

@@ -31,10 +31,10 @@ const LABELS_END = 350;
 /** Room for the text beside the longest bar. */
 const TEXT = 112;
 
-function colors({ ground, edge, text, muted, admitted, denied }: typeof LIGHT): string {
+function colors({ ground, edge, text, muted, allowed, denied }: typeof LIGHT): string {
   return (
     `.ground{fill:${ground};stroke:${edge}}text{fill:${text}}.hint,.other{fill:${muted}}` +
-    `.ours{fill:${admitted}}.behind{fill:${denied}}path{stroke:${text}}`
+    `.ours{fill:${allowed}}.behind{fill:${denied}}path{stroke:${text}}`
   );
 }
 

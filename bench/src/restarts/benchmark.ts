@@ -101,16 +101,16 @@ async function killInTurn(nodes: readonly Node[], times: number): Promise<void> 
 
 async function compare(nodes: readonly Node[], callers: Callers): Promise<Section["measurements"]> {
   await sleep(SETTLE_MS);
-  const { admitted, unanswered } = callers;
+  const { allowed, unanswered } = callers;
   const sum = (counts: Iterable<number>) => [...counts].reduce((total, one) => total + one, 0);
   const units = (title: string, value: number): Column => ({ title, unit: "units", value });
   return Promise.all(
     nodes.map(async (node) => {
       const used = await callers.read(node);
-      const tooLow = used.filter((shown, key) => shown < admitted[key]!);
-      const tooHigh = used.filter((shown, key) => shown > admitted[key]! + unanswered[key]!);
+      const tooLow = used.filter((shown, key) => shown < allowed[key]!);
+      const tooHigh = used.filter((shown, key) => shown > allowed[key]! + unanswered[key]!);
       const columns: Column[] = [
-        units("admitted", sum(admitted)),
+        units("allowed", sum(allowed)),
         units("no answer", sum(unanswered)),
         units("shown", sum(used)),
         units(TOO_LOW, tooLow.length),

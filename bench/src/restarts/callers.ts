@@ -1,6 +1,6 @@
 // Sends requests to the nodes that are ready, and counts the answers for each key.
 
-import { encodeBatch, readAdmitted, readRemaining } from "../grpc/messages.ts";
+import { encodeBatch, readAllowed, readRemaining } from "../grpc/messages.ts";
 import type { Node } from "./node.ts";
 
 /** Units per key and month. No key reaches it, so every request changes a count. */
@@ -12,8 +12,8 @@ const MOST_IN_A_CALL = 500;
 const STRIDE = 7_919;
 
 export class Callers {
-  /** The admitted requests of each key. */
-  readonly admitted: Uint16Array;
+  /** The allowed requests of each key. */
+  readonly allowed: Uint16Array;
   /** The requests of each key that got no answer. A node may have counted them. */
   readonly unanswered: Uint16Array;
   readonly #nodes: readonly Node[];
@@ -24,7 +24,7 @@ export class Callers {
   constructor(nodes: readonly Node[], keys: number) {
     this.#nodes = nodes;
     this.#keys = keys;
-    this.admitted = new Uint16Array(keys);
+    this.allowed = new Uint16Array(keys);
     this.unanswered = new Uint16Array(keys);
   }
 
@@ -63,10 +63,10 @@ export class Callers {
     const node = ready[this.#calls % ready.length]!;
     const answer = await node.ask(encodeBatch("quota", keys.map(nameOf))).catch(() => undefined);
     const outcomes = new Uint8Array(size);
-    if (answer !== undefined) readAdmitted(answer, outcomes, 0);
+    if (answer !== undefined) readAllowed(answer, outcomes, 0);
     for (const [at, key] of keys.entries()) {
       if (answer === undefined) this.unanswered[key]! += 1;
-      else this.admitted[key]! += outcomes[at]!;
+      else this.allowed[key]! += outcomes[at]!;
     }
   }
 }

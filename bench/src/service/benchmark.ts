@@ -90,7 +90,7 @@ async function* grpcSections(
     title: "Service over gRPC",
     how:
       "h2load repeats one call, 32 at once on each of 8 connections; for CheckLimits 2 at once. All servers decide " +
-      "in memory and admit. A server has one core, and the load generator another.",
+      "in memory and allow. A server has one core, and the load generator another.",
     ...(await measure(targets, effort)),
   };
   yield {

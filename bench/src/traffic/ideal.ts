@@ -20,15 +20,15 @@ export interface Asked {
 const ROUNDING = 1e-9;
 
 /**
- * Returns the units of each key that the ideal limiter admits.
+ * Returns the units of each key that the ideal limiter allows.
  * @param each called for each unit, with the index of its key and the time in microseconds.
  */
-export function admittedByIdeal(
+export function allowedByIdeal(
   { keys, capacity, refillPerSecond }: Buckets,
   nodes: readonly Asked[],
   each?: (key: number, atUs: number) => void,
 ): Uint32Array {
-  const admitted = new Uint32Array(keys);
+  const allowed = new Uint32Array(keys);
   const tokens = new Float64Array(keys).fill(capacity);
   const sinceUs = new Float64Array(keys);
   const next = nodes.map(() => 0);
@@ -42,10 +42,10 @@ export function admittedByIdeal(
     tokens[key] = Math.min(capacity, tokens[key]! + refilled);
     if (tokens[key]! < 1 - ROUNDING) continue;
     tokens[key]! -= 1;
-    admitted[key]! += 1;
+    allowed[key]! += 1;
     each?.(key, atUs);
   }
-  return admitted;
+  return allowed;
 }
 
 /** Returns the node with the earliest remaining request; undefined if there is none. */

@@ -46,7 +46,7 @@ func StreamServerInterceptor(client *tidegate.Client, options Options) grpc.Stre
 	mustBeValid(options)
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 		return intercept(stream.Context(), client, options, func(ctx context.Context, latency func() time.Duration) error {
-			return next(server, admittedStream{stream, ctx, latency})
+			return next(server, allowedStream{stream, ctx, latency})
 		})
 	}
 }
@@ -57,16 +57,16 @@ func mustBeValid(options Options) {
 	}
 }
 
-type admittedStream struct {
+type allowedStream struct {
 	grpc.ServerStream
 	ctx     context.Context
 	latency func() time.Duration // its first call ends the measurement
 }
 
-func (s admittedStream) Context() context.Context { return s.ctx }
+func (s allowedStream) Context() context.Context { return s.ctx }
 
 // SendMsg ends the latency at the first message, or a long stream would lower an adaptive limit.
-func (s admittedStream) SendMsg(message any) error {
+func (s allowedStream) SendMsg(message any) error {
 	s.latency()
 	return s.ServerStream.SendMsg(message)
 }

@@ -26,7 +26,7 @@ groups:
           summary: Limits of {{ $labels.policy }} are not enforced as configured
           description: >-
             Redis does not answer in time for {{ $value | humanizePercentage }} of the requests of policy
-            {{ $labels.policy }}. Its onStoreFailure setting answers them: allow admits them all, deny rejects them all,
+            {{ $labels.policy }}. Its onStoreFailure setting answers them: allow passes them all, deny stops them all,
             local counts them on each node.
           runbook_url: docs/operations.md#tidegatedegraded
           dashboard_url: >-
@@ -117,7 +117,7 @@ groups:
           summary: Nodes of {{ $labels.job }} count alone
           description: >-
             {{ $value }} of the nodes of {{ $labels.job }} do not exchange their counts with any other node. Each of
-            them admits up to the whole limit.
+            them allows up to the whole limit.
           runbook_url: docs/operations.md#tidegatenotjoined
           dashboard_url: >-
             /#/nodes?at={{ query "time()" | first | value | printf "%.0f" }}

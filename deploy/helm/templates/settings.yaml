@@ -2,7 +2,7 @@
 {{- $counts := .Values.counts }}
 {{- $redis := compact (list $counts.redisSecret $counts.redisUrl (ternary "valkey" "" $counts.trialValkey)) }}
 {{- if not (or $redis $counts.gossipSecret) }}
-{{- fail (printf `the pods need a common place for their counts, or %v pods admit %v times each limit. Add one of these:
+{{- fail (printf `the pods need a common place for their counts, or %v pods allow %v times each limit. Add one of these:
   --set counts.redisSecret=NAME    your Redis or Valkey; the key url of this Secret is its address
   --set counts.redisUrl=ADDRESS    the same, without a Secret of your own
   --set counts.gossipSecret=NAME   no Redis: the pods exchange their counts; the key secret has 16 characters or more

@@ -104,11 +104,11 @@ export async function algorithmPictures(): Promise<Map<string, string>> {
 
 function picture({ title, written, limit, windows, name }: Subject, run: Run): string {
   const holds = limit.algorithm === "concurrency";
-  const admitted = run.answered.filter(({ allowed }) => allowed).length;
+  const allowed = run.answered.filter(({ allowed }) => allowed).length;
   const busiest = busiestSpan(run);
   const longestMs = Math.max(...run.answered.map(({ atMs, goesAtMs }) => goesAtMs - atMs));
   const summary = [
-    `admits ${admitted} of ${run.answered.length}`,
+    `allows ${allowed} of ${run.answered.length}`,
     ...(longestMs > 0 ? [`the longest wait is ${seconds(longestMs)}`] : []),
     ...(name === "calendar-window" ? [`that Sunday has ${hours(run)}`] : []),
     ...(holds ? [] : [`${busiest.count} go in the busiest ${seconds(WINDOW_MS)}`]),

@@ -43,10 +43,10 @@ const LEVEL_BOTTOM = 396;
 const UNIT = (LEVEL_BOTTOM - LEVEL_TOP) / LIMIT;
 
 function colors(palette: typeof LIGHT): string {
-  const { ground, edge, text, muted, admitted, denied, window } = palette;
+  const { ground, edge, text, muted, allowed, denied, window } = palette;
   return (
-    `.g{fill:${ground};stroke:${edge}}.t{fill:${text}}.m{fill:${muted}}.a{fill:${admitted}}.w{fill:${window}}` +
-    `.d{fill:none;stroke:${denied}}.l{fill:none;stroke:${admitted}}.f{fill:${admitted}}.o{fill:${denied}}` +
+    `.g{fill:${ground};stroke:${edge}}.t{fill:${text}}.m{fill:${muted}}.a{fill:${allowed}}.w{fill:${window}}` +
+    `.d{fill:none;stroke:${denied}}.l{fill:none;stroke:${allowed}}.f{fill:${allowed}}.o{fill:${denied}}` +
     `.x{fill:none;stroke:${edge}}.b{fill:none;stroke:${muted}}`
   );
 }
@@ -63,7 +63,7 @@ export function drawPicture(picture: Picture): string {
   const lines = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" width="${WIDTH}" height="${HEIGHT}" ` +
       'role="img" aria-labelledby="title desc" font-family="Helvetica,Arial,sans-serif">',
-    `<title id="title">${escaped(`${title}: how it admits a burst`)}</title>`,
+    `<title id="title">${escaped(`${title}: how it allows a burst`)}</title>`,
     `<desc id="desc">${escaped(description)}</desc>`,
     `<style>${STYLE}</style>`,
     `<rect class="g" x=".5" y=".5" width="${WIDTH - 1}" height="${HEIGHT - 1}" rx="6"/>`,
@@ -116,7 +116,7 @@ function path(style: string, d: string): string {
 function legend(holds: boolean): string[] {
   const entries = [
     dot("a", RIGHT - 150, 24),
-    text("m n", RIGHT - 141, 28, "admitted"),
+    text("m n", RIGHT - 141, 28, "allowed"),
     dot("d", RIGHT - 66, 24, DOT_RADIUS - 0.8),
     text("m n", RIGHT - 57, 28, "denied"),
   ];

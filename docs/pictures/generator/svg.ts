@@ -5,7 +5,7 @@ export const LIGHT = {
   edge: "#d0d7de",
   text: "#1f2328",
   muted: "#59636e",
-  admitted: "#2266b3",
+  allowed: "#2266b3",
   denied: "#c2410c",
   window: "#eef2f6",
 };
@@ -14,7 +14,7 @@ export const DARK: typeof LIGHT = {
   edge: "#3d444d",
   text: "#f0f6fc",
   muted: "#9198a1",
-  admitted: "#58a6ff",
+  allowed: "#58a6ff",
   denied: "#f0883e",
   window: "#1a212a",
 };

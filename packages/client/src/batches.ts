@@ -139,7 +139,7 @@ export class Batches {
       const leftMs = Math.max(this.#timeoutMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
       if (leftMs <= 0) break;
       const { generation, reason } = endpoint.circuit;
-      if (!endpoint.admit()) {
+      if (!endpoint.maySend()) {
         reasons.push(`${endpoint.url}: ${reason}`);
         continue;
       }

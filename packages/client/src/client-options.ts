@@ -26,7 +26,7 @@ export interface ClientOptions {
   /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
   readonly onServiceFailure?: OnStoreFailure;
   /**
-   * Pass `localFallback` of this package to count in the client's memory under "local". Without it, the client admits
+   * Pass `localFallback` of this package to count in the client's memory under "local". Without it, the client allows
    * the requests of such policies, and warns. `expectedClients` and `initialPolicies` need it.
    */
   readonly localFallback?: LocalFallback;

@@ -38,7 +38,7 @@ export class Endpoint {
   }
 
   /** Returns whether a batch may be sent now. */
-  admit(): boolean {
+  maySend(): boolean {
     if (!IS_PROCESS) this.circuit.beginTrialIfDue();
     return this.circuit.state === "closed";
   }

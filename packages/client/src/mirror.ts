@@ -141,7 +141,7 @@ export class Mirror {
     if (names.length === 0 || (localFallback ?? onServiceFailure) !== undefined) return;
     const message =
       `These policies have onStoreFailure: local, but the client has no local fallback: ${names.join(", ")}. ` +
-      "While the service is unavailable, it admits their requests without a count. " +
+      "While the service is unavailable, it allows their requests without a count. " +
       'Import localFallback from "tidegate-client", and pass it to createClient().';
     this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
   }

@@ -122,7 +122,7 @@ export class Remote {
       if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
-      // Without policies, the fallback would admit everybody for ever.
+      // Without policies, the fallback would allow everybody for ever.
       const rejecting = this.#endpoints.find(({ rejection }) => rejection !== undefined);
       if (rejecting && this.mirror.version === undefined) {
         const message = `the service at ${rejecting.url} rejects the client (${rejecting.rejection})`;

@@ -110,7 +110,7 @@ async function settle(
   );
 }
 
-/** Leaves out the requests of a list that were admitted without a count. They would seem to be lost. */
+/** Leaves out the requests of a list that were allowed without a count. They would seem to be lost. */
 function withoutFailOpen(held: Held): Held {
   const { parts, requests } = Object(held) as Partial<Reservation>;
   const counted = requests?.filter((_, index) => parts?.[index]?.source !== "fail-open");

@@ -9,7 +9,7 @@ export const RETRY_MS = 1_000;
 
 type UncountedSource = "fail-open" | "fail-closed" | "overload";
 
-/** Admits a request without a count, and without the numbers of a limit. */
+/** Allows a request without a count, and without the numbers of a limit. */
 export function failOpen({ policy = "", key }: CheckRequest): Decision {
   return { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
 }

@@ -140,7 +140,7 @@ test("the calls of a turn share a request, and a wrong one fails alone", async (
   assert.equal(spy.mock.callCount(), 4);
 });
 
-test("a call that is too large is rejected, and not admitted by the fallback", async (t) => {
+test("a call that is too large is rejected, and not allowed by the fallback", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
   assert.equal((await client.checkEach(Array(1_000).fill(API)))[0]!.source, "local");
   await assert.rejects(client.checkEach(Array(1_001).fill(API)), /at most 1000/);
@@ -273,7 +273,7 @@ test("schedule() takes no place that is later than maxWait in a queue that the c
   }
 });
 
-test("a list is extended although one of its requests was admitted without a count", async (t) => {
+test("a list is extended although one of its requests was allowed without a count", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
   const held = await client.reserve([JOB]);
   const withPart = (source: string) => ({

@@ -17,7 +17,7 @@ const SHARED = { ...API, policy: "shared" };
 
 async function decide(client: Limiter, request: CheckRequest = API): Promise<string> {
   const { source, allowed } = await client.check(request);
-  return `${source} ${allowed ? "admits" : "denies"}`;
+  return `${source} ${allowed ? "allows" : "denies"}`;
 }
 
 /** A fetch that fails while `isDown`. */
@@ -40,9 +40,9 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
   const denying = connect(t, { url, onServiceFailure: "deny" });
   await Promise.all([client.ping(), denying.ping()]);
   await service.drain();
-  assert.equal(await decide(client), "fail-open admits");
+  assert.equal(await decide(client), "fail-open allows");
   assert.equal(await decide(client, { ...API, policy: "strict" }), "fail-closed denies");
-  assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback admits");
+  assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback allows");
   assert.equal(await decide(client, SHARED), "fallback denies");
   assert.equal((await client.check([API, SHARED])).allowed, false);
   assert.equal(await decide(denying), "fail-closed denies");
@@ -53,8 +53,8 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
 test("a client that has never reached the service decides by its options", async (t) => {
   const url = `unix:${socketPath()}`;
   const client = connect(t, { url, initialPolicies: { shared: POLICIES.shared } });
-  assert.equal(await decide(client), "fail-open admits");
-  assert.equal(await decide(client, { ...SHARED, cost: 4 }), "fallback admits");
+  assert.equal(await decide(client), "fail-open allows");
+  assert.equal(await decide(client, { ...SHARED, cost: 4 }), "fallback allows");
   assert.equal((await client.check([API, SHARED])).allowed, false);
   assert.equal((await client.schedule(JOB, async () => 1)).allowed, true);
   assert.equal((await client.reserve(API)).source, "fail-open");
@@ -80,9 +80,9 @@ test("a failed call is reported although the circuit stays closed", async (t) =>
   const client = connect(t, { url, fetch: network.fetch, telemetry });
   await client.ping();
   network.isDown = true;
-  assert.equal(await decide(client), "fail-open admits");
+  assert.equal(await decide(client), "fail-open allows");
   network.isDown = false;
-  assert.equal(await decide(client), "local admits");
+  assert.equal(await decide(client), "local allows");
   const { code, message } = await eventually(() => warnings[0] ?? assert.fail("no warning"));
   assert.equal(code, "TIDEGATE_STORE_FAILED");
   assert.ok(message.startsWith(`1 call to ${url} failed (down).`), message);
@@ -96,7 +96,7 @@ test("five failures stop the calls, until a probe succeeds", async (t) => {
   for (let times = 0; times < 20; times += 1) await client.check(API);
   assert.equal(network.batches, 5);
   network.isDown = false;
-  await eventually(async () => assert.equal(await decide(client), "local admits"));
+  await eventually(async () => assert.equal(await decide(client), "local allows"));
 });
 
 test("a permit returns to the side that granted it", async (t) => {
@@ -163,7 +163,7 @@ test("a burst of which the service answers only a part is overload, also with a 
   await burst[0];
   rest.reject(new Error("too late"));
   const answers = new Set(await Promise.all(burst));
-  assert.deepEqual([...answers], ["local admits", "local denies", "overload denies"]);
+  assert.deepEqual([...answers], ["local allows", "local denies", "overload denies"]);
   isOver = true;
   assert.equal(await decide(client), "local denies", "the circuit is closed");
 });
@@ -177,7 +177,7 @@ test("close() gives a pending settlement a last try", async (t) => {
   await client.settle(reservation);
   network.isDown = false;
   await client.close();
-  assert.equal(await decide(connect(t, { url }), JOB), "local admits");
+  assert.equal(await decide(connect(t, { url }), JOB), "local allows");
 });
 
 test("a call that was not carried out goes to the next address", async (t) => {
@@ -186,7 +186,7 @@ test("a call that was not carried out goes to the next address", async (t) => {
   await stopped.service.drain();
   assert.equal(
     await decide(connect(t, { url: [`unix:${socketPath()}`, stopped.url, url] })),
-    "local admits",
+    "local allows",
   );
   const overloaded = Response.json(
     { type: "urn:problem-type:tidegate:overloaded" },
@@ -196,7 +196,7 @@ test("a call that was not carried out goes to the next address", async (t) => {
     url: [stopped.url, "http://busy", url],
     fetch: async (to, init) => (to.includes("busy") ? overloaded : fetch(to, init)),
   });
-  assert.equal(await decide(client), "local admits");
+  assert.equal(await decide(client), "local allows");
 });
 
 test("trap 4: a call whose answer was lost is not sent again", async (t) => {
@@ -205,7 +205,7 @@ test("trap 4: a call whose answer was lost is not sent again", async (t) => {
   t.after(() => proxy.stop());
   await proxy.turn({ kind: "cut" });
   const client = connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
-  assert.equal(await decide(client), "fail-open admits");
+  assert.equal(await decide(client), "fail-open allows");
   assert.equal((await client.check(API)).remaining, 2);
 });
 
@@ -331,13 +331,13 @@ test("any failure to connect sends the call to the next address", async (t) => {
   const { url } = await serve(t);
   assert.equal(
     await decide(connect(t, { url: ["unix:/dev/null/http.sock", url] })),
-    "local admits",
+    "local allows",
   );
   const unreachable = { code: "EHOSTUNREACH", syscall: "connect" };
   for (const [cause, expected] of [
-    [unreachable, "local admits"],
-    [new AggregateError([unreachable, unreachable]), "local admits"],
-    [{ ...unreachable, syscall: "read" }, "fail-open admits"],
+    [unreachable, "local allows"],
+    [new AggregateError([unreachable, unreachable]), "local allows"],
+    [{ ...unreachable, syscall: "read" }, "fail-open allows"],
   ]) {
     const client = connect(t, {
       url: ["http://gone", url],
@@ -358,7 +358,7 @@ test("an untrusted certificate sends the call to the next address", async (t) =>
   await once(server.listen(0, "127.0.0.1"), "listening");
   const url = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`, (await serve(t)).url];
   for (const options of [{ url }, { url, fetch }])
-    assert.equal(await decide(connect(t, options)), "local admits");
+    assert.equal(await decide(connect(t, options)), "local allows");
 });
 
 test("a rejected token sends the call to the next address", async (t) => {
@@ -367,12 +367,12 @@ test("a rejected token sends the call to the next address", async (t) => {
     fetch: async (to, init) =>
       to.includes("other") ? new Response("", { status: 401 }) : fetch(to, init),
   });
-  assert.equal(await decide(client), "local admits");
+  assert.equal(await decide(client), "local allows");
 });
 
 test("a response of another server is a failure", async (t) => {
   for (const body of ["<html>", "null", '{"answers":[]}']) {
     const client = connect(t, { url: "http://other", fetch: async () => new Response(body) });
-    assert.equal(await decide(client), "fail-open admits");
+    assert.equal(await decide(client), "fail-open allows");
   }
 });

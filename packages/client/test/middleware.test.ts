@@ -58,8 +58,8 @@ test("the first request of a key waits in the queue of its override", async (t) 
 
 test("a middleware answers although the client has never reached the service", async (t) => {
   const url = `unix:${socketPath()}`;
-  const admitted = await request(connect(t, { url }));
-  assert.deepEqual([admitted.status, admitted.headers.get("ratelimit")], [200, null]);
+  const allowed = await request(connect(t, { url }));
+  assert.deepEqual([allowed.status, allowed.headers.get("ratelimit")], [200, null]);
   const denied = await request(connect(t, { url, onServiceFailure: "deny" }));
   assert.deepEqual([denied.status, denied.headers.get("retry-after")], [503, "1"]);
 });

@@ -26,7 +26,7 @@ async function connectBoth(t: TestContext) {
   return { small, full, network, warnings };
 }
 
-test("the client warns of local policies with the catalog, and admits their requests in an outage", async (t) => {
+test("the client warns of local policies with the catalog, and allows their requests in an outage", async (t) => {
   const { small, network, warnings } = await connectBoth(t);
   assert.partialDeepStrictEqual(warnings, [{ code: "TIDEGATE_NO_LOCAL_FALLBACK" }]);
   assert.match(warnings[0]!.message, /: jobs, shared\./);

@@ -15,7 +15,7 @@ export const COUNTED_MS = LIFETIME_MS + 1_000;
 
 /** This part of a limit is divided equally, so that no share is 0. */
 const EQUAL_PART = 0.01;
-/** Newcomers may overdraw a limit by this part. Without an assignment, Envoy would admit everything. */
+/** Newcomers may overdraw a limit by this part. Without an assignment, Envoy would allow everything. */
 const OVERDRAFT = 0.25;
 /** A smaller change waits for the Envoy's next report. */
 const LARGE_CHANGE = 0.1;

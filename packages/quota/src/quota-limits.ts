@@ -2,15 +2,15 @@
 
 import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/validation";
 
-/** A token bucket. A rate of Infinity admits all requests, and a rate of 0 none. */
+/** A token bucket. A rate of Infinity allows all requests, and a rate of 0 none. */
 export interface QuotaLimit {
   readonly capacity: number;
   readonly perSecond: number;
 }
 
-/** The limit that admits all requests. */
+/** The limit that allows all requests. */
 export const UNLIMITED: QuotaLimit = { capacity: 1, perSecond: Number.POSITIVE_INFINITY };
-/** The limit that admits no request. */
+/** The limit that allows no request. */
 export const BLOCKED: QuotaLimit = { capacity: 1, perSecond: 0 };
 
 /**

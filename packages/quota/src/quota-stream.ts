@@ -85,7 +85,7 @@ interface ReportedBucket extends Member {
 
 /** Time between messages that Envoy has not asked for. With reports and answers, that is below one a second. */
 const PUSH_MS = 2_000;
-/** Most requests for each admitted one. Shares follow demand, so if a key exceeds its limit, all its buckets deny. */
+/** Most requests for each allowed one. Shares follow demand, so if a key exceeds its limit, all its buckets deny. */
 const WITHIN_LIMIT = 1.02;
 /** Estimates the memory of a bucket, with its limit and its key. */
 const bytesOf = (name: string) => 1_200 + 3 * name.length;

@@ -75,7 +75,7 @@ export const overrideEntries = {
       "1 to 8 limits. Each replaces one limit of the key, or is added; the others stay in force",
   }),
   only: optional(flag, { description: "`true`: no other limit than `limits` stays in force" }),
-  unlimited: optional(flag, { description: "`true`: always admitted, and not counted" }),
+  unlimited: optional(flag, { description: "`true`: always allowed, and not counted" }),
   blocked: optional(flag, { description: "`true`: always denied" }),
   until: optional(checkedText(validateUntil, { asWritten: false }), {
     description:
@@ -177,7 +177,7 @@ export const policyEntries = {
   }),
   maxOvershoot: optional(checked(option("maxOvershoot"), FRACTION), {
     description:
-      "with `hybrid`: [part of a limit](coordination.md) that all nodes may admit before Redis has answered: 0 to 1",
+      "with `hybrid`: [part of a limit](coordination.md) that all nodes may allow before Redis has answered: 0 to 1",
     otherwise: "`0`",
   }),
   partition: optional(word(PARTITIONS), {

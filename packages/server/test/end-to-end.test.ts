@@ -44,7 +44,7 @@ policies:
 
 async function startFromFile(context: TestContext, store: string) {
   const { policies, defaultPolicy } = accepted(await load(FILE));
-  // A busy machine may be late, and the policies would then admit without counting.
+  // A busy machine may be late, and the policies would then allow without counting.
   const patient = Object.entries(policies).map(([name, policy]) => {
     return [name, { ...policy, timeout: "1s" }] as const;
   });
@@ -112,7 +112,7 @@ for (const source of ["local", "store"] as const) {
       assert.equal(await metric('rate_limiter_hits_total{policy="api"}'), 1);
     });
 
-    test("soft limits and shadow policies admit, and the metrics count both", async (context) => {
+    test("soft limits and shadow policies allow, and the metrics count both", async (context) => {
       const { post, grpc, metric } = await start(context);
       const softly = { policy: "softly", key: "a" };
       const flags: unknown[] = [];

@@ -42,7 +42,7 @@ export interface FakeLimiter extends Limiter {
   readonly answers: Map<Asked, unknown>;
 }
 
-/** Creates a limiter that admits everything by default. */
+/** Creates a limiter that allows everything by default. */
 export function createFakeLimiter(): FakeLimiter {
   const decision = decisionWith();
   const calls: FakeLimiter["calls"] = [];

@@ -1,5 +1,5 @@
-// Service processes that share a Redis with "hybrid": their admissions together, their calls to Redis, the result of a
-// peek, and the leases of services that stop or are killed.
+// Service processes that share a Redis with "hybrid": their allowed requests together, their calls to Redis, the result
+// of a peek, and the leases of services that stop or are killed.
 
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, type TestContext, test } from "node:test";
@@ -132,7 +132,7 @@ describe("services with leases", { skip: withoutRedis }, () => {
   }, async (context) => {
     const nodes = [await start(context, redis, LIMITS), await start(context, redis, LIMITS)];
     const callsBefore = await scriptCalls(redis);
-    const admitted: Record<string, number> = { bucket: 0, plan: 0 };
+    const passed: Record<string, number> = { bucket: 0, plan: 0 };
     let decided = 0;
     let leased = 0;
     let firstMs = Number.POSITIVE_INFINITY;
@@ -141,12 +141,12 @@ describe("services with leases", { skip: withoutRedis }, () => {
       firstMs = Math.min(firstMs, performance.now());
       decided += 1;
       if (source === "lease") leased += 1;
-      if (allowed) admitted[policy]! += 1;
+      if (allowed) passed[policy]! += 1;
     };
     const refilled = (sinceMs: number) => (performance.now() - sinceMs) / 5;
     const isAboveLimit = () => decided > 2 * (4_000 + refilled(startMs));
     const isMostlyUsed = () =>
-      admitted.bucket! >= 0.95 * (4_000 + refilled(firstMs)) && admitted.plan! >= 0.95 * 3_000;
+      passed.bucket! >= 0.95 * (4_000 + refilled(firstMs)) && passed.plan! >= 0.95 * 3_000;
     const waitsOf = async ({ metric }: Node) => {
       const series = (policy: string) => `rate_limiter_lease_waits_total{policy="${policy}"}`;
       return (await metric(series("bucket")))! + (await metric(series("plan")))!;
@@ -163,11 +163,11 @@ describe("services with leases", { skip: withoutRedis }, () => {
     } while (!isShown && performance.now() < startMs + LOAD_MS_MAX);
     const most = 4_000 + Math.ceil(refilled(startMs));
     const calls = (await scriptCalls(redis)) - callsBefore;
-    const result = `${JSON.stringify(admitted)} of ${decided} admitted, ${calls} calls`;
+    const result = `${JSON.stringify(passed)} of ${decided} allowed, ${calls} calls`;
     context.diagnostic(result);
     assert.ok(isUsedUp, `the limit is not used up: ${result}`);
-    assert.ok(admitted.bucket! <= most, `${most} at most: ${result}`);
-    assert.ok(admitted.plan! <= 3_000, result);
+    assert.ok(passed.bucket! <= most, `${most} at most: ${result}`);
+    assert.ok(passed.plan! <= 3_000, result);
     assert.ok(calls <= 0.05 * decided, result);
 
     // The books of all metrics, one beside the other.

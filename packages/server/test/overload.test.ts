@@ -43,7 +43,7 @@ function field(number: number, ...content: (string | Buffer)[]): Buffer {
   return Buffer.concat([Buffer.of((number << 3) | 2, bytes.length), bytes]);
 }
 
-/** Both protocols begin the response to an admitted request with a 1 in the first field. */
+/** Both protocols begin the response to an allowed request with a 1 in the first field. */
 function grpcFrontend(path: string, messageOf: (key: string) => Buffer[]): Frontend {
   return (context, { grpc }) =>
     async (keys) => {
@@ -62,7 +62,7 @@ function grpcFrontend(path: string, messageOf: (key: string) => Buffer[]): Front
     };
 }
 
-/** Pipelines the requests on one connection. The first group of `answer` matches if a request was admitted. */
+/** Pipelines the requests on one connection. The first group of `answer` matches if a request was allowed. */
 async function pipeline(port: number, requests: string, answer: RegExp): Promise<boolean[]> {
   const socket = connect(port, "127.0.0.1");
   socket.write(requests);

@@ -208,7 +208,7 @@ export interface ManualStore extends Store {
   /** Decisions that wait, oldest first. */
   readonly waiting: {
     readonly key: string;
-    readonly admit: () => void;
+    readonly allow: () => void;
     readonly fail: (error: unknown) => void;
   }[];
   /** Result of pings: resolve with undefined, reject with an error, or wait. */
@@ -224,8 +224,8 @@ export function createManualStore(): ManualStore {
     released: 0,
     decide(policy, key, cost) {
       return new Promise((resolve, reject) => {
-        const admit = () => resolve(decisionOf(policy, key, cost));
-        waiting.push({ key, admit, fail: reject });
+        const allow = () => resolve(decisionOf(policy, key, cost));
+        waiting.push({ key, allow, fail: reject });
       });
     },
     ping() {

@@ -110,7 +110,7 @@ test("a drain finishes the calls in flight and accepts no new ones", async (cont
   assert.equal(store.waiting.length, 2, "no new call reached the store");
   assert.equal(drained, false);
 
-  for (const { admit } of store.waiting) admit();
+  for (const { allow } of store.waiting) allow();
   const answer = await overHttp;
   assert.equal(answer.status, 200);
   assert.equal((answer.json as { key: string }).key, "over http");
@@ -138,7 +138,7 @@ test("during a drain, a request on an open connection is answered, then the conn
   const drain = service.drain();
   slow.finish();
   await until(() => store.waiting.length === 2);
-  for (const { admit } of store.waiting) admit();
+  for (const { allow } of store.waiting) allow();
   const answer = await slow.answer;
   assert.match(answer, /^HTTP\/1.1 200 /);
   assert.match(answer, /connection: close/i);

@@ -1,5 +1,5 @@
 # Redis fails, and two seconds later a replica takes over that lacks the last half second of writes. Shows how many
-# requests are admitted a second time.
+# requests are allowed a second time.
 name: a Redis that fails over and loses half a second of writes
 duration: 1m
 nodes: { count: 5 }

@@ -1,5 +1,5 @@
 # Five nodes with gossip, fifty users at three times their limit, and a network partition of 20 seconds. Compares gossip
-# intervals: shorter ones send more messages, longer ones admit more beyond the limit. "share" limits each side of the
+# intervals: shorter ones send more messages, longer ones allow more beyond the limit. "share" limits each side of the
 # partition to its share of the limit.
 name: gossip at 0.1, 1 and 5 s through a partition
 duration: 60s

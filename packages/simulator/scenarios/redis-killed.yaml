@@ -1,5 +1,5 @@
 # Redis is killed for 10 seconds and comes back empty. Compares the settings of onStoreFailure by the requests that they
-# admit.
+# allow.
 name: a strict central limiter whose Redis is killed
 duration: 40s
 nodes: { count: 5 }

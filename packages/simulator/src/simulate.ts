@@ -78,7 +78,7 @@ class Run {
   /** One store per region if the limits are split by region, else a single store under "". */
   readonly #stores = new Map<string, SimulatedStore>();
   readonly #nodes: readonly SimulatedNode[];
-  /** By part, units that nodes admitted from leases and that the store had not debited when the node ended. */
+  /** By part, units that nodes allowed from leases and that the store had not debited when the node ended. */
   readonly #undebited = new Map<string, number>();
   readonly #backend: SimulatedBackend | undefined;
   readonly #meter: Meter;

@@ -31,7 +31,7 @@ async function run(setting: Setting, policy: ConfigurationOptions): Promise<Conf
 }
 
 const perHour = (limit: number, unit?: string) => fixedWindow({ limit, window: "1h", unit });
-const admitted = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.admittedUnits);
+const allowed = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.allowedUnits);
 
 test("a warning about the requests comes once, not for each node", async (context) => {
   const { mock } = context.mock.method(process, "emitWarning", () => {});
@@ -60,11 +60,11 @@ for (const coordination of ["central", "hybrid"] as const) {
       coordination,
     };
     const report = await run({ duration: "5s", traffic }, policy);
-    assert.deepEqual(admitted(report), [10, 20, 30, 249, 0]);
-    assert.equal(report.admittedOverIdeal, 1);
+    assert.deepEqual(allowed(report), [10, 20, 30, 249, 0]);
+    assert.equal(report.allowedOverIdeal, 1);
     assert.deepEqual(
       report.timeline.streams.map((units) => sum(units)),
-      admitted(report),
+      allowed(report),
     );
   });
 
@@ -77,10 +77,10 @@ for (const coordination of ["central", "hybrid"] as const) {
       { duration: "5s", backend, traffic: [stream] },
       { limits, coordination },
     );
-    assert.deepEqual(admitted(estimated), [5 * 100]);
+    assert.deepEqual(allowed(estimated), [5 * 100]);
     const traffic = [{ ...stream, used: { tokens: 10 } }];
     assert.deepEqual(
-      admitted(await run({ duration: "5s", backend, traffic }, { limits, coordination })),
+      allowed(await run({ duration: "5s", backend, traffic }, { limits, coordination })),
       [20 * 10],
     );
   });
@@ -94,12 +94,12 @@ test("permits are held while the backend works, and those of a crashed node expi
   } as const;
   const policy = { limits: [concurrency({ limit: 5, ttl: "2s" })] };
   const calm = await run(setting, policy);
-  assert.ok(calm.admittedUnits > 450 && calm.admittedUnits <= 505, `${calm.admittedUnits}`);
+  assert.ok(calm.allowedUnits > 450 && calm.allowedUnits <= 505, `${calm.allowedUnits}`);
   const crashed = await run(
     { ...setting, faults: [{ fault: "crash", at: "3s", for: "1ms" }] },
     policy,
   );
-  const missing = calm.admittedUnits - crashed.admittedUnits;
+  const missing = calm.allowedUnits - crashed.allowedUnits;
   assert.ok(missing > 70 && missing < 110, `${missing}`);
 });
 
@@ -122,7 +122,7 @@ test("the bound counts permits while they are held, and all keys of a fair share
     }));
     const bound: Bound = {
       histories: [history],
-      excessOf: (limit, admissions) => excessOf(limit, admissions, { beyond: 0 }),
+      excessOf: (limit, requests) => excessOf(limit, requests, { beyond: 0 }),
       scope: "",
     };
     return judge({ startUs: 0 } as Subject, bound).held;
@@ -143,10 +143,10 @@ test("fair share: a lone key gets the whole rate", async () => {
     { duration: "30s", count: 4, traffic: [{ rate: 300, keys: ["a"] }] },
     { limits: [fairShare(SHARED)] },
   );
-  assert.ok(report.admittedUnits >= 0.99 * 3_000, `${report.admittedUnits}`);
+  assert.ok(report.allowedUnits >= 0.99 * 3_000, `${report.allowedUnits}`);
 });
 
-test("fair share: shares are within 5 % of exact while a key floods, and a newcomer is admitted at once", async () => {
+test("fair share: shares are within 5 % of exact while a key floods, and a newcomer is allowed at once", async () => {
   const traffic = [
     // It starts later, because the burst of the full bucket belongs to no share.
     { rate: sized(10_000, 500), keys: ["flood"], from: "2s" },
@@ -164,10 +164,10 @@ test("fair share: shares are within 5 % of exact while a key floods, and a newco
     report.traffic.map(({ fairUnits }) => Math.round(fairUnits! / 60)),
     [10, 50, 40, 0],
   );
-  for (const { name, admittedUnits, fairUnits } of report.traffic)
+  for (const { name, allowedUnits, fairUnits } of report.traffic)
     assert.ok(
-      Math.abs(admittedUnits / fairUnits! - 1) <= 0.05,
-      `${name}: ${admittedUnits} of ${fairUnits}`,
+      Math.abs(allowedUnits / fairUnits! - 1) <= 0.05,
+      `${name}: ${allowedUnits} of ${fairUnits}`,
     );
 });
 
@@ -186,10 +186,10 @@ function loaded(times: number, count: number): Setting {
 }
 
 for (const count of [1, 5]) {
-  test(`adaptive: ${count} nodes keep a backend fast and busy, and admit high priority`, async () => {
+  test(`adaptive: ${count} nodes keep a backend fast and busy, and allow high priority`, async () => {
     const policy = { limits: [adaptive({ target: "300ms" })], coordination: "local" } as const;
     const idle = await run(loaded(0.5, count), policy);
-    assert.ok(idle.admittedUnits >= 0.995 * idle.units, `${idle.admittedUnits} of ${idle.units}`);
+    assert.ok(idle.allowedUnits >= 0.995 * idle.units, `${idle.allowedUnits} of ${idle.units}`);
     assert.ok(idle.verdicts.every(({ check }) => check !== "bound"));
     const { backend, traffic } = await run(loaded(sized(10, 3), count), policy);
     assert.ok(backend!.goodput! >= 0.9, `${backend!.goodput}`);
@@ -197,15 +197,15 @@ for (const count of [1, 5]) {
       backend!.latencyMs.p99 <= 3 * idle.backend!.latencyMs.p99,
       `${backend!.latencyMs.p99}`,
     );
-    assert.ok(traffic[0]!.admittedUnits >= 0.99 * traffic[0]!.units);
+    assert.ok(traffic[0]!.allowedUnits >= 0.99 * traffic[0]!.units);
   });
 }
 
 test("under a limit above its capacity, a backend works for callers who have left", async () => {
   const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
   const report = await simulate(scenarioOf(loaded(3, 1), { limits, coordination: "local" }));
-  const { backend, admittedOverIdeal } = report.configurations[0]!;
-  assert.equal(admittedOverIdeal, 1);
+  const { backend, allowedOverIdeal } = report.configurations[0]!;
+  assert.equal(allowedOverIdeal, 1);
   assert.ok(backend!.goodput! < 0.1 && backend!.timeouts > 5_000, JSON.stringify(backend));
   assert.match(sayReport(report), /Backend, p99 +2000 ms\n.*Backend, timeouts +5,\d{3}\n/);
 });

@@ -13,7 +13,7 @@ import { onlyLong } from "../../../test/support/size.ts";
 
 const limits = [tokenBucket({ capacity: 50, refill: "50/s" })];
 
-/** Three nodes with five keys, at twice the rate that their limits admit. */
+/** Three nodes with five keys, at twice the rate that their limits allow. */
 function scenarioOf(
   configurations: Scenario["configurations"],
   faults: readonly FaultOptions[] = [],
@@ -41,7 +41,7 @@ const sum = (numbers: readonly number[]) => numbers.reduce((total, one) => total
 /** Units of a timeline from one second to another. */
 function between(
   { timeline }: ConfigurationReport,
-  what: "admittedUnits" | "idealUnits" | "units",
+  what: "allowedUnits" | "idealUnits" | "units",
   [from, until]: readonly [number, number],
 ): number {
   const { intervalMs } = timeline;
@@ -91,8 +91,8 @@ test("a single node in memory matches the ideal", async () => {
   const local = await only({ local: { limits, coordination: "local" } }, [], {
     nodes: { count: 1 },
   });
-  assert.equal(local.admittedUnits, local.idealUnits);
-  assert.deepEqual(local.timeline.admittedUnits, local.timeline.idealUnits);
+  assert.equal(local.allowedUnits, local.idealUnits);
+  assert.deepEqual(local.timeline.allowedUnits, local.timeline.idealUnits);
   assert.deepEqual(
     [local.worstSecond.over, local.deniedEarlyUnits, local.storeCalls, local.latencyMs.max],
     [0, 0, 0, 0],
@@ -100,7 +100,7 @@ test("a single node in memory matches the ideal", async () => {
   assert.ok(local.idealUnits < local.units, "it is over its limits");
 });
 
-test("three nodes in memory admit up to three times the limit, central and hybrid the limit", async () => {
+test("three nodes in memory allow up to three times the limit, central and hybrid the limit", async () => {
   const { configurations } = await simulate(
     scenarioOf({
       local: { limits, coordination: "local" },
@@ -109,10 +109,10 @@ test("three nodes in memory admit up to three times the limit, central and hybri
     }),
   );
   const [local, central, hybrid] = configurations;
-  assert.ok(local!.admittedOverIdeal! > 1.4, `local: ${local!.admittedOverIdeal}`);
-  assert.ok(Math.abs(central!.admittedOverIdeal! - 1) < 0.01, `${central!.admittedOverIdeal}`);
-  // Units in hand at the end are not admitted yet.
-  const leased = hybrid!.admittedOverIdeal!;
+  assert.ok(local!.allowedOverIdeal! > 1.4, `local: ${local!.allowedOverIdeal}`);
+  assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01, `${central!.allowedOverIdeal}`);
+  // Units in hand at the end are not allowed yet.
+  const leased = hybrid!.allowedOverIdeal!;
   assert.ok(leased > 0.95 && leased <= 1.01, `hybrid: ${leased}`);
   assert.deepEqual(Object.keys(local!.sources), ["local"]);
   assert.deepEqual(Object.keys(central!.sources), ["cache", "store"]);
@@ -138,26 +138,26 @@ for (const fault of ["store-refuses", "store-hangs", "store-freezes"] as const) 
     assert.ok(open.sources["fail-open"]! > 500);
     assert.ok([2, 3].includes(open.worstSecond.second), `second ${open.worstSecond.second}`);
     assert.ok(
-      between(open, "admittedUnits", [2.5, 4]) > 1.6 * between(open, "idealUnits", [2.5, 4]),
+      between(open, "allowedUnits", [2.5, 4]) > 1.6 * between(open, "idealUnits", [2.5, 4]),
     );
-    const back = between(open, "admittedUnits", [7, 9]) / between(open, "idealUnits", [7, 9]);
-    assert.ok(Math.abs(back - 1) < 0.02, `after it, ${back} of the ideal is admitted`);
+    const back = between(open, "allowedUnits", [7, 9]) / between(open, "idealUnits", [7, 9]);
+    assert.ok(Math.abs(back - 1) < 0.02, `after it, ${back} of the ideal is allowed`);
 
     const closed = await only({ closed: { limits, onStoreFailure: "deny" } }, faults);
-    assert.equal(between(closed, "admittedUnits", [2.5, 4]), 0);
+    assert.equal(between(closed, "allowedUnits", [2.5, 4]), 0);
     assert.ok(closed.sources["fail-closed"]! > 0);
-    assert.ok(closed.deniedEarlyUnits > 200, "what the ideal admitted meanwhile is missed");
+    assert.ok(closed.deniedEarlyUnits > 200, "what the ideal allowed meanwhile is missed");
   });
 }
 
-test("a store that loses its data admits its capacity again", async () => {
+test("a store that loses its data allows its capacity again", async () => {
   const window = [fixedWindow({ limit: 20, window: "1h" })];
   const faults = [{ fault: "store-refuses", at: "2s", for: "1s" }] as const;
   const policy = { limits: window, onStoreFailure: "deny" } as const;
   const kept = await only({ kept: policy }, faults);
   const forgot = await only({ forgot: policy }, [{ ...faults[0], forgets: true }]);
-  assert.equal(kept.admittedUnits, 100);
-  assert.equal(forgot.admittedUnits, 200);
+  assert.equal(kept.allowedUnits, 100);
+  assert.equal(forgot.allowedUnits, 200);
 });
 
 test("a node that crashes loses its requests, and later ones go to other nodes", async () => {
@@ -219,9 +219,9 @@ test("a clock that is set forward starts a window in memory, but fills no bucket
     [fixedWindow({ limit: 10, window: "1h" }), 100],
   ] as const) {
     const local = { limits: [limit], coordination: "local" } as const;
-    assert.equal((await only({ local }, [], one)).admittedUnits, 50);
-    assert.equal((await only({ local }, step, one)).admittedUnits, units);
-    assert.equal((await only({ central: { limits: [limit] } }, step, one)).admittedUnits, 50);
+    assert.equal((await only({ local }, [], one)).allowedUnits, 50);
+    assert.equal((await only({ local }, step, one)).allowedUnits, units);
+    assert.equal((await only({ central: { limits: [limit] } }, step, one)).allowedUnits, 50);
   }
 });
 
@@ -246,10 +246,10 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
     name: "bursts",
     priority: "normal",
     units: 120,
-    admittedUnits: 90,
+    allowedUnits: 90,
     idealUnits: 90,
   });
-  assert.deepEqual([late!.units, late!.admittedUnits], [9, 9]);
+  assert.deepEqual([late!.units, late!.allowedUnits], [9, 9]);
   assert.equal(between(report, "units", [1, 2]), 0);
 });
 
@@ -265,16 +265,16 @@ test("requests are replayed in order of time, at a given speed, with their costs
     return only({ central: { limits } }, [], { traffic });
   };
   const twice = await replayed(2);
-  assert.deepEqual([twice.requests, twice.units, twice.admittedUnits], [3, 61, 61]);
+  assert.deepEqual([twice.requests, twice.units, twice.allowedUnits], [3, 61, 61]);
   assert.deepEqual(
     [between(twice, "units", [1, 2]), between(twice, "units", [2, 3])],
     [1, 40],
     "it begins with the stream",
   );
   assert.equal(between(twice, "units", [5, 6]), 20);
-  // All at once they are more than the bucket of 50 admits.
+  // All at once they are more than the bucket of 50 allows.
   const atOnce = await replayed(1_000_000);
-  assert.deepEqual([atOnce.requests, atOnce.admittedUnits], [4, 42]);
+  assert.deepEqual([atOnce.requests, atOnce.allowedUnits], [4, 42]);
 });
 
 const GOSSIP = { limits, coordination: "gossip" } as const;
@@ -283,7 +283,7 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   skip: onlyLong,
 }, async () => {
   const report = await only({ GOSSIP }, [], { network: { duplication: 0.1 } });
-  assert.ok(Math.abs(report.admittedOverIdeal! - 1) < 0.05, `${report.admittedOverIdeal}`);
+  assert.ok(Math.abs(report.allowedOverIdeal! - 1) < 0.05, `${report.allowedOverIdeal}`);
   assert.deepEqual(Object.keys(report.sources), ["local"]);
   assert.deepEqual([report.storeCalls, report.latencyMs.max], [0, 0]);
   const { sent, sentBytes, arrived, arrivedBytes } = report.messages;
@@ -316,7 +316,7 @@ test("each side of a partition has the limit or its share of it", { skip: onlyLo
   const full = await only({ full: GOSSIP }, partition, longer);
   const share = await only({ share: { ...GOSSIP, partition: "share" } }, partition, longer);
   const meanwhile = (report: ConfigurationReport) => {
-    return between(report, "admittedUnits", [8, 14]) / between(report, "idealUnits", [8, 14]);
+    return between(report, "allowedUnits", [8, 14]) / between(report, "idealUnits", [8, 14]);
   };
   // The isolated node gets fewer requests than the whole limit.
   assert.ok(meanwhile(full) > 1.4, `full: ${meanwhile(full)}`);
@@ -368,9 +368,9 @@ test("a limit split by weights is kept in each region, with gossip or with a sto
     ),
   );
   for (const report of configurations) {
-    const { name, admittedOverIdeal, sources, verdicts } = report;
-    assert.ok(admittedOverIdeal! > 0.8, `${name}: ${admittedOverIdeal}`);
-    assert.ok(admittedOverIdeal! < 1.05, `${name}: ${admittedOverIdeal}`);
+    const { name, allowedOverIdeal, sources, verdicts } = report;
+    assert.ok(allowedOverIdeal! > 0.8, `${name}: ${allowedOverIdeal}`);
+    assert.ok(allowedOverIdeal! < 1.05, `${name}: ${allowedOverIdeal}`);
     assert.equal(sources["fail-open"], undefined, `${name} is not cut off from its own store`);
     assert.ok(
       verdicts.every(({ held }) => held),

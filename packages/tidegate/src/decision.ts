@@ -20,7 +20,7 @@ import { BLOCKED, type Policy } from "./policy/policy.ts";
  * - "lease": this node's memory, with units leased from the store.
  *
  * If the store did not answer:
- * - "fail-open": the policy admits.
+ * - "fail-open": the policy allows.
  * - "fail-closed": the policy denies.
  * - "fallback": this node's memory, by its share of the limits.
  *
@@ -50,14 +50,14 @@ export interface Decision {
   readonly policy: string;
   /** The key as it is counted. If it has more than 200 characters: `sha256:` and its hash. */
   readonly key: string;
-  /** Name of that limit: the one with the longest wait or, if all limits admitted, the fewest remaining units. */
+  /** Name of that limit: the one with the longest wait or, if all limits allowed, the fewest remaining units. */
   readonly limitName: string;
   /** Its capacity, count or permits, in units. For an adaptive limit: the requests that it now allows in flight. */
   readonly limit: number;
   /** Units still available after this decision. */
   readonly remaining: number;
   /**
-   * Milliseconds, rounded up, until the same request is admitted if no other request takes units. 0 if it was allowed;
+   * Milliseconds, rounded up, until the same request is allowed if no other request takes units. 0 if it was allowed;
    * null if no wait helps, because the cost exceeds the limit or the key is blocked for good. With `onlyHeld`, it is
    * a hint.
    */
@@ -70,14 +70,14 @@ export interface Decision {
   /** Milliseconds, rounded up, until the limit is unused again. */
   readonly resetAfterMs: number;
   /**
-   * Milliseconds, rounded up, that an admitted request must wait before it proceeds. Only leaky buckets set it above 0.
+   * Milliseconds, rounded up, that an allowed request must wait before it proceeds. Only leaky buckets set it above 0.
    */
   readonly delayMs: number;
-  /** Whether the request was admitted although it exceeds a soft limit. */
+  /** Whether the request was allowed although it exceeds a soft limit. */
   readonly soft: boolean;
   /** Whether a limit is now used to the policy's `nearLimit` or more. */
   readonly nearLimit: boolean;
-  /** Whether the limits denied the request and only shadow mode admitted it. As a denial, it took nothing. */
+  /** Whether the limits denied the request and only shadow mode allowed it. As a denial, it took nothing. */
   readonly shadow: boolean;
   /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;
@@ -108,7 +108,7 @@ export interface LimitStatus {
 /** How the limits of a key decided a request. */
 export interface KeyWaits {
   readonly cost: number;
-  /** Microseconds until the hard limits admit and the block has ended: 0 if admitted, Infinity for never. */
+  /** Microseconds until the hard limits allow and the block has ended: 0 if allowed, Infinity for never. */
   readonly wait: number;
   /** Microseconds until the key's block ends. Default: 0. */
   readonly blockedUs?: number | undefined;
@@ -282,7 +282,7 @@ export function createUnlimited(policy: string, key: string): Decision {
 
 /**
  * Creates the decision for a `blocked` key. Nothing is counted.
- * @param retryMs milliseconds until the request could be admitted; Infinity for never.
+ * @param retryMs milliseconds until the request could be allowed; Infinity for never.
  * @param leftMs milliseconds until the block ends; Infinity for never.
  */
 export function createBlocked(
@@ -310,7 +310,7 @@ export function createBlocked(
 }
 
 /**
- * By denial of a fair share: the microseconds until the key alone could be admitted. Its `retryAfterMs` may be longer,
+ * By denial of a fair share: the microseconds until the key alone could be allowed. Its `retryAfterMs` may be longer,
  * for a back-off or for other keys of its list.
  */
 export const EARLIEST_US = new WeakMap<Decision, number>();

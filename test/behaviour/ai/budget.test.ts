@@ -34,7 +34,7 @@ for (const [name, create] of Object.entries(LIMITERS))
       [{ ...USER, plan: "free" }, 50],
       [{ ...USER, key: "small" }, 40],
     ] as const)
-      it(`admits an unused key whose limit of ${limit} is below the estimate`, async (t) => {
+      it(`allows an unused key whose limit of ${limit} is below the estimate`, async (t) => {
         const { call, inUse } = setUp(t, { limiter: await create(t), budgets });
         const { answer, write, writer } = open();
         const first = await call(answer, { max_tokens: 64_000 });
@@ -118,7 +118,7 @@ it("trap 41: a stream without usage is reported, also if the client leaves at it
   assert.deepEqual([(await inUse()).output, reports], [20, ["TIDEGATE_NO_USAGE"]]);
 });
 
-it("a fair share admits new keys whose estimate exceeds its capacity", async (t) => {
+it("a fair share allows new keys whose estimate exceeds its capacity", async (t) => {
   const limits = [fairShare({ unit: "tokens", capacity: 1_000, refill: "1/s" })];
   const limiter: Limiter = createLimiter<string>({
     policies: { user: { limits } },

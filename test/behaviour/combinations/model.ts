@@ -32,7 +32,7 @@ export interface Target extends ReturnType<typeof limitsOf> {
   readonly key: ModelKey;
 }
 
-/** The effect of an admitted call. */
+/** The effect of an allowed call. */
 export interface Hold {
   readonly requests: readonly Request[];
   readonly taken: readonly (Target & { charges: Charge[]; refunds: number })[];
@@ -60,7 +60,7 @@ const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
 
 export class Model {
   readonly policies: Record<string, PolicyOptions>;
-  /** If false, the limiter may count more than the model, and only admissions are judged. */
+  /** If false, the limiter may count more than the model, and only allowed requests are judged. */
   readonly isExact: boolean;
   readonly #isShared: boolean;
   readonly #now: () => number;
@@ -86,7 +86,7 @@ export class Model {
     );
   }
 
-  /** Returns the milliseconds until the limits and the block of a key admit its requests. */
+  /** Returns the milliseconds until the limits and the block of a key allow its requests. */
   #wait(target: Target, hints = false): number {
     const { key, limits, override } = target;
     if (isFixed(target)) return override?.blocked ? Number.POSITIVE_INFINITY : 0;
@@ -132,7 +132,7 @@ export class Model {
   #judge(requests: readonly Request[], answer: Answer): void {
     const targets = this.targetsOf(requests);
     const wait = this.#waitOfAll(targets);
-    if (answer.allowed) assert.equal(wait, 0, "admitted beyond a limit or during a block");
+    if (answer.allowed) assert.equal(wait, 0, "allowed beyond a limit or during a block");
     if (answer.allowed && answer.delayMs !== undefined) {
       const [days, ahead] = [Math.ceil(answer.delayMs / DAY_MS), this.ahead(requests)];
       assert.ok(this.isExact ? days === ahead : days >= ahead, `${days} units ahead, not ${ahead}`);
@@ -219,7 +219,7 @@ export class Model {
     }
   }
 
-  /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */
+  /** Whether a target of an allowed call is charged. Beyond its limits, a shadow policy takes nothing. */
   #fits(target: Target, requests: readonly Request[], answer: Answer): boolean {
     if (this.isExact || !target.policy.shadow) return this.#wait(target) === 0;
     const own = answer.parts?.[requests.indexOf(target.requests[0]!)] ?? answer;

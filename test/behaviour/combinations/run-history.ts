@@ -25,7 +25,7 @@ const CALM_MS = { local: 0, central: 1_000, hybrid: 3_000, gossip: 1_000 };
 /** How long a caller whose waits are estimates may be denied while the limits have room. */
 const MAX_LATE_MS = 5_000;
 
-/** An admitted call with an id. */
+/** An allowed call with an id. */
 interface Open {
   readonly ask: Ask;
   readonly held: Held;

@@ -79,7 +79,7 @@ export class Load {
     }
   }
 
-  admittedByLeases(): number {
+  allowedByLeases(): number {
     const tallies = Object.values(this.modes).flatMap(({ tally }) => Object.entries(tally));
     const own = tallies.filter(([name]) => name.endsWith(" lease"));
     return own.reduce((sum, [, { allowed }]) => sum + allowed, 0);
@@ -166,7 +166,7 @@ function note(report: ModeReport, phase: Phase, key: string, decision: Decision,
   const isCold = key.startsWith("cold-");
   if (allowed && !isCold) {
     const taken = `${key} ${phase} ${source}`;
-    report.admitted[taken] = (report.admitted[taken] ?? 0) + 1;
+    report.allowed[taken] = (report.allowed[taken] ?? 0) + 1;
   }
   if (phase === "away" && !isCold) {
     report.outageKeys[key] ??= { all: 0, degraded: 0 };
@@ -197,7 +197,7 @@ function emptyReport(): ModeReport {
     durationsMs: [],
     waitsMs: [],
     tally: {},
-    admitted: {},
+    allowed: {},
     sumRemaining: Number.NaN,
     late: 0,
     lastLeaseAtMs: Number.NaN,

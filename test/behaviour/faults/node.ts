@@ -217,8 +217,8 @@ async function obey(order: Order): Promise<unknown> {
     case "stop":
       await opened!.load.stop();
       return eventually(() => {
-        // Each spent unit admitted one request.
-        const units = opened!.unitsLeased - opened!.load.admittedByLeases();
+        // Each spent unit allowed one request.
+        const units = opened!.unitsLeased - opened!.load.allowedByLeases();
         if (units !== 0) throw new Error(`${units} leased units are missing`);
       });
     case "report":

@@ -85,13 +85,13 @@ export interface ModeReport {
   waitsMs: number[];
   /** The key is "phase source". */
   tally: Tally;
-  /** Admitted units. The key is "key phase source". */
-  admitted: Record<string, number>;
+  /** Allowed units. The key is "key phase source". */
+  allowed: Record<string, number>;
   /** Remaining units of SUM_KEY in the store at the end. */
   sumRemaining: number;
-  /** Units admitted by the store after the timeout, as reported to telemetry. */
+  /** Units allowed by the store after the timeout, as reported to telemetry. */
   late: number;
-  /** Time of the last check admitted by a lease while the store was away; NaN if there was none. */
+  /** Time of the last check allowed by a lease while the store was away; NaN if there was none. */
   lastLeaseAtMs: number;
   /** While the store was away, by key: all decisions, and those not made by the store. */
   outageKeys: Record<string, { all: number; degraded: number }>;

@@ -20,7 +20,7 @@ function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
       "before store": { allowed: 50, denied: 0 },
       "away fallback": { allowed: 6, denied: 9 },
     },
-    admitted: { "sum before store": 50, "outage-1 away fallback": 6, "after-1 after store": 20 },
+    allowed: { "sum before store": 50, "outage-1 away fallback": 6, "after-1 after store": 20 },
     sumRemaining: 500_000 - 50,
     late: 0,
     lastLeaseAtMs: Number.NaN,
@@ -95,12 +95,12 @@ describe("the judge of a fault", () => {
       "away fallback": { allowed: 1, denied: 1 },
       "away lease": { allowed: 1, denied: 1 },
     };
-    const admitted = {
+    const allowed = {
       "sum away lease": 50,
       "outage-1 away lease": 12,
       "outage-1 failing store": 8,
     };
-    const report = { tally, admitted, lastLeaseAtMs: 1_000 };
+    const report = { tally, allowed, lastLeaseAtMs: 1_000 };
     assert.deepEqual(judged({ coordination: "hybrid", report }), []);
     const stranded = { ...report, sumRemaining: 500_000 - 101 };
     assert.deepEqual(judged({ coordination: "hybrid", report: stranded }), []);
@@ -114,22 +114,22 @@ describe("the judge of a fault", () => {
     ["a rejection", { report: { rejected: ["TidegateError"] } }, /1 rejected: TidegateError/],
     ["another policy's answer", { report: away("fail-open", 1, 0) }, /fail-open under local/],
     ["a decision by a store that is away", { report: away("store", 0, 1) }, /store that is away/],
-    ["an admission from memory", { report: away("cache", 1, 0) }, /1 admitted by cache/],
+    ["an allowed request from memory", { report: away("cache", 1, 0) }, /1 allowed by cache/],
     ["a fault without effect", { report: { tally: {} } }, /the fault was not there/],
     [
       "too large shares",
-      { report: { admitted: { "outage-1 away fallback": 22 } } },
+      { report: { allowed: { "outage-1 away fallback": 22 } } },
       /22 of 21 units/,
     ],
     [
       "too many units from the store",
-      { report: { admitted: { "after-1 after store": 21 } } },
+      { report: { allowed: { "after-1 after store": 21 } } },
       /21 of 20/,
     ],
-    ["a used-up key", { report: { admitted: { "hot after store": 1 } } }, /was used up/],
+    ["a used-up key", { report: { allowed: { "hot after store": 1 } } }, /was used up/],
     ["a double charge", { report: { sumRemaining: 500_000 - 101 } }, /101 units charged for 100/],
     ["a lost charge", { report: { sumRemaining: 500_000 - 49 } }, /49 units charged, and 50/],
-    ["a lost late charge", { report: { late: 1 } }, /50 units charged, and 51 admitted/],
+    ["a lost late charge", { report: { late: 1 } }, /50 units charged, and 51 allowed/],
     ["no recovery", { report: { recoveredAtMs: { sum: 1 } } }, /only 1 of 7 keys recovered/],
     ["degraded neighbours", { isAway: () => false }, /10 of 10 answers degraded/],
     ["a lease without leases", { report: away("lease", 0, 1) }, /answers from lease under local/],
@@ -140,13 +140,13 @@ describe("the judge of a fault", () => {
     ],
     [
       "too many units from leases and the store",
-      { report: { admitted: { "after-1 after store": 11, "after-1 after lease": 10 } } },
+      { report: { allowed: { "after-1 after store": 11, "after-1 after lease": 10 } } },
       /21 of 20/,
     ],
-    ["a lease for a used-up key", { report: { admitted: { "hot away lease": 1 } } }, /was used up/],
+    ["a lease for a used-up key", { report: { allowed: { "hot away lease": 1 } } }, /was used up/],
     [
       "an uncharged lease",
-      { coordination: "hybrid", report: { admitted: { "sum away lease": 51 } } },
+      { coordination: "hybrid", report: { allowed: { "sum away lease": 51 } } },
       /50 units charged, and 51/,
     ],
     ["an unhandled rejection", { unhandled: ["Error: x"] }, /not handled: Error: x/],

@@ -33,7 +33,7 @@ export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
     ...wrongSources(run, sumOfTallies(reports), mode),
     ...wrongWhileAway(run, sumOfTallies(reports), mode),
     ...wrongLeases(run, reports),
-    ...wrongAdmissions(run, reports),
+    ...wronglyAllowed(run, reports),
     ...wrongCharges(run, reports),
     ...wrongRecovery(reports),
     ...wrongShards(run, mode, reports),
@@ -74,7 +74,7 @@ function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): str
     if (!fine.has(source)) wrong.push(`${allowed + denied} answers from ${source} under ${mode}`);
     if (source === "fail-open" && denied > 0) wrong.push(`${denied} denied by fail-open`);
     if ((source === "fail-closed" || source === "cache") && allowed > 0) {
-      wrong.push(`${allowed} admitted by ${source}`);
+      wrong.push(`${allowed} allowed by ${source}`);
     }
     return wrong;
   });
@@ -103,16 +103,16 @@ function wrongLeases({ fault, reports: nodes, awayAtMs }: Run, reports: readonly
   });
 }
 
-/** The store and its leases must not admit more than the limit. Shares may exceed it by one unit for each node. */
-function wrongAdmissions(run: Run, reports: readonly ModeReport[]): string[] {
+/** The store and its leases must not allow more than the limit. Shares may exceed it by one unit for each node. */
+function wronglyAllowed(run: Run, reports: readonly ModeReport[]): string[] {
   const lives = 1 + (run.fault.losses ?? 0);
   const nodes = run.reports.length;
   const byStore = new Map<string, number>();
   const byShares = new Map<string, number>();
   const wrong: string[] = [];
   let hotLate = 0;
-  for (const { admitted } of reports) {
-    for (const [name, units] of Object.entries(admitted)) {
+  for (const { allowed } of reports) {
+    for (const [name, units] of Object.entries(allowed)) {
       const [key, phase, source] = name.split(" ") as [string, string, string];
       if (key === SUM_KEY) continue;
       const isStored = source === "store" || source === "lease";
@@ -123,19 +123,19 @@ function wrongAdmissions(run: Run, reports: readonly ModeReport[]): string[] {
   }
   for (const [key, units] of byStore) {
     const bound = lives * POOL_LIMIT;
-    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} admitted by the store`);
+    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the store`);
   }
   for (const [key, units] of byShares) {
     const bound = POOL_LIMIT + nodes;
-    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} admitted by shares`);
+    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by shares`);
   }
   if (hotLate > 0 && lives === 1 && run.fault.fromTheStart !== true) {
-    wrong.push(`${hotLate} units admitted by the store of a key that was used up`);
+    wrong.push(`${hotLate} units allowed by the store of a key that was used up`);
   }
   return wrong;
 }
 
-/** Redis must hold all units of SUM_KEY that were admitted in time, and none of them twice. */
+/** Redis must hold all units of SUM_KEY that were allowed in time, and none of them twice. */
 function wrongCharges({ fault, options }: Run, reports: readonly ModeReport[]): string[] {
   const charged = chargedOf(reports);
   const asked = reports.reduce((sum, report) => sum + askedForSum(report), 0);
@@ -145,7 +145,7 @@ function wrongCharges({ fault, options }: Run, reports: readonly ModeReport[]): 
   if (charged > asked && options.coordination !== "hybrid")
     return [`${charged} units charged for ${asked} asked for`];
   if ((fault.losses ?? 0) === 0 && charged < inTime + late) {
-    return [`${charged} units charged, and ${inTime + late} admitted`];
+    return [`${charged} units charged, and ${inTime + late} allowed`];
   }
   return [];
 }
@@ -155,10 +155,10 @@ export function chargedOf(reports: readonly ModeReport[]): number {
   return SUM_LIMIT - Math.min(...reports.map(({ sumRemaining }) => sumRemaining));
 }
 
-/** Returns the units of SUM_KEY that the store or a lease admitted in time. */
+/** Returns the units of SUM_KEY that the store or a lease allowed in time. */
 export function inTimeOf(reports: readonly ModeReport[]): number {
-  return reports.reduce((sum, { admitted }) => {
-    const own = Object.entries(admitted).filter(([name]) => {
+  return reports.reduce((sum, { allowed }) => {
+    const own = Object.entries(allowed).filter(([name]) => {
       return name.startsWith(`${SUM_KEY} `) && / (store|lease)$/.test(name);
     });
     return own.reduce((units, [, one]) => units + one, sum);

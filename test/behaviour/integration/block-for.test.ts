@@ -43,11 +43,8 @@ inEveryWorld("blockFor", (world) => {
       assert.deepEqual([again.allowed, again.retryAfterMs], [false, leftMs]);
     }
     await world.pass(1);
-    const admitted = await limiter.check(login);
-    assert.deepEqual(
-      [admitted.allowed, admitted.limitName, admitted.remaining],
-      [true, "login", 1],
-    );
+    const passed = await limiter.check(login);
+    assert.deepEqual([passed.allowed, passed.limitName, passed.remaining], [true, "login", 1]);
     await limiter.check(login);
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS, "a new block");
   });
@@ -128,7 +125,7 @@ inEveryWorld("blockFor", (world) => {
     }
   });
 
-  test("a shadow policy reports the block and admits", async () => {
+  test("a shadow policy reports the block and allows", async () => {
     const limiter = await openBlocked({ shadow: true });
     await world.pass(10 * MINUTE_MS);
     const decision = await limiter.check(login);

@@ -22,7 +22,7 @@ import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contrac
 export function callsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `calls${suite}`);
 
-  test("every algorithm admits exactly its limit under concurrent requests", async () => {
+  test("every algorithm allows exactly its limit under concurrent requests", async () => {
     for (const limit of limitsOf(20)) {
       const { limiter, request } = limiterOf([limit]);
       const decisions = await Promise.all(Array.from({ length: 60 }, () => limiter.check(request)));
@@ -151,7 +151,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     assert.deepEqual([never.key, never.retryAfterMs], ["z", null]);
   });
 
-  test("concurrent requests for several keys never exceed a limit, and only admitted ones count", async () => {
+  test("concurrent requests for several keys never exceed a limit, and only allowed ones count", async () => {
     const { limiter, policy, left } = limiterOf([slidingLog({ limit: 12, window: AGES })]);
     const keys = ["a", "b", "c", "d"];
     const decisions = await Promise.all(

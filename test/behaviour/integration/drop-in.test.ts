@@ -37,7 +37,7 @@ async function serve(t: TestContext, application: Parameters<typeof listen>[0]) 
   return `${url}/orders`;
 }
 
-/** Each starts a node that admits 20 requests. */
+/** Each starts a node that allows 20 requests. */
 const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<string>> = {
   "express-rate-limit"(t, options) {
     const store = expressRateLimitStore(options);
@@ -83,7 +83,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   after(() => redis.stop());
 
   for (const [name, start] of Object.entries(NODES)) {
-    test(`${name} admits exactly its limit on three nodes`, async (t) => {
+    test(`${name} allows exactly its limit on three nodes`, async (t) => {
       t.after(extendTimeouts());
       const node = (prefix: string) => start(t, { store: redisStore({ url: redis.url }), prefix });
       const urls = [await node("a"), await node("a"), await node("a")];
@@ -104,7 +104,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
       assert.equal((await fetch(await node("b"))).status, 200, "another prefix");
     });
 
-    test(`${name} answers 500 without Redis, or admits if the option is set`, async (t) => {
+    test(`${name} answers 500 without Redis, or allows if the option is set`, async (t) => {
       const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
       assert.equal((await fetch(await start(t, { store }))).status, 500);
       assert.equal((await fetch(await start(t, { store, onStoreFailure: "allow" }))).status, 200);

@@ -9,7 +9,7 @@ import { sized } from "../../support/size.ts";
 
 const REQUESTS = sized(10_000, 2_000);
 
-test("two services on one Redis admit exactly what the limits allow", {
+test("two services on one Redis allow exactly the limit", {
   skip: withoutRedis,
 }, async () => {
   const results = await showExactness({ requests: REQUESTS, concurrency: 256, roomMs: 10_000 });
@@ -18,11 +18,11 @@ test("two services on one Redis admit exactly what the limits allow", {
     ["fixed window", "token bucket"],
   );
   for (const result of results) {
-    const { errors, admitted, unanswered, allowed, recorded, requests } = result;
-    assert.deepEqual({ errors, recorded }, { errors: 0, recorded: allowed });
-    const answers = `${admitted} admitted, ${unanswered} unanswered, ${allowed} allowed`;
-    assert.ok(admitted <= allowed && allowed <= admitted + unanswered, answers);
-    // The refill, and so the number of admitted requests, depends on the speed of the machine.
-    assert.ok(requests >= REQUESTS && admitted < requests, `${admitted} of ${requests}`);
+    const { errors, allowed, unanswered, expected, recorded, requests } = result;
+    assert.deepEqual({ errors, recorded }, { errors: 0, recorded: expected });
+    const answers = `${allowed} allowed, ${unanswered} unanswered, ${expected} expected`;
+    assert.ok(allowed <= expected && expected <= allowed + unanswered, answers);
+    // The refill, and so the number of allowed requests, depends on the speed of the machine.
+    assert.ok(requests >= REQUESTS && allowed < requests, `${allowed} of ${requests}`);
   }
 });

@@ -73,7 +73,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     const statuses = responses.map(({ status }) => status);
     assert.equal(statuses.filter((status) => status === 200).length, times.length);
     // Ten fit in the queue at once; more follow if their turn comes while others are still being sent.
-    assert.ok(times.length >= 10, `${times.length} were admitted`);
+    assert.ok(times.length >= 10, `${times.length} were allowed`);
     // A busy machine delays requests, but cannot bring one before its turn. Half a turn is for the rounding of timers.
     for (const [turn, atMs] of times.entries())
       assert.ok(

@@ -13,7 +13,7 @@ async function used(limiter: Limiter): Promise<number> {
   return (await limiter.peek(of("somebody", 0))).resetAfterMs / 100;
 }
 
-/** Checks until the key is denied. Returns the admitted units. */
+/** Checks until the key is denied. Returns the allowed units. */
 async function flood(limiter: Limiter, key: string, cost = 10): Promise<number> {
   let units = 0;
   while ((await limiter.check(of(key, cost))).allowed) units += cost;
@@ -23,7 +23,7 @@ async function flood(limiter: Limiter, key: string, cost = 10): Promise<number> 
 inEveryWorld("a fair share", (world) => {
   const open = (more?: Partial<PolicyOptions>) => world.open({ api: { limits: [SHARE], ...more } });
 
-  it("a flooding key leaves about half of the bucket, and a newcomer is admitted at once", async () => {
+  it("a flooding key leaves about half of the bucket, and a newcomer is allowed at once", async () => {
     const limiter = open();
     assert.equal(await flood(limiter, "ann"), 450);
     assert.equal((await limiter.check(of("bob", 400))).allowed, true);

@@ -75,7 +75,7 @@ inEveryStore("settle", ({ run, pass }) => {
     assert.deepEqual(new Set(lefts(outcome)), new Set([2, 99, 49]));
   });
 
-  test("a retry is admitted while its permit lasts, and denied after it", async () => {
+  test("a retry is allowed while its permit lasts, and denied after it", async () => {
     await reserve(ALL);
     await pass(4_000);
     const again = await reserve(ALL);

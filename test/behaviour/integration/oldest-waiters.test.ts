@@ -50,7 +50,7 @@ inEveryStore("waiters", ({ check, run, pass }) => {
     assert.equal(await ask("a", 1_000, 1), 100);
   });
 
-  test("an admission frees the place", async () => {
+  test("an allowed request frees the place", async () => {
     await check(api, 1);
     await ask("old", 1_000, 5);
     await ask("old", 1_000, 1);

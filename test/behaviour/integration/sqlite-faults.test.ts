@@ -165,18 +165,18 @@ test("a full disk fails calls with its reason, and counts only those that were a
     import { sqliteStore } from "tidegate/sqlite";
     const policies = { api: { limits: ${JSON.stringify(limits)}, timeout: "1s", onStoreFailure: "deny" } };
     const limiter = createLimiter({ store: sqliteStore({ file: process.argv[1] }), policies, telemetry: {} });
-    let admitted = 0;
-    while ((await limiter.check({ policy: "api", key: "k" })).allowed) admitted += 1;
-    console.log(JSON.stringify([admitted, await limiter.ping().catch(String)]));
+    let allowed = 0;
+    while ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;
+    console.log(JSON.stringify([allowed, await limiter.ping().catch(String)]));
     process.exit();`;
   const node = [process.execPath, "--conditions=@tidegate/source", "--input-type=module"];
   const script = 'trap "" XFSZ; ulimit -f 200; exec "$@"';
   const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, file]);
-  const [admitted, reason] = JSON.parse((await child.stdout.toArray()).join(""));
-  assert.ok(admitted > 0 && admitted < 100, `${admitted} admitted`);
+  const [allowed, reason] = JSON.parse((await child.stdout.toArray()).join(""));
+  assert.ok(allowed > 0 && allowed < 100, `${allowed} allowed`);
   assert.match(reason, /disk I\/O error|database or disk is full/);
   const { remaining } = await open(context, sqliteStore({ file })).check(request);
-  assert.equal(remaining, 99 - admitted);
+  assert.equal(remaining, 99 - allowed);
 });
 
 test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {

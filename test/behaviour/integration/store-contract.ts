@@ -86,7 +86,7 @@ export function storeContract(
       };
     };
 
-    test("admits exactly the limit under concurrent requests", async () => {
+    test("allows exactly the limit under concurrent requests", async () => {
       const { check } = limiterWith([fixedWindow({ limit: 50, window: AGES })]);
       const decisions = await Promise.all(Array.from({ length: 500 }, () => check("k")));
       assert.equal(decisions.filter(({ allowed }) => allowed).length, 50);
@@ -217,7 +217,7 @@ export function storeContract(
       assert.equal((await limiterWith([hour, log], policy).check("k", 0)).remaining, 43);
     });
 
-    test("two definitions at once, as in a rolling deploy, admit no more than the larger", async () => {
+    test("two definitions at once, as in a rolling deploy, allow no more than the larger", async () => {
       const policy = `rolling${suite}`;
       const definitions = [
         tokenBucket({ capacity: 100, refill: "1/1h" }),
@@ -227,14 +227,14 @@ export function storeContract(
         tokenBucket({ capacity: 10, refill: "1/1d" }),
       ];
       const nodes = definitions.map((limit) => limiterWith([limit], policy));
-      let admitted = 0;
+      let allowed = 0;
       for (let turn = 0; turn < 400; turn += 1) {
         const node = nodes[(turn * 7 + (turn >> 3)) % nodes.length]!;
         if (turn % 3 === 0) await node.peek("k");
-        else if ((await node.check("k", 1 + (turn % 4))).allowed) admitted += 1 + (turn % 4);
+        else if ((await node.check("k", 1 + (turn % 4))).allowed) allowed += 1 + (turn % 4);
       }
-      assert.ok(admitted <= 100, `${admitted} units admitted`);
-      assert.ok(admitted >= 90, `${admitted} units admitted`);
+      assert.ok(allowed <= 100, `${allowed} units allowed`);
+      assert.ok(allowed >= 90, `${allowed} units allowed`);
     });
 
     test("a bucket refills, and a new window starts empty", async () => {

@@ -25,7 +25,7 @@ for (const place of ["one Redis", "a Cluster"]) {
         const id = `${round.seed}-${count++}`;
         const cost = random.between(1, 150);
         const plan = random.pick([undefined, "heavy"]);
-        // New keys are admitted until the bucket is empty.
+        // New keys are allowed until the bucket is empty.
         const keys = [id, `${round.seed}-busy-${plan}-${random.below(4)}`].slice(
           0,
           random.between(1, 2),

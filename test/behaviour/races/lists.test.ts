@@ -19,11 +19,11 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));
 
-  /** Runs a round. Returns its ledger, and the numbers of admitted, denied and unanswered groups. */
+  /** Runs a round. Returns its ledger, and the numbers of allowed, denied and unanswered groups. */
   async function raceGroups(round: Round) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
     let groups = 0;
-    let admitted = 0;
+    let passed = 0;
     let denied = 0;
     const unanswered = await race(fleet, round, async (random, place) => {
       groups += 1;
@@ -31,20 +31,20 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
       const { allowed } = await askFor(ledger, entries, () => {
         return fleet.call(place, "check", entries);
       });
-      if (allowed) admitted += 1;
+      if (allowed) passed += 1;
       else denied += 1;
       if (random.below(20) === 0) await readAccount(ledger, redis.client, random.pick(entries));
     });
-    return { ledger, admitted, denied, unanswered };
+    return { ledger, allowed: passed, denied, unanswered };
   }
 
   test("traps 2, 3: check and add are atomic, and a denied group takes nothing", async () => {
     await runRounds(fleet, 6_000, async (round) => {
-      const { ledger, admitted, denied } = await raceGroups({ ...round, kills: 0 });
+      const { ledger, allowed, denied } = await raceGroups({ ...round, kills: 0 });
       const { units, exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
-      assert.ok(admitted > round.calls / 10 && denied > round.calls / 10, `${admitted}, ${denied}`);
-      assert.ok(units > admitted, `${units} units in ${admitted} groups`);
+      assert.ok(allowed > round.calls / 10 && denied > round.calls / 10, `${allowed}, ${denied}`);
+      assert.ok(units > allowed, `${units} units in ${allowed} groups`);
     });
   });
 
@@ -55,7 +55,7 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
       const { ledger, unanswered } = await raceGroups(round);
       await checkAccounts(ledger, fleet, redis.client);
       for (const { policy, key, limit, low } of ledger.accounts) {
-        assert.ok(low <= limit, `${low} of ${policy}:${key} were admitted`);
+        assert.ok(low <= limit, `${low} of ${policy}:${key} were allowed`);
       }
       assert.ok(unanswered > 0, "the killed processes had calls in flight");
       const names = await redis.client.keys("*");

@@ -17,9 +17,9 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   useFleet((started) => ({ redis, fleet } = started));
 
   /** Retries until a permit is granted. Returns the time of the grant by the clock of Redis. */
-  async function untilAdmitted(ask: () => Promise<boolean>): Promise<number> {
+  async function untilAllowed(ask: () => Promise<boolean>): Promise<number> {
     return eventually(async () => {
-      if (!(await ask())) throw new Error("nothing was admitted");
+      if (!(await ask())) throw new Error("nothing was allowed");
       return nowMs(redis.client);
     });
   }
@@ -44,13 +44,13 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     await Promise.all(places.map((place) => fleet.kill(place)));
     const all = { ...asked, cost: LIMITS.expiring };
     const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
-    const admittedMs = await untilAdmitted(async () => {
+    const allowedMs = await untilAllowed(async () => {
       const askedMs = await nowMs(redis.client);
       const { allowed, retryAfterMs } = await fleet.call(4, "reserve", all);
       if (!allowed) denials.push({ askedMs, retryAfterMs });
       return allowed;
     });
-    assert.ok(admittedMs >= beforeMs + TTL_MS, "none is admitted before the ttls end");
+    assert.ok(allowedMs >= beforeMs + TTL_MS, "none is allowed before the ttls end");
     for (const { askedMs, retryAfterMs } of denials) {
       assert.ok(askedMs < afterMs + TTL_MS, "none is denied once the ttls have ended");
       const isInTime = retryAfterMs !== null && retryAfterMs <= TTL_MS;
@@ -74,27 +74,27 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
       }
     });
     const begunMs = await nowMs(redis.client);
-    const admittedOf = async () => {
+    const allowedOf = async () => {
       const others = Array.from({ length: FLEET_SIZE - 3 }, (_, index) => index + 3);
       const asks = others.map((place) => fleet.call(place, "reserve", guarded));
       return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
     };
-    let admitted = 0;
+    let allowed = 0;
     await eventually(async () => {
-      admitted += await admittedOf();
+      allowed += await allowedOf();
       assert.ok((await nowMs(redis.client)) > begunMs + 2.2 * TTL_MS);
     });
-    assert.equal(admitted, 0, "no other holder was admitted for more than two ttls");
+    assert.equal(allowed, 0, "no other holder was allowed for more than two ttls");
     await fleet.kill(0);
     const killedMs = await nowMs(redis.client);
     let deniedMs = 0;
-    await untilAdmitted(async () => {
+    await untilAllowed(async () => {
       const askedMs = await nowMs(redis.client);
-      admitted = await admittedOf();
-      if (admitted === 0) deniedMs = askedMs;
-      return admitted > 0;
+      allowed = await allowedOf();
+      if (allowed === 0) deniedMs = askedMs;
+      return allowed > 0;
     });
-    assert.equal(admitted, 1, "the permit of the one that was killed, and no other");
+    assert.equal(allowed, 1, "the permit of the one that was killed, and no other");
     assert.ok(deniedMs < killedMs + 2 * TTL_MS);
     await killed;
     for (const place of [1, 2]) {

@@ -1,5 +1,5 @@
 // Policies that the racing processes share. Their windows are so long that no unit returns during a run. So the units
-// in use are exactly the sum of the admitted ones.
+// in use are exactly the sum of the allowed ones.
 
 import {
   concurrency,

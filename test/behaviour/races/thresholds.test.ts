@@ -26,7 +26,7 @@ describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
       if (!held.allowed) return [[held], 0];
       return [[held, ...(await twice(() => fleet.call(place(), "settle", held, cost)))], cost];
     }
-    // The record of a denial ends, so a repeated id may be admitted later.
+    // The record of a denial ends, so a repeated id may be allowed later.
     const answers =
       kind === "id"
         ? await twice(() => fleet.call(place(), "check", { ...request, id }))

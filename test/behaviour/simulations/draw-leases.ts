@@ -1,4 +1,4 @@
-// Random scenarios for `hybrid` alone: longer ones, in which nodes admit requests before the store has answered
+// Random scenarios for `hybrid` alone: longer ones, in which nodes allow requests before the store has answered
 // (`maxOvershoot`), restart, and set their policy again.
 
 import {

@@ -1,4 +1,4 @@
-// Without faults, `hybrid` admits nearly as much as one limiter that sees every request, on all nodes alike, and asks
+// Without faults, `hybrid` allows nearly as much as one limiter that sees every request, on all nodes alike, and asks
 // the store rarely.
 
 import assert from "node:assert/strict";
@@ -24,7 +24,7 @@ interface Load {
 
 const HOT = { capacity: 7_000, refill: "7000/s", rate: 15_000 };
 
-/** Loads above the limit: at least 99 % of the ideal is admitted. */
+/** Loads above the limit: at least 99 % of the ideal is allowed. */
 const ABOVE: readonly Load[] = [
   { name: "one hot key", ...HOT },
   { name: "one hot key, 5 ms", ...HOT, latencyMs: 5 },
@@ -86,22 +86,22 @@ async function run(load: Load): Promise<ConfigurationReport> {
   return report;
 }
 
-/** Returns admitted / ideal after the first two seconds, in which units are on nodes that do not need them. */
+/** Returns allowed / ideal after the first two seconds, in which units are on nodes that do not need them. */
 function laterRatio({ timeline }: ConfigurationReport): number {
   const from = Math.ceil(2_000 / timeline.intervalMs);
   const sum = (units: readonly number[]) => units.slice(from).reduce((all, one) => all + one, 0);
-  return sum(timeline.admittedUnits) / sum(timeline.idealUnits);
+  return sum(timeline.allowedUnits) / sum(timeline.idealUnits);
 }
 
 /** Returns Jain's index of the nodes' parts, and the smallest part divided by that of all nodes together. */
-function fairnessOf({ traffic, verdicts, units, admittedUnits }: ConfigurationReport, count = 5) {
-  const nodes = new Map<string, { asked: number; admitted: number }>();
+function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationReport, count = 5) {
+  const nodes = new Map<string, { asked: number; allowed: number }>();
   for (const stream of traffic) {
-    const { asked, admitted } = nodes.get(stream.name) ?? { asked: 0, admitted: 0 };
-    const sums = { asked: asked + stream.units, admitted: admitted + stream.admittedUnits };
+    const { asked, allowed } = nodes.get(stream.name) ?? { asked: 0, allowed: 0 };
+    const sums = { asked: asked + stream.units, allowed: allowed + stream.allowedUnits };
     nodes.set(stream.name, sums);
   }
-  const parts = [...nodes.values()].map(({ asked, admitted }) => admitted / asked);
+  const parts = [...nodes.values()].map(({ asked, allowed }) => allowed / asked);
   const sum = parts.reduce((all, part) => all + part, 0);
   const squares = parts.reduce((all, part) => all + part ** 2, 0);
   // If there are more nodes than streams, only the simulator's own check has the index.
@@ -109,7 +109,7 @@ function fairnessOf({ traffic, verdicts, units, admittedUnits }: ConfigurationRe
   const index = Number(/index of the nodes is ([\d.]+)/.exec(said ?? "")?.[1]);
   return {
     index: count > MAX_STREAMS ? index : sum ** 2 / (parts.length * squares),
-    least: (Math.min(...parts) * units) / admittedUnits,
+    least: (Math.min(...parts) * units) / allowedUnits,
   };
 }
 
@@ -122,7 +122,7 @@ for (const load of ABOVE) {
   test(`above the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
     const report = await run(load);
     const ratio = laterRatio(report);
-    assert.ok(ratio >= 0.99, `admitted ${ratio} of the ideal`);
+    assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
     const { index, least } = fairnessOf(report, load.nodes);
     if (load.firstPart === undefined) assert.ok(index >= 0.95, `Jain's index is ${index}`);
     // A node with few requests finds units by chance, half as many as a node that asks all the time.
@@ -136,8 +136,8 @@ for (const load of ABOVE) {
 
 for (const load of BELOW) {
   test(`below the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
-    const { units, admittedUnits } = await run(load);
-    const denied = 1 - admittedUnits / units;
+    const { units, allowedUnits } = await run(load);
+    const denied = 1 - allowedUnits / units;
     assert.ok(denied <= 0.001, `denied ${denied} of the requests`);
   });
 }

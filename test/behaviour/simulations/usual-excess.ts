@@ -1,5 +1,5 @@
 // The excess of gossip in the random scenarios. It is no promise: a flood exceeds it. But the bound of
-// docs/measurements/bounds.md grows with the admitted units, so only this check fails if the shares stop working.
+// docs/measurements/bounds.md grows with the allowed units, so only this check fails if the shares stop working.
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";
@@ -71,7 +71,7 @@ function shiftedWindows({ scenario }: Subject, { windowUs }: Numbers): number {
   return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
 }
 
-/** Returns the longest time until an admission has reached all connected nodes. */
+/** Returns the longest time until an allowed request has reached all connected nodes. */
 function spreadTimeUs({ scenario, configuration }: Subject): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   const hasRegions = new Set(scenario.regions).size > 1;
@@ -113,7 +113,7 @@ function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): n
 }
 
 /**
- * Returns the units that nodes may admit beyond the limit before updates have spread: half a bucket and its refill, or
+ * Returns the units that nodes may allow beyond the limit before updates have spread: half a bucket and its refill, or
  * the limit of a whole window.
  */
 function burst(limit: Numbers, spreadUs: number): number {

@@ -8,7 +8,7 @@ export interface Booking {
   readonly place: number;
   readonly sentMs: number;
   readonly endedMs: number;
-  /** Gossip: the node has counted all units that its peers admitted before this time. Default: none. */
+  /** Gossip: the node has counted all units that its peers allowed before this time. Default: none. */
   readonly knowsUntilMs?: number | undefined;
   /** "unknown": the call had no answer, or a degraded one. It may have been carried out. */
   readonly outcome: "done" | "denied" | "unknown";
@@ -85,10 +85,10 @@ export function rangeOf(account: KeyAccount, round: Disturbance) {
   return { counted, least, most };
 }
 
-/** Holds the admissions of a new key, which gets only checks, against its limit. Returns the first breach. */
+/** Holds the allowed requests of a new key, which gets only checks, against its limit. Returns the first breach. */
 export function findExcess(account: KeyAccount, limit: number, round: Disturbance) {
-  const admitted = account.bookings.filter(({ outcome }) => outcome === "done");
-  const kept = admitted.filter((booking) => !mayBeLost(account, booking, round));
+  const allowed = account.bookings.filter(({ outcome }) => outcome === "done");
+  const kept = allowed.filter((booking) => !mayBeLost(account, booking, round));
   const isUnseen = (other: Booking, by: Booking) =>
     account.coordination === "gossip" &&
     other.place !== by.place &&
@@ -96,7 +96,7 @@ export function findExcess(account: KeyAccount, limit: number, round: Disturbanc
   const most = limit + (round.failover ? lostLeasesOf(account, round) : 0);
   for (const booking of kept) {
     const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
-    if (sumOf(known) > most) return `${sumOf(known)} units were admitted, and the bound is ${most}`;
+    if (sumOf(known) > most) return `${sumOf(known)} units were allowed, and the bound is ${most}`;
   }
   return undefined;
 }

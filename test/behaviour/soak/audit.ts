@@ -86,13 +86,13 @@ export class Auditor {
     return undefined;
   };
 
-  /** A node that gives only degraded answers would keep every bound. So each must admit requests again. */
+  /** A node that gives only degraded answers would keep every bound. So each must allow requests again. */
   async #flow(round: Round): Promise<void> {
     const [enough, sinceMs] = [round.finished + VISITS, monotonicMs()];
     await eventually(() => {
       assert.ok(round.finished >= enough, "the traffic stands still");
       for (const name of AUDITED.flatMap((policy) => PLACES.map((place) => `${policy} ${place}`)))
-        assert.ok(round.admittedMs.get(name)! > sinceMs, `policy and node ${name} admit nothing`);
+        assert.ok(round.allowedMs.get(name)! > sinceMs, `policy and node ${name} allow nothing`);
     });
   }
 

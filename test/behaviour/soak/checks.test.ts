@@ -44,7 +44,7 @@ test("one unit over the limit is a breach, unless gossip could not have delivere
     const bookings = [booking(10, 0), booking(1, 500, { place: 1, knowsUntilMs })];
     return findExcess({ coordination, base: 0, bookings }, 10, CALM);
   };
-  const breach = "11 units were admitted, and the bound is 10";
+  const breach = "11 units were allowed, and the bound is 10";
   assert.deepEqual([excess("central"), excess("hybrid")], [breach, breach]);
   assert.deepEqual([excess("gossip", 300), excess("gossip", 0)], [breach, undefined]);
 });

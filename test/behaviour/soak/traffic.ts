@@ -32,8 +32,8 @@ export class Round {
   /** The callers that are in the middle of their calls. */
   busy = 0;
   finished = 0;
-  /** The time of the last sure admission, by "policy place". */
-  readonly admittedMs = new Map<string, number>();
+  /** The time of the last sure allowed request, by "policy place". */
+  readonly allowedMs = new Map<string, number>();
 
   constructor(number: number) {
     this.sumKeys = [0, 1, 2].map((index) => `sum:${number % 2}:${index}`);
@@ -175,7 +175,7 @@ export class Traffic {
     return this.#random.pick(member.frontends.filter(fits));
   }
 
-  /** Sends a call that takes units, and books them. Returns the answer if they were admitted. */
+  /** Sends a call that takes units, and books them. Returns the answer if they were allowed. */
   async #take<Result extends Verdict>(
     visit: Visit,
     frontend: Frontend,
@@ -183,7 +183,7 @@ export class Traffic {
     call: () => Promise<Result>,
   ): Promise<Result | undefined> {
     const { answer, times } = await this.#send(visit, frontend, call);
-    // A proxy gets no source. The audited policies deny if Redis fails, so only its admissions are sure.
+    // A proxy gets no source. The audited policies deny if Redis fails, so only its allowed requests are sure.
     const isSure = answer?.source ? isCounted({ source: answer.source }) : answer?.allowed;
     const outcome = !isSure ? "unknown" : answer!.allowed ? "done" : "denied";
     for (const request of requests)
@@ -222,7 +222,7 @@ export class Traffic {
     outcome: Booking["outcome"],
   ): void {
     const name = `${policy} ${key}`;
-    if (outcome === "done") round.admittedMs.set(`${policy} ${place}`, times.sentMs);
+    if (outcome === "done") round.allowedMs.set(`${policy} ${place}`, times.sentMs);
     if (!round.bookings.has(name)) round.bookings.set(name, []);
     round.bookings.get(name)!.push({ units, place, ...times, knowsUntilMs, outcome });
   }

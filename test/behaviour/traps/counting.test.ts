@@ -100,7 +100,7 @@ inEveryWorld("counting", (world) => {
     }
   });
 
-  test("trap 3: requests that shadow mode admits beyond its limits are neither counted nor settled", async () => {
+  test("trap 3: requests that shadow mode allows beyond its limits are neither counted nor settled", async () => {
     for (const { name, limitOf } of ALGORITHMS) {
       const limiter = world.open({ api: { limits: [limitOf(10)], shadow: true } });
       const request = { policy: "api", key: "k" };

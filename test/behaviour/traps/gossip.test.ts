@@ -41,24 +41,24 @@ class LargerBucket {
   }
 }
 
-function admittedByLarger(): number {
+function allowedByLarger(): number {
   const { next } = randomOf(1);
   const nodes = Array.from({ length: NODES }, () => new LargerBucket());
-  let admitted = 0;
+  let allowed = 0;
   for (let nowMs = 0; nowMs < 1_000 * SECONDS; nowMs += 1) {
     for (const node of nodes) {
       node.fill(nowMs);
-      for (let time = 0; time < EACH_MS; time += 1) if (node.take()) admitted += 1;
+      for (let time = 0; time < EACH_MS; time += 1) if (node.take()) allowed += 1;
     }
     if (nowMs % INTERVAL_MS > 0) continue;
     for (const node of nodes) {
       for (let peer = 0; peer < 2; peer += 1) node.merge(nodes[Math.floor(next() * NODES)]!);
     }
   }
-  return admitted;
+  return allowed;
 }
 
-async function admittedByGossip(): Promise<number> {
+async function allowedByGossip(): Promise<number> {
   const cluster = new Cluster({
     policies: { api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] } },
     nodes: NODES,
@@ -66,23 +66,23 @@ async function admittedByGossip(): Promise<number> {
     interval: `${INTERVAL_MS}ms`,
   });
   await cluster.pass(1_000);
-  let admitted = 0;
+  let allowed = 0;
   for (let ms = 0; ms < 1_000 * SECONDS; ms += 10) {
     for (let node = 0; node < NODES; node += 1) {
-      admitted += await cluster.ask(node, "api", "k", 10 * EACH_MS);
+      allowed += await cluster.ask(node, "api", "k", 10 * EACH_MS);
     }
     await cluster.pass(10);
   }
-  return admitted;
+  return allowed;
 }
 
 describe("gossip", () => {
-  test("trap 16: merging remaining tokens by maximum enforces no limit; merging admitted units does", async () => {
+  test("trap 16: merging remaining tokens by maximum enforces no limit; merging allowed units does", async () => {
     const ideal = CAPACITY + RATE * SECONDS;
-    const larger = admittedByLarger() / ideal;
-    assert.ok(larger > 1.9, `the larger of remaining tokens admits ${larger} of the limit`);
-    const ours = (await admittedByGossip()) / ideal;
-    assert.ok(Math.abs(ours - 1) <= 0.02, `gossip admits ${ours} of the limit`);
+    const larger = allowedByLarger() / ideal;
+    assert.ok(larger > 1.9, `the larger of remaining tokens allows ${larger} of the limit`);
+    const ours = (await allowedByGossip()) / ideal;
+    assert.ok(Math.abs(ours - 1) <= 0.02, `gossip allows ${ours} of the limit`);
   });
 
   test("trap 17: after a partition heals, no key is locked out for longer than its bucket takes to fill", {
@@ -108,7 +108,7 @@ describe("gossip", () => {
         await cluster.pass(1_000);
       }
       cluster.weather.sides = [];
-      // Each node receives the units that the others admitted during the partition.
+      // Each node receives the units that the others allowed during the partition.
       await cluster.pass(2_500);
       for (const { limiter, status } of cluster.nodes) {
         const { retryAfterMs } = await limiter.peek({ policy: "api", key: "k" });
@@ -116,13 +116,12 @@ describe("gossip", () => {
         assert.ok([...status().debts()].at(-1)!.units <= 2 * CAPACITY);
       }
       await cluster.pass(1_500 + (2_000 * CAPACITY) / RATE);
-      let admitted = 0;
+      let allowed = 0;
       for (let round = 0; round < 5; round += 1) {
-        for (let node = 0; node < 4; node += 1)
-          admitted += await cluster.ask(node, "api", "k", 200);
+        for (let node = 0; node < 4; node += 1) allowed += await cluster.ask(node, "api", "k", 200);
         await cluster.pass(1_000);
       }
-      assert.ok(admitted >= 3 * RATE, `${admitted} in five seconds`);
+      assert.ok(allowed >= 3 * RATE, `${allowed} in five seconds`);
       await cluster.pass(10_000);
       let inWindow = 0;
       for (let round = 0; round < 9; round += 1) {

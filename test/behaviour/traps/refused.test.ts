@@ -79,7 +79,7 @@ test("trap 22: a limit that is zero, fractional or too large is refused", () => 
 });
 
 inEveryWorld("invalid and impossible requests", (world) => {
-  test("trap 22: a cost of zero is admitted and takes nothing; one above the limit is always denied", async () => {
+  test("trap 22: a cost of zero is allowed and takes nothing; one above the limit is always denied", async () => {
     for (const { name, limitOf } of ALGORITHMS) {
       const limiter = world.open({ api: { limits: [limitOf(5)] } });
       const request = { policy: "api", key: "k" };

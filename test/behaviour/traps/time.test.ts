@@ -31,9 +31,9 @@ inEveryWorld("time", (world) => {
       await world.pass(denied.retryAfterMs! - passedMs - 1);
       assert.equal((await limiter.check({ ...request, cost: 4 })).allowed, false, "1 ms before");
       await world.pass(1);
-      const admitted = await limiter.check({ ...request, cost: 4 });
-      assert.equal(admitted.allowed, true, "exactly then");
-      await world.pass(admitted.resetAfterMs);
+      const allowed = await limiter.check({ ...request, cost: 4 });
+      assert.equal(allowed.allowed, true, "exactly then");
+      await world.pass(allowed.resetAfterMs);
       assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 7, "as if never used");
     });
 
@@ -46,8 +46,8 @@ inEveryWorld("time", (world) => {
         assert.deepEqual([denied.allowed, limitName, limit, remaining], [false, "api", 5, 0]);
       }
       limiter.setPolicy("api", { limits: [limitOf(8)] });
-      const admitted = await limiter.check(request);
-      assert.deepEqual([admitted.allowed, admitted.limit, admitted.remaining], [true, 8, 2]);
+      const allowed = await limiter.check(request);
+      assert.deepEqual([allowed.allowed, allowed.limit, allowed.remaining], [true, 8, 2]);
       limiter.setPolicy("api", { limits: [limitOf(8), limitOf(6)] });
       await limiter.check({ ...request, cost: 2 });
       const denied = await limiter.check({ ...request, cost: 5 });
@@ -72,7 +72,7 @@ inEveryWorld("time", (world) => {
       }
     });
 
-    test(`trap 28: a request id repeated after the stated wait is admitted: ${name}`, async () => {
+    test(`trap 28: a request id repeated after the stated wait is allowed: ${name}`, async () => {
       const limiter = world.open({ api: { limits: [limitOf(600)], idTtl: "1d" } });
       for (const ask of [limiter.check, limiter.reserve]) {
         for (const cost of [2, 300]) {
@@ -88,14 +88,14 @@ inEveryWorld("time", (world) => {
           await world.pass(denied.retryAfterMs! - 1);
           assert.equal((await ask(...named)).allowed, false, "1 ms before");
           await world.pass(1);
-          const admitted = await ask(...named);
-          assert.equal(admitted.allowed, true, "exactly then");
-          assert.deepEqual(await ask(...named), admitted, "charged once");
+          const allowed = await ask(...named);
+          assert.equal(allowed.allowed, true, "exactly then");
+          assert.deepEqual(await ask(...named), allowed, "charged once");
         }
       }
     });
 
-    test(`trap 15: a clock step admits no flood and locks nobody out: ${name}`, async () => {
+    test(`trap 15: a clock step allows no flood and locks nobody out: ${name}`, async () => {
       for (const backMs of [1, 5_000, 59_999, 3_600_000, 400 * 86_400_000]) {
         const limiter = open(limitOf(6));
         await limiter.check({ ...request, cost: 6 });

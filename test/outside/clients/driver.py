@@ -124,7 +124,7 @@ class Driver(logging.Handler):
                 decisions = list(threads.map(lambda _: self.client.check(**request), range(count)))
         else:
             decisions = await asyncio.gather(*(self.client.check(**request) for _ in range(count)))
-        return {"admitted": sum(one.allowed for one in decisions)}
+        return {"allowed": sum(one.allowed for one in decisions)}
 
     async def do_warnings(self):
         return {"count": self.count}

@@ -70,7 +70,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   finish: async ({ job }) => jobs.get(job)!.finish(),
   async burst({ count, ...request }) {
     const all = await Promise.all(Array.from({ length: count }, () => client.check(request)));
-    return { admitted: all.filter(({ allowed }) => allowed).length };
+    return { allowed: all.filter(({ allowed }) => allowed).length };
   },
   warnings: async () => ({ count: warnings }),
   async serve({ trustProxy = 0, inner, plan, ...options }) {

@@ -69,7 +69,7 @@ class Rows(unittest.TestCase):
         self.assertEqual(statuses("1", url="http://127.0.0.1:1"), [200])
 
     def test_parallel_requests(self):
-        def admitted(decorator):
+        def allowed(decorator):
             view = api_view()(decorator(lambda _: Response()))
 
             def get(_):
@@ -82,8 +82,8 @@ class Rows(unittest.TestCase):
         # All have read the count before one writes it, as with a cache behind a network.
         together = threading.Barrier(10)
         with mock.patch.object(Throttle, "timer", lambda _: together.wait() * 0 + time.time()):
-            self.assertEqual(admitted(throttle_classes([Throttle])), 10)
-        self.assertEqual(admitted(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username)), 2)
+            self.assertEqual(allowed(throttle_classes([Throttle])), 10)
+        self.assertEqual(allowed(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username)), 2)
         self.assertEqual(client.usage("throttle", "ada").limits[0].used, 2)
 
     def test_a_view_that_is_a_class(self):

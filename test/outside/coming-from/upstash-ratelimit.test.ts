@@ -135,14 +135,14 @@ row("`cachedFixedWindow`", async (t) => {
   const olds = [0, 1].map(() => upstash(["cachedFixedWindow", 10, "10 s"]));
   const policy = { limits: [AGES], coordination: "hybrid" } as const;
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, policy));
-  const admitted = [0, 0];
+  const allowed = [0, 0];
   for (let time = 0; time < 30; time += 1) {
     const { success, pending } = await olds[time % 2].limit("ada");
     await pending;
-    if (success) admitted[0]! += 1;
-    if ((await limiters[time % 2]!.check(ADA)).allowed) admitted[1]! += 1;
+    if (success) allowed[0]! += 1;
+    if ((await limiters[time % 2]!.check(ADA)).allowed) allowed[1]! += 1;
   }
-  assert.ok(admitted[0] === 19 && admitted[1]! > 0 && admitted[1]! <= 10, `${admitted}`);
+  assert.ok(allowed[0] === 19 && allowed[1]! > 0 && allowed[1]! <= 10, `${allowed}`);
 });
 
 row("`prefix`", async (t) => {

@@ -121,7 +121,7 @@ test("a key whose costly requests are denied is not green, and its form opens wi
   const node = await startNode(t);
   for (let round = 0; round < 3; round += 1) await check(node, "costly", 2);
   const page = await openDashboard(t, node, "key?policy=api&key=costly&cost=1");
-  await see(page.locator(".verdict.bad"), /^Admitted/);
+  await see(page.locator(".verdict.bad"), /^Allowed/);
   await see(page.locator(".verdict h2"), /2 of .*3/);
   await press(page, "Override limits");
   const capacity = page.getByLabel("Capacity");

@@ -82,7 +82,7 @@ test("while Redis is away, a warning is on top and a refused form can be sent ag
   await see(page, "earlier denial");
   await visit(page, "key?policy=api&key=a");
   await see(page, "counts are unknown");
-  await see(page.getByRole("alert"), /^Redis is down since .*: api admits all requests\.$/);
+  await see(page.getByRole("alert"), /^Redis is down since .*: api allows all requests\.$/);
   await press(page, "Block");
   await submit(page);
   await see(page.getByRole("dialog").getByRole("alert"), "Nothing was changed");
@@ -104,7 +104,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await see(page, "on 2 nodes");
   await redis.stop();
   const alert = page.getByRole("alert");
-  await see(alert, "api admits all requests; login refuses all requests.");
+  await see(alert, "api allows all requests; login refuses all requests.");
   await see(alert, /^Cause: /);
   await see(page, "on 1 of 2 nodes");
   await see(page.locator(".tiles"), "+ unknown");

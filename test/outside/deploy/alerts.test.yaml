@@ -27,7 +27,7 @@ tests:
               summary: Limits of api are not enforced as configured
               description: >-
                 Redis does not answer in time for 100% of the requests of policy api. Its onStoreFailure setting answers
-                them: allow admits them all, deny rejects them all, local counts them on each node.
+                them: allow passes them all, deny stops them all, local counts them on each node.
               runbook_url: docs/operations.md#tidegatedegraded
               dashboard_url: /#/policy?name=api&at=900
 
@@ -257,7 +257,7 @@ tests:
             exp_annotations:
               summary: Nodes of tidegate count alone
               description: >-
-                2 of the nodes of tidegate do not exchange their counts with any other node. Each of them admits up to
+                2 of the nodes of tidegate do not exchange their counts with any other node. Each of them allows up to
                 the whole limit.
               runbook_url: docs/operations.md#tidegatenotjoined
               dashboard_url: /#/nodes?at=300

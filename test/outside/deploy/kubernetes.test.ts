@@ -297,7 +297,7 @@ const REFUSED: readonly (readonly [string, readonly string[], RegExp])[] = [
   [
     "no place for the counts",
     [],
-    /3 pods admit 3 times each limit(.*\n)+.*counts\.redisSecret(.*\n)+.*trialValkey/,
+    /3 pods allow 3 times each limit(.*\n)+.*counts\.redisSecret(.*\n)+.*trialValkey/,
   ],
   ["two stores", [...REDIS, "--set", "counts.trialValkey=true"], /set only one of them/],
   ["a token without its Secret", [...REDIS, ...config(CALLERS)], /set access.tokenSecret/],

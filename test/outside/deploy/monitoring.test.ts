@@ -138,7 +138,7 @@ describe("with a Prometheus", () => {
 function limits(redisUrl: string, peersPort: number, peers: readonly number[]): string {
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
-  // A busy machine may be late, and the policy would admit all.
+  // A busy machine may be late, and the policy would allow all.
   settings.policies.api.timeout = "1s";
   const tls = join(ROOT, "test/fixtures/tls/nodes");
   settings.peers = {

@@ -64,7 +64,7 @@ test("the packed library runs the first program, and the service needs one more 
     assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
     await terminal.run(block("tidegate-server-"));
     assert.match(await terminal.run("npx --no-install tidegate simulate --list"), /redis-killed/);
-    assert.match(await terminal.run("npx --no-install tidegate simulate regions"), /Admitted/);
+    assert.match(await terminal.run("npx --no-install tidegate simulate regions"), /Allowed/);
     assert.equal(await terminal.run("ls -d node_modules/tidegate*/ | wc -l"), "2\n");
   }));
 

@@ -121,7 +121,7 @@ test("the search answers questions", async (t) => {
   await t.test("the name of a hook finds the reference", async () => {
     await search(page, "answeredLate");
     await page.keyboard.press("Enter");
-    await page.getByText("The store admitted a request after its timeout").waitFor();
+    await page.getByText("The store allowed a request after its timeout").waitFor();
   });
   await t.test("the name of a framework opens its tab", async () => {
     await search(page, "koa");

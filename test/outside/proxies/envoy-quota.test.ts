@@ -80,6 +80,6 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   );
   await eventually(async () => assert.equal(await passed(first, "acme", 50), 50), undefined, 500);
   await passed(first, "thief", 1);
-  // A bucket of the policy would admit these few requests.
+  // A bucket of the policy would allow these few requests.
   await eventually(async () => assert.equal(await passed(first, "thief", 1), 0), 30_000, 1_000);
 });

@@ -274,7 +274,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     assert.equal(
       (await fetch(url)).status,
       name === "nginx" ? 500 : 404,
-      "an unknown endpoint admits nobody",
+      "an unknown endpoint allows nobody",
     );
 
     await tidegate.service.drain();

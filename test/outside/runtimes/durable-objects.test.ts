@@ -83,21 +83,21 @@ async function countFetches(): Promise<number> {
   return counts.reduce((sum, count) => sum + Number(count), 0);
 }
 
-/** Sends checks to all isolates, 16 at a time. Returns how many were admitted, and how many had no answer in time. */
+/** Sends checks to all isolates, 16 at a time. Returns how many were allowed, and how many had no answer in time. */
 async function flood(policy: string, key: string, count: number) {
-  let [sent, admitted, failed] = [0, 0, 0];
+  let [sent, passed, failed] = [0, 0, 0];
   const lane = async () => {
     while (sent < count) {
       const { allowed, source } = await call(sent++, "check", { policy, key });
-      if (allowed) admitted += 1;
+      if (allowed) passed += 1;
       if (source === "fail-closed" || source === "overload") failed += 1;
     }
   };
   await Promise.all(Array.from({ length: 16 }, lane));
-  return { admitted, failed };
+  return { allowed: passed, failed };
 }
 
-test("the example admits three requests, over two isolates", async () => {
+test("the example allows three requests, over two isolates", async () => {
   cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
   const own = await serveIsolates(`example/${wrangler.main}`, 2);
   let addresses = 0;
@@ -110,24 +110,24 @@ test("the example admits three requests, over two isolates", async () => {
   }, 20_000);
 });
 
-test("central: four isolates admit exactly the limit", async () => {
-  const { admitted, failed } = await flood("central", "k", 900);
-  assert.ok(admitted <= 600 && admitted >= 600 - failed, `${admitted} admitted, ${failed} failed`);
+test("central: four isolates allow exactly the limit", async () => {
+  const { allowed, failed } = await flood("central", "k", 900);
+  assert.ok(allowed <= 600 && allowed >= 600 - failed, `${allowed} allowed, ${failed} failed`);
   assert.ok(failed < 100, `${failed} failed`);
 });
 
 test("hybrid: few calls reach the object, the limit holds, and unspent units return", async (t) => {
   const before = await countFetches();
-  const { admitted, failed } = await flood("hybrid", "k", 3_000);
+  const { allowed, failed } = await flood("hybrid", "k", 3_000);
   const fetches = (await countFetches()) - before;
-  t.diagnostic(`${admitted} admitted, ${failed} failed, ${fetches} calls`);
-  assert.ok(admitted > 1_400 && admitted <= 1_500 && failed < 100, `${admitted}, ${failed} failed`);
+  t.diagnostic(`${allowed} allowed, ${failed} failed, ${fetches} calls`);
+  assert.ok(allowed > 1_400 && allowed <= 1_500 && failed < 100, `${allowed}, ${failed} failed`);
   // About 50 if the flood takes three seconds. A slower flood makes more.
   assert.ok(fetches < 600, `${fetches} calls`);
   const some = await flood("hybrid", "some", 200);
   await eventually(async () => {
     const { remaining } = await call(0, "peek", { policy: "hybrid", key: "some" });
-    assert.ok(some.failed > 0 || remaining === 1_500 - some.admitted, `${remaining} remain`);
+    assert.ok(some.failed > 0 || remaining === 1_500 - some.allowed, `${remaining} remain`);
   }, 20_000);
 });
 
@@ -167,7 +167,7 @@ test("isolates race while the objects are killed, and nothing passes the limit",
   });
   t.diagnostic(`${kills} kills, ${JSON.stringify(total)}, ${remaining} remain`);
   // A call that was killed may have been charged.
-  const unexplained = 600 - remaining - total.admitted;
+  const unexplained = 600 - remaining - total.allowed;
   assert.ok(kills > 2 && unexplained >= 0 && unexplained <= total.failed, `${unexplained} units`);
 });
 

@@ -52,10 +52,10 @@ const [SERVER, WORKER] = codeBlocks("docs/runtimes.md")
   .filter(({ flags }) => flags.file !== undefined)
   .map(({ code }) => code);
 
-async function assertLimits(get: () => Promise<Response>, admitted: number): Promise<void> {
+async function assertLimits(get: () => Promise<Response>, allowed: number): Promise<void> {
   const responses = await Promise.all(Array.from({ length: 20 }, get));
   const withStatus = (wanted: number) => responses.filter(({ status }) => status === wanted);
-  assert.deepEqual([withStatus(200).length, withStatus(429).length], [admitted, 20 - admitted]);
+  assert.deepEqual([withStatus(200).length, withStatus(429).length], [allowed, 20 - allowed]);
   const { headers } = withStatus(429)[0]!;
   assert.match(
     `${headers.get("ratelimit")} ${headers.get("retry-after")}`,
@@ -129,13 +129,13 @@ test("in workerd, a body with a permit keeps its length and its type", async (t)
 
 test("workerd runs the documented servers, with the modules of Node", async (t) => {
   const patient = WORKER!.replace(/"https:.*?"/, "SERVICE_URL").replace('"500ms"', '"1m"');
-  for (const [code, admitted] of [
+  for (const [code, allowed] of [
     [SERVER!, 3],
     [patient, 2],
   ] as const) {
     writeFileSync(join(project, "documented.ts"), code);
     const get = await serveWorker(t, "documented.ts", serviceUrl);
-    await assertLimits(() => get("/", "192.0.2.2"), admitted);
+    await assertLimits(() => get("/", "192.0.2.2"), allowed);
   }
 });
 

@@ -64,7 +64,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
 async function assertExact(context: TestContext, options: RedisStoreOptions): Promise<string[]> {
   prefixes += 1;
   const limiter = open(context, { ...options, prefix: `p${prefixes}` });
-  const admitted = { bucket: 0, log: 0, leased: 0, window: 0 };
+  const passed = { bucket: 0, log: 0, leased: 0, window: 0 };
   for (let round = 0; round < 25; round += 1) {
     const keys = [...KEYS.slice(round), ...KEYS.slice(0, round)];
     const calls = keys.flatMap((key) => [
@@ -78,10 +78,10 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
     ]);
     for (const { allowed, policy, source } of await Promise.all(calls)) {
       assert.match(source, /^(store|cache|lease)$/);
-      if (allowed) admitted[policy as "log"] += 1;
+      if (allowed) passed[policy as "log"] += 1;
     }
   }
-  assert.deepEqual(admitted, { bucket: 400, log: 400, leased: 400, window: 400 });
+  assert.deepEqual(passed, { bucket: 400, log: 400, leased: 400, window: 400 });
   assert.equal((await limiter.peek({ policy: "pair", key: KEYS[0]! })).remaining, 10);
 
   const shares = await Promise.all(KEYS.map((key) => limiter.reserve({ policy: "fair", key })));
@@ -178,8 +178,8 @@ for (const proxy of [envoy, twemproxy]) {
         { policy: "window", key: "common" },
       ]),
     );
-    const admitted = (await Promise.all(lists)).filter(({ allowed }) => allowed);
-    assert.equal(admitted.length, 10);
+    const allowed = (await Promise.all(lists)).filter(({ allowed }) => allowed);
+    assert.equal(allowed.length, 10);
   });
 
   test(`${proxy.name}: a server that has lost its data is reported`, async (context) => {

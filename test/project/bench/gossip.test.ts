@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { type Answers, judgeRun } from "../../../bench/src/gossip/judge.ts";
 import { boundWhileCut, type Phase, type Scenario } from "../../../bench/src/gossip/scenario.ts";
 import { simulateScenario } from "../../../bench/src/gossip/simulated.ts";
-import { encodeBatch, readAdmitted } from "../../../bench/src/grpc/messages.ts";
+import { encodeBatch, readAllowed } from "../../../bench/src/grpc/messages.ts";
 import { onlyLong } from "../../support/size.ts";
 
 const NONE = { bytesPerSecond: 0, messagesPerSecond: 0, cpu: 0, allSeenMs: 0 };
@@ -15,20 +15,20 @@ function scenario(...phases: readonly Phase[]): Scenario {
   return { intervalMs: 100, partition: "full", phases, seed: 3 };
 }
 
-/** Requests for one key every 10 ms; `admits` decides which of them are admitted. */
-function answersOf(seconds: number, admits: (index: number) => boolean): Answers {
+/** Requests for one key every 10 ms; `allows` decides which of them are allowed. */
+function answersOf(seconds: number, allows: (index: number) => boolean): Answers {
   const count = 100 * seconds;
   return {
     askedUs: Uint32Array.from({ length: count }, (_, index) => 10_000 * index),
     keys: new Uint16Array(count),
-    admitted: Uint8Array.from({ length: count }, (_, index) => (admits(index) ? 1 : 0)),
+    allowed: Uint8Array.from({ length: count }, (_, index) => (allows(index) ? 1 : 0)),
   };
 }
 
 test("reports ratio, worst second, bound and recovery time of each phase", () => {
   const cut: Phase = { name: "cut", seconds: 2, begins: "cut" };
   const healed: Phase = { name: "healed", seconds: 3, begins: "heal" };
-  // The ideal limiter admits all of them: the bucket refills as fast as it is used.
+  // The ideal limiter allows all of them: the bucket refills as fast as it is used.
   const answers = [answersOf(5, (index) => index >= 250)];
   const [first, second] = judgeRun(scenario(cut, healed), { answers, traffic: [NONE, NONE] });
   assert.equal(first!.requestsPerSecond, 100);
@@ -72,12 +72,12 @@ test("the simulator follows the scenario's partitions and crashes", {
   assert.ok(shared.columns![3]!.value < 0.9, "the share of the killed node is not used");
 });
 
-test("reads from a batch response which requests were admitted", () => {
-  // The response is a list of messages in field 1. An admitted request's message begins with `true`.
+test("reads from a batch response which requests were allowed", () => {
+  // The response is a list of messages in field 1. An allowed request's message begins with `true`.
   const answer = Buffer.from([0x0a, 4, 0x08, 1, 0x28, 100, 0x0a, 2, 0x28, 100]);
-  const admitted = new Uint8Array(3).fill(9);
-  assert.equal(readAdmitted(answer, admitted, 1), 2);
-  assert.deepEqual([...admitted], [9, 1, 0]);
-  assert.throws(() => readAdmitted(Buffer.from([0x12, 0]), admitted, 0), /not a list/);
+  const allowed = new Uint8Array(3).fill(9);
+  assert.equal(readAllowed(answer, allowed, 1), 2);
+  assert.deepEqual([...allowed], [9, 1, 0]);
+  assert.throws(() => readAllowed(Buffer.from([0x12, 0]), allowed, 0), /not a list/);
   assert.ok(encodeBatch("users", ["user:1"]).length > 10);
 });

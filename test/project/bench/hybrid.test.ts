@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runWorkload } from "../../../bench/src/hybrid/run-workload.ts";
 import { CONTENDERS, type Workload } from "../../../bench/src/hybrid/workloads.ts";
-import { admittedByIdeal } from "../../../bench/src/traffic/ideal.ts";
+import { allowedByIdeal } from "../../../bench/src/traffic/ideal.ts";
 import { createSchedule } from "../../../bench/src/traffic/schedule.ts";
 import { withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
@@ -25,15 +25,15 @@ test("the ideal limiter decides all nodes' requests in order of time, each key s
     keys: Uint16Array.from(requests, ([, key]) => key),
   });
   const rows = [
-    { nodes: [], admitted: [0, 0] },
-    { nodes: [asked([0, 0], [0, 0], [0, 0])], admitted: [2, 0] },
-    { nodes: [asked([0, 0], [0, 1]), asked([0, 0], [0, 1], [0, 1])], admitted: [2, 2] },
+    { nodes: [], allowed: [0, 0] },
+    { nodes: [asked([0, 0], [0, 0], [0, 0])], allowed: [2, 0] },
+    { nodes: [asked([0, 0], [0, 1]), asked([0, 0], [0, 1], [0, 1])], allowed: [2, 2] },
     // The other node's two requests come first. A unit has returned at 1,001 ms, but not at 999.
-    { nodes: [asked([999, 0], [1_001, 0]), asked([0, 0], [1, 0])], admitted: [3, 0] },
-    { nodes: [asked([0, 1], [1, 1], [10_000, 1], [10_001, 1], [10_002, 1])], admitted: [0, 4] },
+    { nodes: [asked([999, 0], [1_001, 0]), asked([0, 0], [1, 0])], allowed: [3, 0] },
+    { nodes: [asked([0, 1], [1, 1], [10_000, 1], [10_001, 1], [10_002, 1])], allowed: [0, 4] },
   ];
-  for (const { nodes, admitted } of rows) {
-    assert.deepEqual([...admittedByIdeal(workload, nodes)], admitted);
+  for (const { nodes, allowed } of rows) {
+    assert.deepEqual([...allowedByIdeal(workload, nodes)], allowed);
   }
 });
 
@@ -53,7 +53,7 @@ test("a schedule follows its rate and Zipf's law, in order of time", () => {
 });
 
 for (const contender of CONTENDERS) {
-  test(`${contender}: sends requests to all nodes and counts the admitted ones`, {
+  test(`${contender}: sends requests to all nodes and counts the allowed ones`, {
     skip: onlyLong || withoutRedis,
   }, async () => {
     const result = await runWorkload({
@@ -66,7 +66,7 @@ for (const contender of CONTENDERS) {
       settleMs: 0,
       seed: 1,
     });
-    const { admitted, ideal, over, redis, bySource, latency } = result;
+    const { allowed, ideal, over, redis, bySource, latency } = result;
     assert.equal(result.rejection, undefined);
     assert.equal(result.requests, 600);
     const answers = Object.values(bySource).reduce((sum, count) => sum + count, 0);
@@ -75,8 +75,8 @@ for (const contender of CONTENDERS) {
       latency.counts.reduce((sum, count) => sum + count, 0),
       600,
     );
-    assert.ok(ideal >= 120 && ideal < 600, `the ideal admits ${ideal} of 600`);
-    assert.ok(admitted >= 120 && admitted < 600, `${admitted} of 600`);
+    assert.ok(ideal >= 120 && ideal < 600, `the ideal allows ${ideal} of 600`);
+    assert.ok(allowed >= 120 && allowed < 600, `${allowed} of 600`);
     assert.ok(redis.calls > 0 && redis.calls <= 600, `${redis.calls} calls`);
     assert.ok(redis.updates > 0 && redis.updates < redis.inside, `${JSON.stringify(redis)}`);
     assert.ok(redis.cpuUs >= 0);

@@ -32,7 +32,7 @@ interface Consumer {
   consume(key: string, points?: number): Promise<unknown>;
 }
 
-/** Returns whether each of the two admits a cost. */
+/** Returns whether each of the two allows a cost. */
 async function both(old: Consumer, limiter: Limiter, cost = 1, key = "ada"): Promise<string> {
   const [{ status }] = await Promise.allSettled([old.consume(key, cost)]);
   const { allowed } = await limiter.check({ ...ADA, key, cost });

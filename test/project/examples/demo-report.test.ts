@@ -24,7 +24,7 @@ for (const [limit, isKept, verdict] of [
   [100, true, "exactly the limit"],
   [101, false, "NOT the limit"],
 ] as const) {
-  test(`${limit} admitted requests are ${verdict}`, async () => {
+  test(`${limit} allowed requests are ${verdict}`, async () => {
     const limiter = createLimiter({
       policies: { shared: { limits: [slidingLog({ limit, window: "1h" })] } },
     });

@@ -40,7 +40,7 @@ test("cluster: four processes share one exact limit through a Unix socket", {
   skip: onlyLong,
 }, async (context) => {
   assert.deepEqual(await run(context, "cluster"), [
-    "4 workers made 400 requests; 150 were admitted",
+    "4 workers made 400 requests; 150 were allowed",
   ]);
 });
 
@@ -57,7 +57,7 @@ test("simulation: prints a line for each configuration, and no broken promise", 
 }, async (context) => {
   const lines = await run(context, "simulation");
   const figures = lines.map((line) => {
-    const found = /^(\w+) +admits (\d\.\d{3}) of .* calls Redis (\d\.\d\d) times/.exec(line);
+    const found = /^(\w+) +allows (\d\.\d{3}) of .* calls Redis (\d\.\d\d) times/.exec(line);
     assert.ok(found !== null, line);
     return [found[1]!, Number(found[2]), Number(found[3])] as const;
   });
@@ -66,8 +66,8 @@ test("simulation: prints a line for each configuration, and no broken promise", 
     ["allow", "deny", "local", "hybrid"],
   );
   const [allow, deny, , hybrid] = figures;
-  assert.ok(allow![1] > deny![1], "allow admits more than deny");
-  assert.ok(deny![1] > 1, "units lost by the failover are admitted again");
+  assert.ok(allow![1] > deny![1], "fail-open allows more than deny");
+  assert.ok(deny![1] > 1, "units lost by the failover are allowed again");
   assert.ok(hybrid![2] < deny![2] / 2, "leases need few calls");
 });
 

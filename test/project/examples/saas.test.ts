@@ -16,12 +16,12 @@ function visit(url: string, token: string) {
   const call = (path: string, method = "GET") =>
     fetch(url + path, { method, headers: { authorization: `Bearer ${token}` } });
   const page = async () => (await (await call("/")).text()).replaceAll(/<.*?>/g, "");
-  async function admitted(times: number, path = "/api/forecast", method?: string) {
+  async function allowed(times: number, path = "/api/forecast", method?: string) {
     let count = 0;
     for (let time = 0; time < times; time += 1) count += Number((await call(path, method)).ok);
     return count;
   }
-  return { call, page, admitted };
+  return { call, page, allowed };
 }
 
 async function open(context: TestContext) {
@@ -41,16 +41,16 @@ async function open(context: TestContext) {
 }
 
 test("a month: two mails, an upgrade, and the total in the next month", async (context) => {
-  const { admitted, page, clock, ada, mails, lastMonth } = await open(context);
-  assert.equal(await admitted(90), 90);
+  const { allowed, page, clock, ada, mails, lastMonth } = await open(context);
+  assert.equal(await allowed(90), 90);
   clock.advanceMs(60_000);
-  assert.equal(await admitted(15), 10);
+  assert.equal(await allowed(15), 10);
   assert.deepEqual(mails, [
     "ada: You have used 80 of 100 requests.",
     "ada: You have used 100 of 100 requests.",
   ]);
   ada.plan = "pro";
-  assert.equal(await admitted(1), 1);
+  assert.equal(await allowed(1), 1);
   assert.match(await page(), /101 of 100,000 used since March 1, 2026/);
   clock.advanceMs(3_600_000);
   assert.match(await page(), /\s0 of 100,000 .*renews on May 1, 2026. Last month: 101/s);
@@ -58,12 +58,12 @@ test("a month: two mails, an upgrade, and the total in the next month", async (c
 });
 
 test("credits never refill, and a purchase adds to them", async (context) => {
-  const { admitted, call, page, clock } = await open(context);
-  assert.equal(await admitted(3, "/exports", "POST"), 2);
+  const { allowed, call, page, clock } = await open(context);
+  assert.equal(await allowed(3, "/exports", "POST"), 2);
   clock.advanceMs(10 * 365 * 86_400_000);
-  assert.equal(await admitted(1, "/exports", "POST"), 0);
+  assert.equal(await allowed(1, "/exports", "POST"), 0);
   await call("/credits", "POST");
-  assert.equal(await admitted(1, "/exports", "POST"), 1);
+  assert.equal(await allowed(1, "/exports", "POST"), 1);
   assert.match(await page(), /9 left, 3 used/);
 });
 

@@ -206,7 +206,7 @@ test("trap 30: an application bundled into one file starts with Redis", {
   const files = [`${alone}/esbuild.cjs`, `${alone}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];
   for (const file of files) {
     const { stdout } = await installedRun(process.execPath, [file], { REDIS_URL: redis.url });
-    assert.equal(stdout, "store admits, store denies\n", file);
+    assert.equal(stdout, "store allows, store denies\n", file);
   }
 });
 
@@ -216,7 +216,7 @@ test("the tidegate command runs from an installed package", async () => {
   assert.ok((await npx("--version")).stdout.trim().endsWith(version));
   await npx("config", "check", "node_modules/tidegate-server/tidegate.example.yaml");
   assert.match((await npx("simulate", "--list")).stdout, /^ {2}redis-killed /m);
-  assert.match((await npx("simulate", "attacker")).stdout, /Admitted ÷ ideal, attacker +1\.000/);
+  assert.match((await npx("simulate", "attacker")).stdout, /Allowed ÷ ideal, attacker +1\.000/);
   const wrong = "wrong.yaml";
   writeFileSync(join(elsewhere, wrong), "policies:\n  api:\n    limits: []\n");
   await assert.rejects(npx("config", "check", wrong), (error: Error & { code: number }) => {

@@ -58,10 +58,10 @@ export async function upgradeAndRollBack(
     }
   }
   await traffic.flows();
-  const admitted = await traffic.stop();
+  const allowed = await traffic.stop();
 
   for (const policy of POLICIES) {
-    const left = LIMIT - admitted[policy];
+    const left = LIMIT - allowed[policy];
     const key = "busy";
     // A node returns an idle lease after a second.
     for (const service of services) {
@@ -101,7 +101,7 @@ function ask(service: TidegateProcess, body: object): Promise<Answer> {
 
 /** Checks the keys "busy" and "limited" all the time. A client asks the other service if one takes no connections. */
 function startTraffic(services: readonly TidegateProcess[]) {
-  const admitted = { central: 0, hybrid: 0 };
+  const allowed = { central: 0, hybrid: 0 };
   let answered = 0;
   let stopped = false;
   const client = async (place: number) => {
@@ -114,7 +114,7 @@ function startTraffic(services: readonly TidegateProcess[]) {
           return ask(services[(place + 1) % 2]!, body);
         });
         assert.equal(answer.allowed, key === "busy", `${policy} ${key} ${JSON.stringify(answer)}`);
-        if (answer.allowed) admitted[policy] += 1;
+        if (answer.allowed) allowed[policy] += 1;
       }
       answered += 1;
     }
@@ -128,11 +128,11 @@ function startTraffic(services: readonly TidegateProcess[]) {
       const enough = answered + 50;
       await Promise.race([eventually(() => assert.ok(answered >= enough)), clients]);
     },
-    /** Resolves with the number of requests admitted for the key "busy". */
+    /** Resolves with the number of requests allowed for the key "busy". */
     async stop() {
       stopped = true;
       await clients;
-      return admitted;
+      return allowed;
     },
   };
 }

@@ -126,17 +126,17 @@ func take(ctx context.Context, s step) (result any, err error) {
 		close(jobs[s.Job].finish)
 		return fields{}, nil
 	case "burst":
-		var admitted atomic.Int64
+		var allowed atomic.Int64
 		var group sync.WaitGroup
 		for range s.Count {
 			group.Go(func() {
 				if must(client.Check(ctx, requests...)).Allowed {
-					admitted.Add(1)
+					allowed.Add(1)
 				}
 			})
 		}
 		group.Wait()
-		return fields{"admitted": admitted.Load()}, nil
+		return fields{"allowed": allowed.Load()}, nil
 	case "warnings":
 		return fields{"count": warnings.Load()}, nil
 	case "serve":

@@ -91,7 +91,7 @@ class Client:
     def check(
         self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
-        """Takes the cost if the request is admitted. A repetition with the same id is charged once."""
+        """Takes the cost if the request is allowed. A repetition with the same id is charged once."""
         return self._decide("check", body_of(policy, key, fields) | present(id=id))
 
     def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
@@ -101,7 +101,7 @@ class Client:
     def reserve(
         self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractContextManager[Decision]:
-        """Takes an estimate and permits, if it is admitted, and keeps them while the block runs. Its end settles."""
+        """Takes an estimate and permits, if it is allowed, and keeps them while the block runs. Its end settles."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))
         return self._holding(lambda: self._decide("reserve", body))
 
@@ -216,17 +216,17 @@ class Client:
             decision._held.append(own.keeper.keep(url, answer["result"]))
         return decision
 
-    def _admit(self, body: Json) -> Decision:
+    def _guard(self, body: Json) -> Decision:
         """The call of a middleware. A caller whose plan does not exist is neither locked out nor unlimited."""
         if not self._lacks_plan(body):
             try:
-                return self._decide("admit", body)
+                return self._decide("guard", body)
             except TidegateError:
                 # The answer may have brought the catalog.
                 if not self._lacks_plan(body):
                     raise
         self._own.keeper.warn(f"The limits of policy {body['policy']} apply in place of an unknown plan.")
-        return self._decide("admit", present(**body | {"plan": None}))
+        return self._decide("guard", present(**body | {"plan": None}))
 
     def _lacks_plan(self, body: Json) -> bool:
         if "plan" not in body or not (catalog := self._own.remote.catalog):

@@ -37,7 +37,7 @@ class CheckRequest(Fields):
 
 
 class TidegateError(Exception):
-    """A mistake, such as an unknown policy, a wrong argument or a missing permission. Nothing was admitted."""
+    """A mistake, such as an unknown policy, a wrong argument or a missing permission. Nothing was allowed."""
 
 
 class UnavailableError(TidegateError):
@@ -112,7 +112,7 @@ class Decision:
     retry_after: float | None
     """None if no wait helps."""
     delay: float = 0
-    """Time that an admitted request must wait, in the queue of a leaky bucket."""
+    """Time that an allowed request must wait, in the queue of a leaky bucket."""
     headers: dict[str, str] = field(default_factory=dict)
     problem: Json | None = None
     """The body of a denial, with its HTTP status."""

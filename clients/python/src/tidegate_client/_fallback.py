@@ -61,7 +61,7 @@ class Fallback:
         cost = request.get("cost", 1)
         # Only the service can read the limits of a request.
         known = [] if "limits" in request else limits
-        admitted = Decision(
+        allowed = Decision(
             allowed=True,
             policy=name or request["policy"],
             key=request["key"],
@@ -72,17 +72,17 @@ class Fallback:
             retry_after=0,
         )
         if policy.get("shadow") or cost == 0 or (known and not any(amount_of(cost, limit) for limit in known)):
-            return admitted
+            return allowed
         for limit in known:
             if amount_of(cost, limit) > limit["limit"]:
-                whole = replace(admitted, limit_name=limit["name"], limit=limit["limit"], remaining=limit["limit"])
+                whole = replace(allowed, limit_name=limit["name"], limit=limit["limit"], remaining=limit["limit"])
                 return deny(whole, None)
         if mode == "deny":
             source = "overload" if is_overload else "fail-closed"
-            return deny(replace(admitted, source=source, remaining=0), RETRY_SECONDS)
+            return deny(replace(allowed, source=source, remaining=0), RETRY_SECONDS)
         if mode == "local" and limits:
-            return self._count(replace(admitted, source="fallback"), name, limits, cost, method)
-        return admitted
+            return self._count(replace(allowed, source="fallback"), name, limits, cost, method)
+        return allowed
 
     def _count(self, base: Decision, policy: str, limits: list[Json], cost: Cost, method: str) -> Decision:
         decisions, charges = [], []
@@ -155,7 +155,7 @@ def deny(decision: Decision, wait: float | None) -> Decision:
         "type": PROBLEM_TYPES + "quota-exceeded",
         "title": "Request cannot be satisfied as assigned quota has been exceeded",
         "status": 429,
-        "detail": f"The request costs more than the {limit} can ever admit; waiting does not help.",
+        "detail": f"The request costs more than the {limit} can ever allow; waiting does not help.",
         "violated-policies": [decision.limit_name],
     }
     if wait is None:

@@ -95,7 +95,7 @@ class Guard(Generic[R]):
 
 @dataclass
 class Visit:
-    """A request that was admitted, until its response has ended."""
+    """A request that was allowed, until its response has ended."""
 
     client: Client
     decision: Decision

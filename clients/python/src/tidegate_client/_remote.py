@@ -51,7 +51,7 @@ class Address:
     answered_at: float = 0
     reason: str = ""
 
-    def admit(self) -> bool:
+    def may_send(self) -> bool:
         if self.failures < MAX_FAILURES:
             return True
         if monotonic() < self.probe_at:
@@ -112,7 +112,7 @@ class Remote:
                 self._crowded_at = monotonic()
             for address in sorted(self._addresses, key=lambda one: one.url != first):
                 with self._lock:
-                    if not address.admit():
+                    if not address.may_send():
                         continue
                 timeout = max(self._timeout, 1 if address.is_new else 0)
                 # A late call shows no outage if others were answered while it waited, or if none has failed.
@@ -134,7 +134,7 @@ class Remote:
                     address.succeeded()
                     self._answered_at = monotonic()
                     return address.url, answers
-        # Without policies, the fallback would admit everybody for ever.
+        # Without policies, the fallback would allow everybody for ever.
         if self._rejection and self.catalog is None:
             raise TidegateError(self._rejection)
         reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._addresses if one.failures)

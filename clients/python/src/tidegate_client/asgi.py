@@ -27,7 +27,7 @@ class RateLimitMiddleware:
         if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
             return await self._app(scope, receive, send)
         client = self._client._sync
-        decision = await hold(client, lambda: client._admit(call))
+        decision = await hold(client, lambda: client._guard(call))
         state = scope.setdefault("state", {})
         state["rate_limit"] = decision
         if not decision.allowed:

@@ -41,7 +41,7 @@ def rate_limit(
         if not (call := await guard.async_body(request, *addresses_of(request.scope))):
             yield None
             return
-        decision = await hold(client._sync, lambda: client._sync._admit(call))
+        decision = await hold(client._sync, lambda: client._sync._guard(call))
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)

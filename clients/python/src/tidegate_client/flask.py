@@ -30,7 +30,7 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
             return None
         if not (call := guard.body(request, *addresses_of(request.environ))):
             return None
-        decision = g.rate_limit = client._admit(call)
+        decision = g.rate_limit = client._guard(call)
         if not decision.allowed:
             status, headers, body = denial_of(decision)
             return Response(body, status, headers)

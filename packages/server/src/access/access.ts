@@ -114,7 +114,7 @@ export class Access {
   }
 
   /** Returns whether the calls of a connection are accepted without a token. */
-  admits(socket: Socket): boolean {
+  allows(socket: Socket): boolean {
     const { allowsAnonymous, certificates } = this.#callers;
     const names = certificateNames(socket);
     if (names === undefined) return allowsAnonymous && !this.#needsCertificate;

@@ -25,7 +25,7 @@ export const RANK = { stranger: 0, anonymous: 1, named: 2 } as const;
 
 export interface PortRules {
   /** Returns whether a connection needs no token: the port is open, or the client's certificate is enough. */
-  readonly admits: (socket: Socket) => boolean;
+  readonly allows: (socket: Socket) => boolean;
   /** Added to the limits of a connection, if its first message may be large and carries the credentials. */
   readonly extraBytes?: number;
 }
@@ -136,7 +136,7 @@ export class Account {
 
   /** Starts the time and the work again if the connection needs no token. Pools open connections before they call. */
   #renew(): boolean {
-    if (!this.#rules.admits(this.socket)) return false;
+    if (!this.#rules.allows(this.socket)) return false;
     this.#sinceMs = this.#ledger.nowMs;
     this.#work = -this.socket.bytesWritten;
     return true;

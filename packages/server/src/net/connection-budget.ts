@@ -64,7 +64,7 @@ export class ConnectionBudget implements Ledger {
     const handshakes = new Map<string, Account>();
     server.on("connection", (socket: Socket) => {
       const name = nameOf(socket);
-      const account = this.#open(socket, { admits: () => false }, BASE_BYTES.handshake);
+      const account = this.#open(socket, { allows: () => false }, BASE_BYTES.handshake);
       handshakes.set(name, account);
       socket.on("close", () => handshakes.get(name) === account && handshakes.delete(name));
       account.update();

@@ -12,10 +12,10 @@ import {
   time,
 } from "../base/json-schemas.ts";
 
-const shadowDenied = count("Admitted only by shadow mode; they also count as allowed");
+const shadowDenied = count("Over the limit in shadow mode; they also count as allowed");
 
 const totals = {
-  allowed: count("Admitted requests"),
+  allowed: count("Allowed requests"),
   denied: count("Denied requests"),
   degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
   shadowDenied,
@@ -31,7 +31,7 @@ const keyTotals = {
     v.number(),
     "Units that the key took. Of a cost by unit, the first unit of the limits",
   ),
-  allowed: count("Admitted requests"),
+  allowed: count("Allowed requests"),
   denied: count("Denied requests"),
   shadowDenied,
 };
@@ -56,7 +56,7 @@ export const trafficEntries = {
   policy: text(),
   ...totals,
   mostDenied: listOf(rankedKey, "Up to 20 keys, by denied requests"),
-  mostShadowDenied: listOf(rankedKey, "By requests that only shadow mode admitted"),
+  mostShadowDenied: listOf(rankedKey, "By requests that only shadow mode allowed"),
   mostUsed: listOf(rankedKey, "By units taken"),
 };
 

@@ -266,7 +266,7 @@ test("a stop closes connections without a handshake, and answers calls in flight
   await until(() => store.waiting.length === 1);
   const drained = service.drain();
   await once(silent, "close");
-  store.waiting[0]!.admit();
+  store.waiting[0]!.allow();
   assert.equal(await status, 200);
   await drained;
 });

@@ -218,7 +218,7 @@ for (const [name, accepted] of [
   });
 }
 
-test("SHADOW_MODE admits, and an unsupported variable is reported", {
+test("SHADOW_MODE allows, and an unsupported variable is reported", {
   skip: onlyLong,
 }, async (t) => {
   const variables = { SHADOW_MODE: "true", USE_STATSD: "true" };

@@ -37,7 +37,7 @@ test("prints a table and writes the files, equal in each run", { skip: onlyLong 
   assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
   assert.match(outcome.stdout, /two nodes\n {2}2 nodes, 2 s of traffic, seed 1\n/);
   assert.match(outcome.stdout, /1 s to 1\.3 s: store refuses/);
-  assert.match(outcome.stdout, /Admitted ÷ ideal +\d\.\d{3} +\d\.\d{3}\n/);
+  assert.match(outcome.stdout, /Allowed ÷ ideal +\d\.\d{3} +\d\.\d{3}\n/);
   assert.match(outcome.stdout, /Written: a\.html\n/);
   const files = filesOf();
   const report = JSON.parse(files[0]!) as Report;

@@ -49,8 +49,8 @@ test("explain leads with the real denials, although a request of cost 1 would pa
   );
   assert.equal(gap, "", "no higher limit is proposed");
   assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
-  assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Admitted/);
-  assert.match(await run(`explain api a --from ${at("08:00")}`), /^Admitted/);
+  assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Allowed/);
+  assert.match(await run(`explain api a --from ${at("08:00")}`), /^Allowed/);
 });
 
 test("explain looks at the last 15 minutes by the clock of the service", async (context) => {
@@ -59,7 +59,7 @@ test("explain looks at the last 15 minutes by the clock of the service", async (
   jump(at("03:14"));
   assert.match(await run("explain api a"), /^Since /);
   jump(at("03:16"));
-  assert.match(await run("explain api a"), /^Admitted/);
+  assert.match(await run("explain api a"), /^Allowed/);
 });
 
 test("no control character of a key reaches the terminal, also as JSON", async (context) => {
@@ -107,7 +107,7 @@ test("explain without a policy looks at all of them", async (context) => {
     /\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
   );
   assert.match(text, /\n +login +Denied: an override blocks the key/);
-  assert.match(text, /\nAdmitted, and no denial is known: quiet\.\n/);
+  assert.match(text, /\nAllowed, and no denial is known: quiet\.\n/);
   assert.equal(JSON.parse(await run("explain my_tgd_key --json")).length, 3);
   assert.match(await run("explain a --plan pro"), /pass that policy before the key/);
 });
@@ -148,7 +148,7 @@ test("top lists the keys and events of a past range", async (context) => {
   const text = await run(`top ${NIGHT}`);
   assert.match(
     text,
-    /^From 2027-02-02T02:55:00Z to 2027-02-02T03:10:00Z\n\napi: 5 admitted, 4 denied \(44.4 %\), about 2 keys/,
+    /^From 2027-02-02T02:55:00Z to 2027-02-02T03:10:00Z\n\napi: 5 allowed, 4 denied \(44.4 %\), about 2 keys/,
   );
   assert.match(
     text,
@@ -210,7 +210,7 @@ test("a past range has the keys that shadow mode would deny, also from a list", 
   await http("POST", "/v1/check", { requests: list });
   jump(at("09:00"));
   const text = await run(`top api ${NIGHT}`);
-  assert.match(text, /api: 8 admitted, 0 denied \(0 %\), 6 admitted only by shadow mode/);
+  assert.match(text, /api: 8 allowed, 0 denied \(0 %\), 6 allowed only by shadow mode/);
   assert.match(text, /Shadow would deny +5 {2}"a"\n +1 {2}"b"\n/);
   assert.doesNotMatch(await run(`top other ${NIGHT}`), /shadow/i);
   assert.partialDeepStrictEqual(await explain("a"), {
@@ -237,7 +237,7 @@ test("without a history, top shows the last minute", async (context) => {
   await send("a", 6, 5);
   assert.match(
     await run("top"),
-    /^The last minute\n\napi: 2 admitted, 4 denied.*Most denied +4 {2}"a" by yearly, at a cost of 5\n/s,
+    /^The last minute\n\napi: 2 allowed, 4 denied.*Most denied +4 {2}"a" by yearly, at a cost of 5\n/s,
   );
   assert.match(await run(`top ${NIGHT}`), /the history is switched off/);
 });

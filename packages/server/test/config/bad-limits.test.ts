@@ -14,7 +14,7 @@ const ALGORITHMS =
   "fair-share, concurrency, adaptive or burst";
 
 const OVERRIDE =
-  "(to deny or to admit all requests, write an override with blocked: true or unlimited: true)";
+  "(to deny or to allow all requests, write an override with blocked: true or unlimited: true)";
 
 /** A file with one limit, at line 1, column 28. */
 const limit = (text: string) => `policies: { api: { limits: [${text}] } }\n`;

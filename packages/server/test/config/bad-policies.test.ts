@@ -234,7 +234,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "invalid limits of an override",
     overrides("{ key: a, limits: [{ algorithm: fixed-window, limit: 0, window: 5 }] }"),
     `5:62: ${O}[0].limits[0].limit must be a positive integer, got 0 ` +
-      "(to deny or to admit all requests, write an override with blocked: true or unlimited: true)",
+      "(to deny or to allow all requests, write an override with blocked: true or unlimited: true)",
     `5:73: ${O}[0].limits[0].window must be a duration with its unit, ` +
       'such as "500ms", "10s", "1m", "2h" or "1d", got 5',
   ],

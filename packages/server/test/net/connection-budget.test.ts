@@ -17,7 +17,7 @@ function createBudget(maxBytes = 16 * MIB) {
   const servers = [new Server(), new Server()];
   const accounts: Account[] = [];
   for (const server of servers)
-    budget.watch(server, { admits: () => true }, (one) => accounts.push(one));
+    budget.watch(server, { allows: () => true }, (one) => accounts.push(one));
   const cut: string[] = [];
   const open = (name: string, rank: number, heldBytes = 0) => {
     const parts = {

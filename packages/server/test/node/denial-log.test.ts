@@ -89,7 +89,7 @@ test("each line has the id that its client got, or one that explain accepts", as
     assert.match((await node.status()).nodes[0]!.problems.join(), /log.denials.file: ENOENT/);
   });
   mkdirSync(directory);
-  await node.check("admitted");
+  await node.check("allowed");
   const checks = await Promise.all([101, 102].map((cost) => node.check("a", cost)));
   await node.grpc.call("CheckLimit", { policy: "api", key: "b", cost: 103 });
   const lines = await eventually(() => {

@@ -1,5 +1,5 @@
 // The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
-// Requests that the failure policy admits during an outage of the store have no bound and are not counted.
+// Requests that the failure policy allows during an outage of the store have no bound and are not counted.
 
 import type { Policy } from "tidegate";
 import { type CompiledLimit, nameOfPart } from "tidegate/internal";
@@ -11,13 +11,13 @@ import type { DecidedRequest } from "../world/simulated-node.ts";
 import type { LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
-import { type Admitted, accountOf, judge, roundedUp } from "./judge.ts";
+import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
 import { keepsUnits, leaseUs, leastRemaining, overshoot } from "./lease-allowance.ts";
 import { excessOf } from "./limit-account.ts";
 
 /** Totals of a run. */
 export interface Totals {
-  readonly admittedUnits: number;
+  readonly allowedUnits: number;
   readonly idealUnits: number;
   /** By part, units whose debit is missing in the store because of a failover, or because a node ended before it. */
   readonly lostUnits: ReadonlyMap<string, number>;
@@ -27,14 +27,14 @@ export interface Totals {
 /** Returns the units of a key that remain in the store. */
 export type Remaining = (policy: Policy, key: string) => number;
 
-/** Records admissions during a run, and checks them against the limits at its end. */
+/** Records the allowed requests during a run, and checks them against the limits at its end. */
 export class BoundCheck {
   readonly #subject: Subject;
   readonly #failovers;
   readonly #gossipBound: GossipBound;
   /** The times at which the store comes back empty. */
   readonly #emptiedUs: readonly number[];
-  readonly admitted: Admitted[] = [];
+  readonly allowed: Allowed[] = [];
   /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
   /** By part, the runs of nodes that got requests for it. Only with gossip. */
@@ -65,7 +65,7 @@ export class BoundCheck {
     if (!decision.allowed) return;
     const origin =
       coordination === "gossip" ? this.#gossipBound.originOf(node, decidedUs) : undefined;
-    const admitted = {
+    const allowed = {
       node: node.index,
       group: "",
       atUs: decidedUs,
@@ -75,19 +75,19 @@ export class BoundCheck {
     };
     if (coordination === "local") {
       // A node starts anew after a restart, and a clock step can start a new window early.
-      admitted.group = `${node.index}:${node.life}:${node.steps}`;
-      admitted.atUs = node.clockUs;
+      allowed.group = `${node.index}:${node.life}:${node.steps}`;
+      allowed.atUs = node.clockUs;
     } else if (coordination === "central") {
       // If the store comes back empty, counting starts anew.
-      admitted.group = String(this.#emptiedUs.filter((atUs) => atUs <= decidedUs).length);
+      allowed.group = String(this.#emptiedUs.filter((atUs) => atUs <= decidedUs).length);
     }
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
     if (isDegraded) this.#degradedUnits += request.units;
-    else for (const part of parts) this.admitted.push({ ...part, ...admitted });
+    else for (const part of parts) this.allowed.push({ ...part, ...allowed });
   }
 
   verdict(totals: Totals): CheckResult {
-    this.admitted.sort((one, other) => one.atUs - other.atUs);
+    this.allowed.sort((one, other) => one.atUs - other.atUs);
     switch (this.#subject.configuration.coordination) {
       case "local":
         return this.#local(totals);
@@ -105,45 +105,45 @@ export class BoundCheck {
     const subject = this.#subject;
     if (subject.configuration.coordination !== "hybrid" || !keepsUnits(subject)) return 0;
     let missing = 0;
-    for (const admissions of Map.groupBy(this.admitted, nameOfPart).values()) {
-      const { policy, key } = admissions[0]!;
+    for (const requests of Map.groupBy(this.allowed, nameOfPart).values()) {
+      const { policy, key } = requests[0]!;
       missing = Math.max(
         missing,
-        leastRemaining(subject, policy, admissions, nowUs) - remaining(policy, key),
+        leastRemaining(subject, policy, requests, nowUs) - remaining(policy, key),
       );
     }
     return missing;
   }
 
-  /** Each node applies the limits by its own clock. A single node without faults must admit as much as the ideal. */
-  #local({ admittedUnits, idealUnits }: Totals): CheckResult {
+  /** Each node applies the limits by its own clock. A single node without faults must allow as much as the ideal. */
+  #local({ allowedUnits, idealUnits }: Totals): CheckResult {
     const { nodes, faults, clockSkewMs } = this.#subject.scenario;
     const isAlone = nodes === 1 && faults.length === 0 && clockSkewMs === 0;
-    if (isAlone && admittedUnits !== idealUnits) {
-      const detail = `one node alone admitted ${sayUnits(admittedUnits)}, the ideal ${sayUnits(idealUnits)}`;
+    if (isAlone && allowedUnits !== idealUnits) {
+      const detail = `one node alone allowed ${sayUnits(allowedUnits)}, the ideal ${sayUnits(idealUnits)}`;
       return { check: "bound", held: false, detail };
     }
     return judge(this.#subject, {
-      histories: [this.admitted],
-      excessOf: (limit, admissions) => excessOf(limit, admissions, { beyond: 0 }),
+      histories: [this.allowed],
+      excessOf: (limit, requests) => excessOf(limit, requests, { beyond: 0 }),
       scope: isAlone ? "on the single node, as in the ideal" : "on each node",
     });
   }
 
   /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
   #central(): CheckResult {
-    const earlier: Admitted[][] = [];
-    let kept = this.admitted;
+    const earlier: Allowed[][] = [];
+    let kept = this.allowed;
     for (const { keptUs, atUs: failedUs } of this.#failovers) {
       earlier.push(kept.filter(({ atUs }) => atUs <= failedUs));
       kept = kept.filter(({ atUs }) => atUs <= keptUs || atUs > failedUs);
     }
-    const unitsOf = (history: readonly Admitted[]) => sum(history.map(({ cost }) => cost));
+    const unitsOf = (history: readonly Allowed[]) => sum(history.map(({ cost }) => cost));
     return judge(this.#subject, {
       histories: [kept, ...earlier],
-      excessOf: (limit, admissions) =>
-        excessOf(limit, admissions, { beyond: roundedUp(this.#subject, limit) }),
-      scope: `on all nodes together${this.#sayExceptions(unitsOf(this.admitted) - unitsOf(kept))}`,
+      excessOf: (limit, requests) =>
+        excessOf(limit, requests, { beyond: roundedUp(this.#subject, limit) }),
+      scope: `on all nodes together${this.#sayExceptions(unitsOf(this.allowed) - unitsOf(kept))}`,
     });
   }
 
@@ -151,14 +151,14 @@ export class BoundCheck {
   #hybrid({ lostUnits }: Totals): CheckResult {
     const { policy } = this.#subject.configuration;
     return judge(this.#subject, {
-      histories: [this.admitted],
-      excessOf: (limit, admissions) => {
-        const part = nameOfPart(admissions[0]!);
+      histories: [this.allowed],
+      excessOf: (limit, requests) => {
+        const part = nameOfPart(requests[0]!);
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
         const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
         const beyond = overshoot(policy, limit) + roundedUp(this.#subject, limit) + lost;
         const sinceUs = this.#sinceUs.get(part)!;
-        return excessOf(limit, admissions, { beyond, holdUs: leaseUs(policy), sinceUs });
+        return excessOf(limit, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
       },
       scope: `on all nodes together, plus units in unexpired leases${this.#sayExceptions(sum(lostUnits.values()))}`,
     });
@@ -167,18 +167,18 @@ export class BoundCheck {
   /** The bound of gossip depends on the traffic, so the verdict also has the excess over the limits themselves. */
   #gossip(): CheckResult {
     const largest = new Map<CompiledLimit, number>();
-    for (const admissions of Map.groupBy(this.admitted, accountOf).values()) {
-      for (const limit of admissions[0]!.policy.limits) {
-        const { units } = excessOf(limit, admissions, { beyond: roundedUp(this.#subject, limit) });
+    for (const requests of Map.groupBy(this.allowed, accountOf).values()) {
+      for (const limit of requests[0]!.policy.limits) {
+        const { units } = excessOf(limit, requests, { beyond: roundedUp(this.#subject, limit) });
         largest.set(limit, Math.max(units, largest.get(limit) ?? 0));
       }
     }
     const most = sayUnits(Math.floor(Math.max(0, ...largest.values())));
     const verdict = judge(this.#subject, {
-      histories: [this.admitted],
-      excessOf: (limit, admissions) => {
-        const isShared = this.#askedRuns.get(nameOfPart(admissions[0]!))!.size > 1;
-        return this.#gossipBound.excessOf(limit, admissions, isShared);
+      histories: [this.allowed],
+      excessOf: (limit, requests) => {
+        const isShared = this.#askedRuns.get(nameOfPart(requests[0]!))!.size > 1;
+        return this.#gossipBound.excessOf(limit, requests, isShared);
       },
       scope: `on nodes that reach each other, plus lag and levelling; the largest excess was ${most}`,
     });
@@ -192,6 +192,6 @@ export class BoundCheck {
     const cause = this.#failovers.length > 0 ? "a failover" : "a crash";
     const lost = lostUnits === 0 ? "" : `, plus ${sayUnits(lostUnits)} lost in ${cause}`;
     if (this.#degradedUnits === 0) return lost;
-    return `${lost}; the failure policy admitted ${sayUnits(this.#degradedUnits)} more`;
+    return `${lost}; the failure policy allowed ${sayUnits(this.#degradedUnits)} more`;
   }
 }

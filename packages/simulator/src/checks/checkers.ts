@@ -31,7 +31,7 @@ export class Checkers {
   #crashes: readonly Crash[] = [];
   #denialsWithoutWait = 0;
 
-  /** @param count returns the units requested and admitted so far. */
+  /** @param count returns the units requested and allowed so far. */
   constructor(subject: Subject, time: VirtualTime, count: () => Units) {
     this.#subject = subject;
     this.#time = time;
@@ -75,7 +75,7 @@ export class Checkers {
     const verdicts = [
       hasBound ? this.#bound.verdict(totals) : undefined,
       this.#convergence.verdict(),
-      checkCounts(this.#subject, this.#bound.admitted, nodes, this.#crashes),
+      checkCounts(this.#subject, this.#bound.allowed, nodes, this.#crashes),
       this.#fairness.verdict(),
       this.#handover.verdict(totals.returns ?? []),
       this.#memory(up, remaining),

@@ -1,4 +1,4 @@
-// The "convergence" check: soon after a partition has healed, gossip with token buckets admits as much as the ideal.
+// The "convergence" check: soon after a partition has healed, gossip with token buckets allows as much as the ideal.
 // Before that, the nodes repay the overshoot of the partition, which takes at most the time to fill a bucket.
 
 import type { Units } from "../measure/meter.ts";
@@ -29,7 +29,7 @@ interface RecoverySpan {
 export class ConvergenceCheck {
   readonly #spans: readonly RecoverySpan[];
 
-  /** @param count returns the units requested and admitted so far. */
+  /** @param count returns the units requested and allowed so far. */
   constructor(subject: Subject, time: VirtualTime, count: () => Units) {
     this.#spans = spansOf(subject);
     for (const span of this.#spans) {
@@ -48,13 +48,13 @@ export class ConvergenceCheck {
     for (const { before, after, fault, fromUs, untilUs } of this.#spans) {
       if (before === undefined || after === undefined) continue;
       const ideal = after.idealUnits - before.idealUnits;
-      const admitted = after.admittedUnits - before.admittedUnits;
+      const allowed = after.allowedUnits - before.allowedUnits;
       const isOver = after.units - before.units > 1.2 * ideal;
       if (ideal < LEAST_UNITS || !isOver) continue;
-      const ratio = admitted / ideal;
+      const ratio = allowed / ideal;
       const held = Math.abs(ratio - 1) <= TOLERANCE;
       const when = `${sayS(fromUs)} s to ${sayS(untilUs)} s, after the partition ended at ${sayS(fault.untilUs)} s`;
-      const detail = `admitted ${ratio.toFixed(4)} of the ideal from ${when}`;
+      const detail = `allowed ${ratio.toFixed(4)} of the ideal from ${when}`;
       const found: CheckResult = { check: "convergence", held, detail };
       if (!held) return { ...found, atMs: fromUs / 1_000 };
       verdict ??= found;

@@ -1,4 +1,4 @@
-// The "counts" check: after `churn`, all nodes count exactly the admitted units, except for a crashed node's last.
+// The "counts" check: after `churn`, all nodes count exactly the allowed units, except for a crashed node's last.
 
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -7,13 +7,13 @@ import type { SimulatedNode } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { LONGEST_ROUND } from "./gossip-bound.ts";
-import type { Admitted } from "./judge.ts";
+import type { Allowed } from "./judge.ts";
 import { windowOf } from "./limit-account.ts";
 
 /** The longest time that an orderly stop may take. */
 const STOP_US = 500_000;
 
-/** A crash. The units that its node admitted between the two times may be lost. */
+/** A crash. The units that its node allowed between the two times may be lost. */
 export interface Crash {
   readonly node: number;
   readonly keptUs: number;
@@ -43,7 +43,7 @@ export function watchCrashes(
 /** Returns undefined unless each key has one count, from which no unit has come back. */
 export function checkCounts(
   { scenario, configuration, startUs }: Subject,
-  admitted: readonly Admitted[],
+  allowed: readonly Allowed[],
   nodes: readonly SimulatedNode[],
   crashes: readonly Crash[],
 ): CheckResult | undefined {
@@ -57,11 +57,10 @@ export function checkCounts(
       ? clockUs - startUs < limit.periodUs / limit.units
       : windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, clockUs);
   if (!nodes.every(isKept)) return;
-  const isSafe = ({ node, trueUs }: Admitted) =>
+  const isSafe = ({ node, trueUs }: Allowed) =>
     crashes.every((one) => one.node !== node || trueUs < one.keptUs || trueUs > one.atUs);
-  const leftAfter = (own: Admitted[]) =>
-    Math.max(limit.limit - sum(own.map(({ cost }) => cost)), 0);
-  for (const [key, own] of Map.groupBy(admitted, ({ key }) => key)) {
+  const leftAfter = (own: Allowed[]) => Math.max(limit.limit - sum(own.map(({ cost }) => cost)), 0);
+  for (const [key, own] of Map.groupBy(allowed, ({ key }) => key)) {
     const least = leftAfter(own);
     const most = leftAfter(own.filter(isSafe));
     const left = nodes.map((node) => node.remaining(key));

@@ -1,4 +1,4 @@
-// The "fairness" check: nodes with equal traffic admit equal shares of it. Measured by Jain's index over the admitted
+// The "fairness" check: nodes with equal traffic allow equal shares of it. Measured by Jain's index over the allowed
 // share of each node. Source: Jain, Chiu, Hawe, "A quantitative measure of fairness" (1984).
 
 import type { Subject } from "../measure/subject.ts";
@@ -9,42 +9,42 @@ import { sum } from "../world/sums.ts";
 /** Lowest index that passes. 1 means equal shares; 1 / n means that one of n nodes gets everything. */
 const LEAST = 0.9;
 
-/** Fewer admitted units per node are not checked: the result would be mostly chance. */
+/** Fewer allowed units per node are not checked: the result would be mostly chance. */
 const LEAST_UNITS = 200;
 
 /** Shorter runs, in windows or bucket refills, are not checked: the first window or full bucket would dominate. */
 const LEAST_WINDOWS = 5;
 
-/** Records the requested and admitted units of each node. */
+/** Records the requested and allowed units of each node. */
 export class FairnessCheck {
   readonly #subject: Subject;
   readonly #asked: number[];
-  readonly #admitted: number[];
+  readonly #allowed: number[];
 
   constructor(subject: Subject) {
     const zeros = () => new Array<number>(subject.scenario.nodes).fill(0);
     this.#subject = subject;
     this.#asked = zeros();
-    this.#admitted = zeros();
+    this.#allowed = zeros();
   }
 
   answered({ request, decision, node }: DecidedRequest): void {
     this.#asked[node.index]! += request.units;
-    if (decision.allowed) this.#admitted[node.index]! += request.units;
+    if (decision.allowed) this.#allowed[node.index]! += request.units;
   }
 
   /** Returns undefined if the nodes do not have equal traffic, or if the limits hardly deny anything. */
   verdict(): CheckResult | undefined {
     const asked = this.#asked;
-    const admitted = this.#admitted;
+    const allowed = this.#allowed;
     const all = sum(asked);
-    const isEnough = Math.min(...asked) > 0.8 * Math.max(...asked) && sum(admitted) < 0.9 * all;
-    const isCounted = Math.min(...asked) * (sum(admitted) / all) >= LEAST_UNITS;
+    const isEnough = Math.min(...asked) > 0.8 * Math.max(...asked) && sum(allowed) < 0.9 * all;
+    const isCounted = Math.min(...asked) * (sum(allowed) / all) >= LEAST_UNITS;
     if (!this.#areAlike() || !isEnough || !isCounted) return undefined;
-    const parts = admitted.map((units, node) => units / asked[node]!);
+    const parts = allowed.map((units, node) => units / asked[node]!);
     const index = sum(parts) ** 2 / (parts.length * sum(parts.map((part) => part ** 2)));
     const detail =
-      `Jain's fairness index of the nodes is ${index.toFixed(3)}, must be at least ${LEAST}; the nodes admitted ` +
+      `Jain's fairness index of the nodes is ${index.toFixed(3)}, must be at least ${LEAST}; the nodes allowed ` +
       `${(100 * Math.min(...parts)).toFixed(1)} % to ` +
       `${(100 * Math.max(...parts)).toFixed(1)} % of their load`;
     return { check: "fairness", held: index >= LEAST, detail };

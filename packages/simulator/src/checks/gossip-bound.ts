@@ -5,7 +5,7 @@ import { type CompiledLimit, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
-import { type AdmittedRequest, type Excess, excessOf, windowOf } from "./limit-account.ts";
+import { type AllowedRequest, type Excess, excessOf, windowOf } from "./limit-account.ts";
 
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
 export const LONGEST_ROUND = 1.1;
@@ -23,24 +23,24 @@ interface Side {
   readonly steppedUs: number;
 }
 
-/** The state of a node when it admitted a request. */
+/** The state of a node when it allowed a request. */
 export interface GossipOrigin {
   readonly instance: string;
   readonly side: Side;
-  /** The node has received the units that its side admitted before this time. */
+  /** The node has received the units that its side allowed before this time. */
   readonly receivedUs: number;
   /** Whether the counts of some keys were waiting for room in a message. */
   readonly isWaiting: boolean;
 }
 
-/** An admission with its origin. */
-interface Traced extends AdmittedRequest {
+/** An allowed request with its origin. */
+interface Traced extends AllowedRequest {
   readonly origin?: GossipOrigin | undefined;
 }
 
 export class GossipBound {
   readonly #subject: Subject;
-  /** Equal sides are one object, so that their admissions are counted once. */
+  /** Equal sides are one object, so that their allowed requests are counted once. */
   readonly #sides = new Map<string, Side>();
 
   constructor(subject: Subject) {
@@ -70,17 +70,17 @@ export class GossipBound {
   }
 
   /**
-   * Returns the largest excess of one key over the bound. Admissions must be in order of time.
+   * Returns the largest excess of one key over the bound. Allowed requests must be in order of time.
    * @param isShared whether more than one node got requests for the key.
    */
-  excessOf(whole: CompiledLimit, admissions: readonly Traced[], isShared: boolean): Excess {
+  excessOf(whole: CompiledLimit, requests: readonly Traced[], isShared: boolean): Excess {
     const weights = this.#subject.configuration.options.regions;
     let worst = { units: 0, trueUs: 0 };
-    for (const side of new Set(admissions.map(({ origin }) => origin!.side))) {
+    for (const side of new Set(requests.map(({ origin }) => origin!.side))) {
       const limit = weights
         ? partOfLimit(whole, weights[side.region]!, sum(Object.values(weights)))
         : whole;
-      const counted = admissions.filter((one) => isCounted(limit, side, one));
+      const counted = requests.filter((one) => isCounted(limit, side, one));
       const beyond =
         isShared && limit.algorithm === "token-bucket" ? LEVELLED * limit.limit + 1 : 0;
       const excess = excessOf(limit, withLag(side, counted), { beyond, most: 2 * limit.limit });
@@ -90,7 +90,7 @@ export class GossipBound {
   }
 }
 
-/** Whether a side counts an admission. For a window, both clocks must put it into the same one. */
+/** Whether a side counts an allowed request. For a window, both clocks must put it into the same one. */
 function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: Traced): boolean {
   const { instance, isWaiting, side: own } = origin!;
   if (isWaiting || trueUs < side.steppedUs || !side.instances.has(instance)) return false;
@@ -99,11 +99,11 @@ function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: Traced)
   return isNear && windowOf(limit, trueUs + own.skewUs) === windowOf(limit, trueUs + side.skewUs);
 }
 
-/** Allows each admission of a side the units that other nodes admitted within the lag. Those of others only count. */
-function withLag(side: Side, admissions: readonly Traced[]): AdmittedRequest[] {
+/** Grants each request of a side the units that other nodes allowed within the lag. Those of others only count. */
+function withLag(side: Side, requests: readonly Traced[]): AllowedRequest[] {
   const all = new RunningTotal();
   const byNode = new Map([...side.instances].map((instance) => [instance, new RunningTotal()]));
-  return admissions.map(({ origin, trueUs, cost }) => {
+  return requests.map(({ origin, trueUs, cost }) => {
     const { instance, receivedUs } = origin!;
     const own = byNode.get(instance)!;
     const isChecked = origin!.side === side;

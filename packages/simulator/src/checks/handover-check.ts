@@ -7,7 +7,7 @@ import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import type { LeaseReturn } from "../world/simulated-store.ts";
 import { isCalm, keepsUnits, leaseUs, leastRemaining } from "./lease-allowance.ts";
-import { type AdmittedRequest, unitsInUse } from "./limit-account.ts";
+import { type AllowedRequest, unitsInUse } from "./limit-account.ts";
 
 const DEFAULT_SYNC_MS = 100;
 /** By default, a node returns its units this long after its last request at most, and another node gets them. */
@@ -16,8 +16,8 @@ const RECEIVED_US = 1_000_000;
 /** A node backs off for longer if the limit is about to regain units by itself. */
 const REGAINING_US = 2_000_000;
 
-/** A part of a request, admitted or not. */
-interface AskedPart extends Part, AdmittedRequest {
+/** A part of a request, allowed or not. */
+interface AskedPart extends Part, AllowedRequest {
   readonly node: number;
   readonly allowed: boolean;
   readonly askedUs: number;
@@ -93,9 +93,9 @@ function lateDenial(subject: Subject, asked: readonly AskedPart[]) {
 /** Returns the units that are left after some requests, and the time within which another node must get them. */
 function unusedAfter(subject: Subject, asked: AskedPart[]) {
   const last = asked.sort((one, other) => one.atUs - other.atUs).at(-1)!;
-  const admitted = asked.filter(({ allowed }) => allowed);
-  const units = leastRemaining(subject, last.policy, admitted, last.atUs);
-  const all = [...admitted, { ...last, cost: units }];
+  const allowed = asked.filter(({ allowed }) => allowed);
+  const units = leastRemaining(subject, last.policy, allowed, last.atUs);
+  const all = [...allowed, { ...last, cost: units }];
   const regains = last.policy.limits.some(
     (limit) => unitsInUse(limit, all, last.atUs + REGAINING_US) < unitsInUse(limit, all, last.atUs),
   );

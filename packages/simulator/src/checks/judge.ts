@@ -1,4 +1,4 @@
-// Compares the admissions of a run with the limits, for the "bound" check.
+// Compares the allowed requests of a run with the limits, for the "bound" check.
 
 import type { Policy } from "tidegate";
 import type { CompiledLimit } from "tidegate/internal";
@@ -7,13 +7,13 @@ import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
 import type { GossipOrigin } from "./gossip-bound.ts";
-import type { AdmittedRequest, Excess } from "./limit-account.ts";
+import type { AllowedRequest, Excess } from "./limit-account.ts";
 
-/** A part of an admitted request. */
-export interface Admitted extends AdmittedRequest {
+/** A part of an allowed request. */
+export interface Allowed extends AllowedRequest {
   readonly policy: Policy;
   readonly key: string;
-  /** The index of the node that admitted it. */
+  /** The index of the node that allowed it. */
   readonly node: number;
   /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
   readonly group: string;
@@ -23,10 +23,10 @@ export interface Admitted extends AdmittedRequest {
 
 /** The promise of a coordination for one run. */
 export interface Bound {
-  /** Admissions in order of time. With failovers there is one history for each server that was the store. */
-  readonly histories: readonly (readonly Admitted[])[];
+  /** Allowed requests in order of time. With failovers there is one history for each server that was the store. */
+  readonly histories: readonly (readonly Allowed[])[];
   /** Returns the largest excess of one account over the bound. */
-  readonly excessOf: (limit: CompiledLimit, admissions: readonly Admitted[]) => Excess;
+  readonly excessOf: (limit: CompiledLimit, requests: readonly Allowed[]) => Excess;
   /** The end of the sentence in the verdict, such as "on each node". */
   readonly scope: string;
 }
@@ -42,12 +42,12 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
   return Math.max(sum(parts) - limit, 0);
 }
 
-/** The admissions of a key under the same limits are counted together, and those of all keys of a fair share. */
-export function accountOf({ group, policy, key }: Admitted): string {
+/** The allowed requests of a key under the same limits are counted together, and those of all keys of a fair share. */
+export function accountOf({ group, policy, key }: Allowed): string {
   return policy.fairShare ? `${group} ${policy.name}` : `${group} ${policy.identity} ${key}`;
 }
 
-/** Checks that all admissions are within the limits plus the allowances. Reports the largest breach. */
+/** Checks that all allowed requests are within the limits plus the allowances. Reports the largest breach. */
 export function judge({ startUs }: Subject, bound: Bound): CheckResult {
   const accounts = bound.histories.flatMap((history) => [
     ...Map.groupBy(history, accountOf).values(),
@@ -58,16 +58,16 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
   );
   let verdict: CheckResult = { check: "bound", held: true, detail: `${keys} within the limits` };
   let worstUnits = 0;
-  for (const admissions of accounts) {
-    const { key, policy } = admissions[0]!;
+  for (const requests of accounts) {
+    const { key, policy } = requests[0]!;
     const { limits, limitNames } = policy;
     for (const [index, limit] of limits.entries()) {
       if (limit.soft) continue;
-      const { units, trueUs } = bound.excessOf(limit, admissions);
+      const { units, trueUs } = bound.excessOf(limit, requests);
       if (units <= worstUnits) continue;
       worstUnits = units;
       const who = policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`;
-      const detail = `${who} admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
+      const detail = `${who} allowed ${sayUnits(units)} beyond limit ${limitNames[index]}`;
       verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
     }
   }

@@ -3,7 +3,7 @@
 import type { Policy } from "tidegate";
 import type { CompiledLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
-import { type AdmittedRequest, unitsInUse } from "./limit-account.ts";
+import { type AllowedRequest, unitsInUse } from "./limit-account.ts";
 
 /** Returns the time until a lease expires. */
 export function leaseUs({ syncIntervalMs }: Policy): number {
@@ -21,11 +21,11 @@ export function overshoot({ maxOvershoot }: Policy, { limit }: CompiledLimit): n
 export function leastRemaining(
   { scenario }: Subject,
   policy: Policy,
-  admissions: readonly AdmittedRequest[],
+  requests: readonly AllowedRequest[],
   nowUs: number,
 ): number {
   const remaining = policy.limits.map((limit) => {
-    const left = limit.limit - unitsInUse(limit, admissions, nowUs);
+    const left = limit.limit - unitsInUse(limit, requests, nowUs);
     if (limit.algorithm === "sliding-window") return left - 1;
     if (limit.algorithm !== "token-bucket") return left;
     // A bucket that has refilled meanwhile cannot take unused units back, and a fraction of a unit may be in use.

@@ -3,7 +3,7 @@
 
 import type { CompiledLimit } from "tidegate/internal";
 
-export interface AdmittedRequest {
+export interface AllowedRequest {
   /** Time on the clock that the limit uses, such as the store's. */
   readonly atUs: number;
   readonly cost: number;
@@ -11,17 +11,17 @@ export interface AdmittedRequest {
   readonly trueUs: number;
   /** The end of its work, in virtual time. Only with a backend. */
   readonly endUs?: number | undefined;
-  /** Extra units that are allowed at this admission only. */
+  /** Extra units that are tolerated for this request only. */
   readonly beyond?: number;
 }
 
-/** The units by which admissions may exceed a limit. */
+/** The units by which the allowed requests may exceed a limit. */
 export interface Allowance {
   /** Extra units at any time. */
   readonly beyond: number;
   /** For buckets: refilled units may be held this long, as in a lease, and spent together with newer ones. */
   readonly holdUs?: number;
-  /** Time of the key's first request, from which on its bucket refills. Default: its first admission. */
+  /** Time of the key's first request, from which on its bucket refills. Default: its first allowed request. */
   readonly sinceUs?: number;
   /** For buckets: units in use beyond this number are forgiven. */
   readonly most?: number;
@@ -33,44 +33,44 @@ export interface Excess {
   readonly trueUs: number;
 }
 
-/** Returns the largest excess over a limit and its allowance, or 0 units. Admissions must be in order of time. */
+/** Returns the largest excess over a limit and its allowance, or 0 units. Allowed requests must be in order of time. */
 export function excessOf(
   limit: CompiledLimit,
-  admissions: readonly AdmittedRequest[],
+  requests: readonly AllowedRequest[],
   allowance: Allowance,
 ): Excess {
   let units = 0;
   let trueUs = 0;
   const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0, most } = allowance;
-  const used = usedOf(limit, Math.min(admissions[0]?.atUs ?? 0, sinceUs), holdUs, most);
-  for (const admission of admissions) {
-    const beyond = used(admission) - limit.limit - allowance.beyond - (admission.beyond ?? 0);
+  const used = usedOf(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs, most);
+  for (const request of requests) {
+    const beyond = used(request) - limit.limit - allowance.beyond - (request.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
     if (beyond <= 1e-3 || beyond <= units) continue;
-    if (units === 0) trueUs = admission.trueUs;
+    if (units === 0) trueUs = request.trueUs;
     units = beyond;
   }
   return { units, trueUs };
 }
 
-/** Returns the units in use at `atUs`, after all admissions. Admissions must be in order of time. */
+/** Returns the units in use at `atUs`, after all allowed requests. Allowed requests must be in order of time. */
 export function unitsInUse(
   limit: CompiledLimit,
-  admissions: readonly AdmittedRequest[],
+  requests: readonly AllowedRequest[],
   atUs: number,
 ): number {
-  const used = usedOf(limit, admissions[0]?.atUs ?? 0, 0);
-  for (const admission of admissions) used(admission);
+  const used = usedOf(limit, requests[0]?.atUs ?? 0, 0);
+  for (const request of requests) used(request);
   return used({ atUs, cost: 0, trueUs: atUs });
 }
 
-/** Creates a function that takes admissions in order of time and returns the units in use after each. */
+/** Creates a function that takes allowed requests in order of time and returns the units in use after each. */
 function usedOf(
   limit: CompiledLimit,
   startUs: number,
   holdUs: number,
   most = Number.POSITIVE_INFINITY,
-): (admission: AdmittedRequest) => number {
+): (request: AllowedRequest) => number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -98,7 +98,7 @@ function usedOf(
 function bucketUse(unitUs: number, startUs: number, holdUs: number, most: number) {
   let total = 0;
   let backUs = 0;
-  return ({ atUs, cost }: AdmittedRequest) => {
+  return ({ atUs, cost }: AllowedRequest) => {
     // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
     const nowUs = atUs - startUs;
     total += cost;
@@ -121,7 +121,7 @@ export function windowOf(limit: CompiledLimit, atUs: number): number {
 function windowUse(limit: CompiledLimit) {
   let window = Number.NaN;
   let count = 0;
-  return ({ atUs, cost }: AdmittedRequest) => {
+  return ({ atUs, cost }: AllowedRequest) => {
     const now = windowOf(limit, atUs);
     count = now === window ? count + cost : cost;
     window = now;
@@ -133,7 +133,7 @@ function slidingUse(windowUs: number) {
   let window = Number.NaN;
   let count = 0;
   let before = 0;
-  return ({ atUs, cost }: AdmittedRequest) => {
+  return ({ atUs, cost }: AllowedRequest) => {
     const now = Math.floor(atUs / windowUs);
     if (now !== window) {
       before = now === window + 1 ? count : 0;
@@ -147,23 +147,23 @@ function slidingUse(windowUs: number) {
 }
 
 function permitUse(ttlUs: number) {
-  let held: AdmittedRequest[] = [];
-  return (admission: AdmittedRequest) => {
-    const isHeld = ({ atUs, endUs = 0 }: AdmittedRequest) =>
-      endUs > admission.trueUs && atUs + ttlUs > admission.atUs;
-    held = [...held.filter(isHeld), admission];
+  let held: AllowedRequest[] = [];
+  return (request: AllowedRequest) => {
+    const isHeld = ({ atUs, endUs = 0 }: AllowedRequest) =>
+      endUs > request.trueUs && atUs + ttlUs > request.atUs;
+    held = [...held.filter(isHeld), request];
     return held.reduce((units, { cost }) => units + cost, 0);
   };
 }
 
 function logUse(windowUs: number) {
-  const entries: AdmittedRequest[] = [];
+  const entries: AllowedRequest[] = [];
   let first = 0;
   let count = 0;
-  return (admission: AdmittedRequest) => {
-    entries.push(admission);
-    count += admission.cost;
-    for (; entries[first]!.atUs <= admission.atUs - windowUs; first += 1) {
+  return (request: AllowedRequest) => {
+    entries.push(request);
+    count += request.cost;
+    for (; entries[first]!.atUs <= request.atUs - windowUs; first += 1) {
       count -= entries[first]!.cost;
     }
     return count;

@@ -83,7 +83,7 @@ export class EnvoyRun {
       let envoy = this.#envoys[draw()]!;
       while (envoy.isStopped) envoy = this.#envoys[draw()]!;
       meter.arrived(request);
-      const allowed = envoy.admits(request.key);
+      const allowed = envoy.allows(request.key);
       meter.answered(request, {
         allowed: allowed ?? true,
         source: allowed === undefined ? "fail-open" : "lease",

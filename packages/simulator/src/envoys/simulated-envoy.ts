@@ -1,4 +1,4 @@
-// A model of the rate limit quota filter of Envoy 1.40. It admits all requests of
+// A model of the rate limit quota filter of Envoy 1.40. It allows all requests of
 // a bucket before the first assignment, and none after an assignment has expired.
 
 import type { Assignment, Usage } from "tidegate-quota";
@@ -36,7 +36,7 @@ export class SimulatedEnvoy {
   }
 
   /** Decides a request. Returns undefined if it passes because there is no assignment. */
-  admits(key: string): boolean | undefined {
+  allows(key: string): boolean | undefined {
     const { nowUs } = this.#time;
     const bucket = this.#buckets.get(key);
     if (bucket === undefined) {

@@ -19,10 +19,10 @@ import type { Subject } from "./subject.ts";
 
 /** Units of one key since the start. */
 interface KeyUnits {
-  /** Admitted by the ideal. */
+  /** Allowed by the ideal. */
   ideal: number;
-  /** Admitted by the configuration. */
-  admitted: number;
+  /** Allowed by the configuration. */
+  allowed: number;
   /** In requests without an answer yet. */
   waiting: number;
   /** Largest deficit against the ideal at a denial. */
@@ -36,8 +36,8 @@ export type Measured = Omit<
   | ("messages" | "verdicts")
 >;
 
-/** Units requested, admitted, and admitted by the ideal. */
-export type Units = Pick<StreamReport, "units" | "admittedUnits" | "idealUnits">;
+/** Units requested, allowed, and allowed by the ideal. */
+export type Units = Pick<StreamReport, "units" | "allowedUnits" | "idealUnits">;
 
 /** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
 const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
@@ -67,13 +67,13 @@ export class Meter {
     const { durationUs, traffic } = subject.scenario;
     this.#subject = subject;
     this.#time = time;
-    this.#ideal = createIdeal(subject, time, (request) => this.#admittedByIdeal(request));
+    this.#ideal = createIdeal(subject, time, (request) => this.#allowedByIdeal(request));
     this.#shares = new FairShares(subject);
     this.#traffic = traffic.map(({ name, priority = "normal" }) => ({
       name,
       priority,
       units: 0,
-      admittedUnits: 0,
+      allowedUnits: 0,
       idealUnits: 0,
     }));
     const intervalMs =
@@ -94,7 +94,7 @@ export class Meter {
     this.#ideal(request);
   }
 
-  #admittedByIdeal({ atUs, key, units, stream }: SimulatedRequest): void {
+  #allowedByIdeal({ atUs, key, units, stream }: SimulatedRequest): void {
     this.#countOf(key).ideal += units;
     this.#traffic[stream]!.idealUnits += units;
     this.#intervals.add("idealUnits", atUs, units);
@@ -114,15 +114,15 @@ export class Meter {
     addTo(this.#sources, source, 1);
     if (served !== undefined) this.#countServed(served);
     if (allowed) {
-      count.admitted += units;
-      this.#traffic[stream]!.admittedUnits += units;
-      this.#intervals.add("admittedUnits", nowUs, units);
+      count.allowed += units;
+      this.#traffic[stream]!.allowedUnits += units;
+      this.#intervals.add("allowedUnits", nowUs, units);
       this.#intervals.add(stream, nowUs, units);
-      this.#seconds.add("admittedUnits", nowUs, units);
+      this.#seconds.add("allowedUnits", nowUs, units);
       return;
     }
-    // Requests without an answer may still be admitted, so they do not add to the deficit.
-    count.missed = Math.max(count.missed, count.ideal - count.admitted - count.waiting);
+    // Requests without an answer may still be allowed, so they do not add to the deficit.
+    count.missed = Math.max(count.missed, count.ideal - count.allowed - count.waiting);
   }
 
   #countServed({ latencyUs, isTimedOut, endUs }: Served): void {
@@ -138,24 +138,24 @@ export class Meter {
     this.#countOf(key).waiting -= units;
   }
 
-  /** Units requested, admitted, and admitted by the ideal so far. */
+  /** Units requested, allowed, and allowed by the ideal so far. */
   units(): Units {
     return {
       units: sum(this.#traffic.map(({ units }) => units)),
-      admittedUnits: sum(this.#traffic.map(({ admittedUnits }) => admittedUnits)),
+      allowedUnits: sum(this.#traffic.map(({ allowedUnits }) => allowedUnits)),
       idealUnits: sum(this.#traffic.map(({ idealUnits }) => idealUnits)),
     };
   }
 
   measured(): Measured {
-    const { units, admittedUnits, idealUnits } = this.units();
+    const { units, allowedUnits, idealUnits } = this.units();
     return {
       limits: sayLimits(this.#subject.configuration.options),
       requests: this.#requests,
       units,
-      admittedUnits,
+      allowedUnits,
       idealUnits,
-      admittedOverIdeal: idealUnits === 0 ? null : admittedUnits / idealUnits,
+      allowedOverIdeal: idealUnits === 0 ? null : allowedUnits / idealUnits,
       worstSecond: worstSecond(this.#seconds.timeline),
       deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
       lostRequests: this.#lost,
@@ -190,7 +190,7 @@ export class Meter {
   #countOf(key: string): KeyUnits {
     let count = this.#keys.get(key);
     if (count === undefined) {
-      count = { ideal: 0, admitted: 0, waiting: 0, missed: 0 };
+      count = { ideal: 0, allowed: 0, waiting: 0, missed: 0 };
       this.#keys.set(key, count);
     }
     return count;
@@ -206,7 +206,7 @@ class Series {
     this.timeline = {
       intervalMs,
       units: zeros(),
-      admittedUnits: zeros(),
+      allowedUnits: zeros(),
       idealUnits: zeros(),
       streams: Array.from({ length: streams }, zeros),
     };
@@ -225,12 +225,12 @@ class Series {
 }
 
 /** The timeline must have intervals of one second. */
-function worstSecond({ admittedUnits: admitted, idealUnits: ideal }: Timeline): WorstSecond {
-  const over = ideal.map((units, second) => (admitted[second]! - units) / Math.max(units, 1));
+function worstSecond({ allowedUnits: allowed, idealUnits: ideal }: Timeline): WorstSecond {
+  const over = ideal.map((units, second) => (allowed[second]! - units) / Math.max(units, 1));
   const second = over.indexOf(Math.max(...over));
   return {
     second,
-    admittedUnits: admitted[second]!,
+    allowedUnits: allowed[second]!,
     idealUnits: ideal[second]!,
     over: over[second]!,
   };

@@ -1,4 +1,4 @@
-// Draws the chart of one configuration: requested, admitted and ideal units over time, and the faults.
+// Draws the chart of one configuration: requested, allowed and ideal units over time, and the faults.
 
 import { escapeHtml } from "./escape-html.ts";
 import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
@@ -16,7 +16,7 @@ const ASKED_SHOWN = 1.5;
 /** Returns the highest rate to show, in units per second. All charts of a report have this scale. */
 export function highestRate({ configurations, durationMs }: Report): number {
   const lines = configurations.map(({ timeline }) => linesOfTime(timeline, durationMs));
-  const answered = Math.max(...lines.flatMap(({ admitted, ideal }) => [...admitted, ...ideal]), 1);
+  const answered = Math.max(...lines.flatMap(({ allowed, ideal }) => [...allowed, ...ideal]), 1);
   const asked = Math.max(...lines.flatMap((one) => one.asked));
   return asked <= answered * ASKED_SHOWN ? Math.max(asked, answered) : answered;
 }
@@ -45,7 +45,7 @@ export function drawChart(
   const height = top + PLOT_HEIGHT + BOTTOM;
   const highest = most * 1.05;
   const y = (rate: number) => round(top + PLOT_HEIGHT * (1 - rate / highest));
-  const label = `${name}: admitted and allowed units per second over ${durationMs / 1_000} seconds`;
+  const label = `${name}: allowed and ideal units per second over ${durationMs / 1_000} seconds`;
   const room = `x="${LEFT}" y="${top}" width="${right - LEFT}" height="${PLOT_HEIGHT}"`;
   const lines = linesOfTime(timeline, durationMs);
   const plot = { left: LEFT, right, top, height: PLOT_HEIGHT, x };
@@ -75,7 +75,7 @@ export function classOfStream(index: number): string {
 /** Rates for each interval, in units per second. */
 interface ChartLines {
   readonly asked: readonly number[];
-  readonly admitted: readonly number[];
+  readonly allowed: readonly number[];
   readonly ideal: readonly number[];
   /** Empty if there is only one stream. */
   readonly streams: readonly (readonly number[])[];
@@ -84,12 +84,12 @@ interface ChartLines {
 }
 
 function linesOfTime(
-  { intervalMs, units, admittedUnits, idealUnits, streams }: ConfigurationReport["timeline"],
+  { intervalMs, units, allowedUnits, idealUnits, streams }: ConfigurationReport["timeline"],
   durationMs: number,
 ): ChartLines {
   return {
     asked: ratesOf(units, intervalMs, durationMs),
-    admitted: ratesOf(admittedUnits, intervalMs, durationMs),
+    allowed: ratesOf(allowedUnits, intervalMs, durationMs),
     ideal: ratesOf(idealUnits, intervalMs, durationMs),
     streams: streams.length < 2 ? [] : streams.map((one) => ratesOf(one, intervalMs, durationMs)),
     beginMs: (at) => Math.min(at * intervalMs, durationMs),
@@ -104,7 +104,7 @@ function ratesOf(counts: readonly number[], intervalMs: number, durationMs: numb
 }
 
 function drawLines(
-  { asked, admitted, ideal, streams, beginMs }: ChartLines,
+  { asked, allowed, ideal, streams, beginMs }: ChartLines,
   x: (ms: number) => number,
   y: (rate: number) => number,
 ): string[] {
@@ -113,7 +113,7 @@ function drawLines(
     return line.map((rate, at) => `${at === 0 ? "M" : "L"}${edge(at)} ${y(rate)}H${edge(at + 1)}`);
   };
   const gaps = (isShown: (at: number) => boolean) => {
-    return admitted.flatMap((rate, at) => {
+    return allowed.flatMap((rate, at) => {
       if (!isShown(at)) return [];
       return `M${edge(at)} ${y(rate)}H${edge(at + 1)}V${y(ideal[at]!)}H${edge(at)}Z`;
     });
@@ -121,15 +121,15 @@ function drawLines(
   const line = (name: string, path: readonly string[]) => {
     return `<path class="${name}" d="${path.join("")}"/>`;
   };
-  const over = gaps((at) => admitted[at]! > ideal[at]!);
-  const under = gaps((at) => admitted[at]! < ideal[at]!);
+  const over = gaps((at) => allowed[at]! > ideal[at]!);
+  const under = gaps((at) => allowed[at]! < ideal[at]!);
   return [
     line("asked", steps(asked)),
     line("over", over),
     line("under", under),
     ...streams.map((rates, index) => line(classOfStream(index), steps(rates))),
     line("ideal", steps(ideal)),
-    line("admitted", steps(admitted)),
+    line("allowed", steps(allowed)),
   ];
 }
 
@@ -149,14 +149,14 @@ function drawBeyond(
 }
 
 /** Draws an invisible area over each interval, with its rates as a tooltip. */
-function drawFigures({ asked, admitted, ideal, beginMs }: ChartLines, { top, x }: Plot): string[] {
-  return admitted.map((rate, at) => {
+function drawFigures({ asked, allowed, ideal, beginMs }: ChartLines, { top, x }: Plot): string[] {
+  return allowed.map((rate, at) => {
     const from = x(beginMs(at));
     const place = `x="${from}" y="${top}" width="${round(x(beginMs(at + 1)) - from)}"`;
     const figures = [
       `requested ${sayRate(asked[at]!)}/s`,
       `allowed ${sayRate(ideal[at]!)}/s`,
-      `admitted ${sayRate(rate)}/s`,
+      `allowed ${sayRate(rate)}/s`,
     ];
     const told = `${beginMs(at) / 1_000} s: ${figures.join(", ")}`;
     return `<rect class="hover" ${place} height="${PLOT_HEIGHT}"><title>${told}</title></rect>`;

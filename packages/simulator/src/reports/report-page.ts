@@ -9,10 +9,10 @@ import { summarize, summarizeConfiguration } from "./report-summary.ts";
 
 const STYLE = `
 :root { color-scheme: light dark; --ink: #1c2430; --soft: #5d6878; --paper: #ffffff; --panel: #f6f7f9; --rule: #dde1e7;
-  --admitted: #1d5fd1; --ideal: #1c2430; --asked: #b6bec9; --over: #d6336c; --under: #e8a317;
+  --allowed: #1d5fd1; --ideal: #1c2430; --asked: #b6bec9; --over: #d6336c; --under: #e8a317;
   --fault: #e4572e; --held: #1a7f4b; }
 @media (prefers-color-scheme: dark) { :root { --ink: #e7ebf1; --soft: #9aa6b6; --paper: #12161c; --panel: #1a2029;
-  --rule: #2e3744; --admitted: #6ea8ff; --ideal: #e7ebf1; --asked: #566273; --over: #ff6b9d; --under: #ffc14d;
+  --rule: #2e3744; --allowed: #6ea8ff; --ideal: #e7ebf1; --asked: #566273; --over: #ff6b9d; --under: #ffc14d;
   --fault: #ff8a65; --held: #56c98d; } }
 * { box-sizing: border-box; }
 body { margin: 0 auto; max-width: 1160px; padding: 32px 24px 64px; background: var(--paper); color: var(--ink);
@@ -40,7 +40,7 @@ svg text { fill: var(--soft); font-size: 12px; }
 .grid { stroke: var(--rule); fill: none; }
 .asked { stroke: var(--asked); fill: none; }
 .ideal { stroke: var(--ideal); fill: none; stroke-width: 1.5; stroke-dasharray: 5 3; }
-.admitted { stroke: var(--admitted); fill: none; stroke-width: 2; }
+.allowed { stroke: var(--allowed); fill: none; stroke-width: 2; }
 .stream { fill: none; stroke-width: 1.5; }
 .s0 { stroke: #1b9e77; } .s1 { stroke: #d95f02; } .s2 { stroke: #9467bd; }
 .s3 { stroke: #17becf; } .s4 { stroke: #a6761d; } .s5 { stroke: #e377c2; }
@@ -66,7 +66,7 @@ const WIDTHS = [960, 380];
 const LINE = (name: string) => `<path class="${name}" d="M0 6H26"/>`;
 const AREA = (name: string) => `<rect class="${name}" width="26" height="12"/>`;
 const KEY = [
-  [LINE("admitted"), "admitted"],
+  [LINE("allowed"), "allowed"],
   [LINE("ideal"), "ideal: one limiter that receives every request"],
   [LINE("asked"), "requested"],
   [AREA("over"), "above the ideal"],
@@ -83,7 +83,7 @@ export function writePage(report: Report): string {
   const { traffic } = configurations[0]!;
   const streams = traffic.map(({ name }, index) => [
     LINE(classOfStream(index)),
-    `admitted: ${escapeHtml(name)}`,
+    `allowed: ${escapeHtml(name)}`,
   ]);
   const samples = KEY.filter(([, words]) => words !== "a fault" || faults.length > 0);
   const key = [...samples, ...(streams.length > 1 ? streams : [])].map(([sample, words]) => {

@@ -37,7 +37,7 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
   };
   add("Coordination", (one) => one.coordination);
   add("Requests", (one) => sayNumber(one.requests));
-  add("Admitted ÷ ideal", (one) => one.admittedOverIdeal?.toFixed(3) ?? "–");
+  add("Allowed ÷ ideal", (one) => one.allowedOverIdeal?.toFixed(3) ?? "–");
   add("Worst second over ideal", (one) => sayWorst(one.worstSecond));
   add("Denied too early", (one) => sayShare(one.deniedEarlyUnits, one.units));
   add("Store calls per request", (one) => sayRatio(one.storeCalls, one.requests));
@@ -65,9 +65,9 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
     for (const [index, { name }] of traffic.length > 1 ? traffic.entries() : [])
       add(`${label}, ${name}`, (one) => say(one.traffic[index]!), "–");
   };
-  addEach("Admitted", (one) => sayShare(one.admittedUnits, one.units));
-  addEach("Admitted ÷ ideal", (one) => sayRatio(one.admittedUnits, one.idealUnits));
-  addEach("Admitted ÷ fair share", (one) => sayRatio(one.admittedUnits, one.fairUnits ?? 0));
+  addEach("Allowed", (one) => sayShare(one.allowedUnits, one.units));
+  addEach("Allowed ÷ ideal", (one) => sayRatio(one.allowedUnits, one.idealUnits));
+  addEach("Allowed ÷ fair share", (one) => sayRatio(one.allowedUnits, one.fairUnits ?? 0));
   add("Messages per Envoy per second", (one) => one.messagesPerEnvoySecond?.toFixed(2) ?? "0", "0");
   add("Lost in crashes", (one) => sayNumber(one.lostRequests), "0");
   add("Never answered", (one) => sayNumber(one.unansweredRequests), "0");

@@ -17,10 +17,10 @@ export function summarizeConfiguration(configuration: ConfigurationReport): stri
   const { storeCalls, requests } = configuration;
   const per100 = Number(((100 * storeCalls) / Math.max(requests, 1)).toPrecision(2));
   const cost = `${counted(per100, "store call")}${per100 === 0 ? "" : " per 100 requests"}`;
-  const admitted = `Compared with an ideal limiter, it admitted ${difference(configuration)}, with ${cost}.`;
+  const allowed = `Compared with an ideal limiter, it allowed ${difference(configuration)}, with ${cost}.`;
   return configuration.backend?.goodput == null
-    ? admitted
-    : `${admitted} The backend served ${service(configuration)}.`;
+    ? allowed
+    : `${allowed} The backend served ${service(configuration)}.`;
 }
 
 function conclude(configurations: readonly ConfigurationReport[]): string {
@@ -36,7 +36,7 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
   const best = ranked[0]!;
   const worst = ranked.at(-1)!;
   if (best === worst)
-    return `“${best.name}” admitted ${difference(best)}, compared with an ideal limiter`;
+    return `“${best.name}” allowed ${difference(best)}, compared with an ideal limiter`;
   if (distance(worst) > 0.01) {
     const closest = `“${best.name}” came closest to the total of an ideal limiter (${difference(best)})`;
     return `${closest}, and “${worst.name}” was furthest from it (${difference(worst)})`;
@@ -52,25 +52,25 @@ function service({ backend, traffic }: ConfigurationReport): string {
   const p99 = sayNumber(Number(latencyMs.p99.toPrecision(2)));
   const high = traffic.filter(({ priority }) => priority === "high");
   const share =
-    sum(high.map(({ admittedUnits }) => admittedUnits)) / sum(high.map(({ units }) => units));
+    sum(high.map(({ allowedUnits }) => allowedUnits)) / sum(high.map(({ units }) => units));
   const ofHigh = Number.isNaN(share)
     ? ""
-    : ` (${Math.floor(100 * share)} % of high priority admitted)`;
+    : ` (${Math.floor(100 * share)} % of high priority allowed)`;
   return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${p99} ms${ofHigh}`;
 }
 
 /** Relative distance from the total of the ideal, in either direction. */
-function distance({ admittedUnits, idealUnits }: ConfigurationReport): number {
-  return Math.abs(admittedUnits - idealUnits) / Math.max(idealUnits, 1);
+function distance({ allowedUnits, idealUnits }: ConfigurationReport): number {
+  return Math.abs(allowedUnits - idealUnits) / Math.max(idealUnits, 1);
 }
 
 function difference(configuration: ConfigurationReport): string {
-  const { admittedUnits, idealUnits } = configuration;
-  if (admittedUnits === idealUnits) return "the same amount";
+  const { allowedUnits, idealUnits } = configuration;
+  if (allowedUnits === idealUnits) return "the same amount";
   const percent = (100 * distance(configuration)).toLocaleString("en-US", {
     maximumSignificantDigits: 2,
   });
-  return `${percent} % ${admittedUnits > idealUnits ? "more" : "less"}`;
+  return `${percent} % ${allowedUnits > idealUnits ? "more" : "less"}`;
 }
 
 function counted(count: number, noun: string): string {

@@ -34,16 +34,16 @@ export interface ConfigurationReport {
   readonly requests: number;
   /** Units requested. */
   readonly units: number;
-  readonly admittedUnits: number;
-  /** Units that the ideal admits: a single limiter with the same limits that sees every request without delay. */
+  readonly allowedUnits: number;
+  /** Units that the ideal allows: a single limiter with the same limits that sees every request without delay. */
   readonly idealUnits: number;
-  /** `admittedUnits` / `idealUnits`; null if the ideal admits none. */
-  readonly admittedOverIdeal: number | null;
+  /** `allowedUnits` / `idealUnits`; null if the ideal allows none. */
+  readonly allowedOverIdeal: number | null;
   /** The second with the largest overshoot relative to the ideal. */
   readonly worstSecond: WorstSecond;
   /**
    * Units denied too early: the largest deficit of each key against the ideal at a denial, summed over all keys.
-   * Example: a key is denied after 7 units, and the ideal has admitted 10 by then; its deficit is 3.
+   * Example: a key is denied after 7 units, and the ideal has allowed 10 by then; its deficit is 3.
    */
   readonly deniedEarlyUnits: number;
   /** Requests whose node crashed before it answered, or that found no node up. */
@@ -69,7 +69,7 @@ export interface ConfigurationReport {
   readonly verdicts: readonly CheckResult[];
 }
 
-/** The work of the backend on the requests that a configuration admitted. */
+/** The work of the backend on the requests that a configuration allowed. */
 export interface BackendReport {
   /** Requests that it answered before their timeout, and before the end of the traffic. */
   readonly served: number;
@@ -84,9 +84,9 @@ export interface BackendReport {
 export interface CheckResult {
   /**
    * - "bound": no key exceeds its limits by more than the coordination allows.
-   * - "convergence": soon after a partition, gossip admits as much as the ideal again.
-   * - "counts": after `churn`, all nodes count the admitted units.
-   * - "fairness": nodes with equal traffic admit equal shares of it.
+   * - "convergence": soon after a partition, gossip allows as much as the ideal again.
+   * - "counts": after `churn`, all nodes count the allowed units.
+   * - "fairness": nodes with equal traffic allow equal shares of it.
    * - "handover": a node returns unused units in time, and another node gets them.
    * - "memory": idle nodes release their leases and forget their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
@@ -121,9 +121,9 @@ export type MessageReport = Readonly<MessageCounts>;
 export interface WorstSecond {
   /** Start of the second, in seconds from the start of the traffic. */
   readonly second: number;
-  readonly admittedUnits: number;
+  readonly allowedUnits: number;
   readonly idealUnits: number;
-  /** Relative overshoot: (admitted - ideal) / max(ideal, 1). For example, 0.5 is 50 % more than the ideal. */
+  /** Relative overshoot: (allowed - ideal) / max(ideal, 1). For example, 0.5 is 50 % more than the ideal. */
   readonly over: number;
 }
 
@@ -140,21 +140,21 @@ export interface StreamReport {
   readonly name: string;
   readonly priority: "normal" | "high";
   readonly units: number;
-  readonly admittedUnits: number;
+  readonly allowedUnits: number;
   readonly idealUnits: number;
   /** Only if the policy's one limit is a fair share: the stream's units by exact weighted max-min fairness. */
   readonly fairUnits?: number;
 }
 
 /**
- * Counts per interval, for charts. Requested and ideal units count when the request arrives, admitted units when it is
+ * Counts per interval, for charts. Requested and ideal units count when the request arrives, allowed units when it is
  * answered.
  */
 export interface Timeline {
   readonly intervalMs: number;
   readonly units: readonly number[];
-  readonly admittedUnits: readonly number[];
+  readonly allowedUnits: readonly number[];
   readonly idealUnits: readonly number[];
-  /** `admittedUnits` of each stream. */
+  /** `allowedUnits` of each stream. */
   readonly streams: readonly (readonly number[])[];
 }

@@ -1,4 +1,4 @@
-// The backend of a scenario: it does the work of the requests that are admitted.
+// The backend of a scenario: it does the work of the requests that are allowed.
 
 import { optional, type Schema, type SectionOf, section, whole, word } from "tidegate-schema";
 import { span, toUs } from "./blocks.ts";

@@ -64,7 +64,7 @@ export const scenarioEntries = {
   nodes: orElse(nodes, {}),
   /** Latency and loss between the nodes and the store. */
   network: optional(network),
-  /** The {@link BackendOptions | backend} that serves admitted requests. Without it, they are only checked. */
+  /** The {@link BackendOptions | backend} that serves allowed requests. Without it, they are only checked. */
   backend: optional(backend),
   /** 1 to 16 {@link TrafficOptions | streams of requests}. Every configuration receives the same requests. */
   traffic: trafficOf(section(streamEntries, STREAM_EXAMPLE)),

@@ -43,7 +43,7 @@ export class SimulatedBackend {
   }
 
   /**
-   * Serves an admitted request after its delay, and settles it at the end.
+   * Serves an allowed request after its delay, and settles it at the end.
    * @param withLimiter calls back with the limiter, unless its node has crashed.
    */
   serve(

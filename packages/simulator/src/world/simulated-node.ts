@@ -20,7 +20,7 @@ export interface DecidedRequest {
   readonly node: SimulatedNode;
   /** The units that the request takes from each count, and keeps after its settlement. */
   readonly parts: readonly Part[];
-  /** Only for an admitted request in a scenario with a backend. */
+  /** Only for an allowed request in a scenario with a backend. */
   readonly served: Served | undefined;
   /** Time of the decision. If the store decided, this is the time at the store, before the answer travelled back. */
   readonly decidedUs: number;
@@ -30,7 +30,7 @@ export interface DecidedRequest {
 export interface Witness {
   answered(answer: DecidedRequest): void;
   lost(request: SimulatedRequest): void;
-  /** A limiter ended that had admitted units from leases before the store debited them. */
+  /** A limiter ended that had allowed units from leases before the store debited them. */
   undebited(part: string, units: number): void;
 }
 

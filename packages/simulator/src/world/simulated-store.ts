@@ -148,7 +148,7 @@ interface StoreBatch {
 export interface ConnectedStore extends Store {
   /** Time at which the store executed the call that it answered last. */
   executedUs(): number;
-  /** By part, units that the node admitted from leases, minus those that the store has debited for its leases. */
+  /** By part, units that the node allowed from leases, minus those that the store has debited for its leases. */
   readonly undebited: Map<string, number>;
 }
 

@@ -20,7 +20,7 @@ import { excessOf } from "../../src/checks/limit-account.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
 /** The beginning of a minute, and of a day. */
-const NOTHING = { units: 0, admittedUnits: 0, idealUnits: 0 };
+const NOTHING = { units: 0, allowedUnits: 0, idealUnits: 0 };
 const START_US = 1_767_225_600_000_000;
 const NONE = { beyond: 0, holdUs: 0 };
 
@@ -147,15 +147,15 @@ const cases: readonly (readonly [string, Limit, Steps, excess: number])[] = [
 ];
 for (const [name, limit, steps, expected] of cases) {
   test(`account of ${name}`, () => {
-    const admissions = steps.map(([atMs, cost]) => {
+    const requests = steps.map(([atMs, cost]) => {
       const atUs = START_US + 1_000 * atMs;
       return { atUs, cost, trueUs: atUs };
     });
-    const { units, trueUs } = excessOf(numbersOf(limit), admissions, NONE);
+    const { units, trueUs } = excessOf(numbersOf(limit), requests, NONE);
     assert.equal(Number(units.toFixed(3)), expected);
-    assert.equal(trueUs, expected === 0 ? 0 : admissions[1]!.trueUs);
+    assert.equal(trueUs, expected === 0 ? 0 : requests[1]!.trueUs);
     const beyond = Math.ceil(expected);
-    assert.equal(excessOf(numbersOf(limit), admissions, { beyond, holdUs: 0 }).units, 0);
+    assert.equal(excessOf(numbersOf(limit), requests, { beyond, holdUs: 0 }).units, 0);
   });
 }
 
@@ -177,7 +177,7 @@ test("leased units can be used later, and no more than that in total", () => {
 
 const limits = [fixedWindow({ limit: 3, window: "1m" })];
 
-/** Judges admissions, each with a node, a source and a cost. */
+/** Judges allowed requests, each with a node, a source and a cost. */
 function judge(
   options: Scenario["configurations"][string],
   answers: readonly (readonly [node: number, source: Source, cost: number])[],
@@ -225,8 +225,8 @@ function judge(
       decidedUs: START_US + 5_000,
     });
   }
-  const admittedUnits = answers.reduce((sum, [, , cost]) => sum + cost, 0);
-  const totals = { admittedUnits, idealUnits: 3, lostUnits: new Map() };
+  const allowedUnits = answers.reduce((sum, [, , cost]) => sum + cost, 0);
+  const totals = { allowedUnits, idealUnits: 3, lostUnits: new Map() };
   return checkers.verdicts(nodes, totals, () => remaining);
 }
 
@@ -234,7 +234,7 @@ const verdictOf = (verdicts: readonly CheckResult[], check: CheckResult["check"]
   return verdicts.find((verdict) => verdict.check === check);
 };
 
-test("central: a unit beyond the limits is detected, and admissions by the failure policy are reported", () => {
+test("central: a unit beyond the limits is detected, and allowed requests by the failure policy are reported", () => {
   const central = { limits } as const;
   const right = judge(central, [
     [0, "store", 2],
@@ -245,7 +245,7 @@ test("central: a unit beyond the limits is detected, and admissions by the failu
     check: "bound",
     held: true,
     detail:
-      "1 key within the limits on all nodes together; the failure policy admitted 9 units more",
+      "1 key within the limits on all nodes together; the failure policy allowed 9 units more",
   });
   const wrong = judge(central, [
     [0, "store", 2],
@@ -254,7 +254,7 @@ test("central: a unit beyond the limits is detected, and admissions by the failu
   assert.deepEqual(verdictOf(wrong, "bound"), {
     check: "bound",
     held: false,
-    detail: '"a" was admitted 1 unit beyond limit simulated on all nodes together',
+    detail: '"a" was allowed 1 unit beyond limit simulated on all nodes together',
     atMs: 5,
   });
 });
@@ -273,14 +273,14 @@ test("local: each node has the whole limits", () => {
   assert.ok(!verdictOf(judge(local, [[0, "local", 4]]), "bound")!.held);
 });
 
-test("local: a single node must match the ideal, which admits 3 here", () => {
+test("local: a single node must match the ideal, which allows 3 here", () => {
   const local = { limits, coordination: "local" } as const;
   const alone = (cost: number) => verdictOf(judge(local, [[0, "local", cost]], {}, 1), "bound");
   assert.ok(alone(3)!.held);
   assert.deepEqual(alone(2), {
     check: "bound",
     held: false,
-    detail: "one node alone admitted 2 units, the ideal 3 units",
+    detail: "one node alone allowed 2 units, the ideal 3 units",
   });
 });
 
@@ -309,7 +309,7 @@ test("hybrid: units missing in the store are detected", () => {
   });
 });
 
-test("gossip: admissions that peers have not received yet are allowed, and kept keys are reported", () => {
+test("gossip: allowed requests that peers have not received yet are tolerated, and kept keys are reported", () => {
   const gossip = { limits, coordination: "gossip", gossip: { interval: "1s" } } as const;
   const bound = (units: number) => {
     const answers = [[0, "local", 3] as const, [1, "local", units] as const];
@@ -320,7 +320,7 @@ test("gossip: admissions that peers have not received yet are allowed, and kept 
     check: "bound",
     held: false,
     detail:
-      '"a" was admitted 1 unit beyond limit simulated on nodes that reach each other, plus lag and levelling; ' +
+      '"a" was allowed 1 unit beyond limit simulated on nodes that reach each other, plus lag and levelling; ' +
       "the largest excess was 4 units",
     atMs: 5,
     excesses: [{ algorithm: "fixed-window", limit: 3, windowMs: 60_000, units: 4 }],
@@ -356,9 +356,9 @@ test("a limiter that does not close and a denial without a time to retry are det
 });
 
 test("a node that gets an unfairly small part is detected", () => {
-  const times = (node: number, admitted: number, asked: number) => {
+  const times = (node: number, allowed: number, asked: number) => {
     return Array.from({ length: asked }, (_, index) => {
-      return [node, "store", index < admitted ? 1 : 0] as const;
+      return [node, "store", index < allowed ? 1 : 0] as const;
     });
   };
   const short = [fixedWindow({ limit: 3, window: "1s" })];
@@ -373,9 +373,9 @@ test("a node that gets an unfairly small part is detected", () => {
   assert.equal(unfair.held, false);
   assert.match(
     unfair.detail,
-    /^Jain's fairness index of the nodes is 0.800, must be at least 0.9; the nodes admitted 20/,
+    /^Jain's fairness index of the nodes is 0.800, must be at least 0.9; the nodes allowed 20/,
   );
-  assert.equal(fairness(999, 999), undefined, "where all is admitted nothing is shared");
+  assert.equal(fairness(999, 999), undefined, "where all is allowed nothing is shared");
   assert.equal(fairness(20, 1), undefined, "so few units say nothing");
 });
 

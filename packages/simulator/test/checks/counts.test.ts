@@ -7,7 +7,7 @@ import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
 import { SEED } from "../../../../test/support/seed.ts";
 import { isRelease, sized } from "../../../../test/support/size.ts";
 import { checkCounts } from "../../src/checks/counts-check.ts";
-import type { Admitted } from "../../src/checks/judge.ts";
+import type { Allowed } from "../../src/checks/judge.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
@@ -68,8 +68,8 @@ test("a crash excuses the last units of the crashed node, and no others", () => 
     [0, 499],
     [0, 1_001],
   ].map(([node, trueUs]) => {
-    const admitted = { node, key: "k", cost: 1, trueUs } as Admitted;
-    return checkCounts(subject, [admitted], [unaware], crashes)?.held;
+    const allowed = { node, key: "k", cost: 1, trueUs } as Allowed;
+    return checkCounts(subject, [allowed], [unaware], crashes)?.held;
   });
   assert.deepEqual(areHeld, [true, false, false, false]);
 });

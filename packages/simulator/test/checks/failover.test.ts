@@ -155,10 +155,10 @@ async function run(
   return configurations[0]!;
 }
 
-test("central: a failover repeats exactly the admissions of the lost time", async () => {
+test("central: a failover repeats exactly the allowed requests of the lost time", async () => {
   const failover = { fault: "store-refuses", at: "1500ms", for: "500ms", loses: "1s" } as const;
-  const { admittedUnits, verdicts } = await run({ limits: window }, [failover]);
-  assert.equal(admittedUnits, 150);
+  const { allowedUnits, verdicts } = await run({ limits: window }, [failover]);
+  assert.equal(allowedUnits, 150);
   assert.deepEqual(verdicts[0], {
     check: "bound",
     held: true,
@@ -169,18 +169,18 @@ test("central: a failover repeats exactly the admissions of the lost time", asyn
 test("hybrid: a failover repeats at most the units debited in the lost time", async () => {
   const failover = { fault: "store-hangs", at: "1500ms", for: "500ms", loses: "1s" } as const;
   const hybrid = { limits: window, coordination: "hybrid" } as const;
-  const { admittedUnits, verdicts } = await run(hybrid, [failover]);
+  const { allowedUnits, verdicts } = await run(hybrid, [failover]);
   const { held, detail } = verdicts[0]!;
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
   assert.ok(held, detail);
   assert.ok(lost >= 30 && lost <= 100, `${lost} of 100 units were debited in a second of two`);
-  assert.ok(admittedUnits > 100 && admittedUnits <= 100 + lost, `${admittedUnits}, lost ${lost}`);
+  assert.ok(allowedUnits > 100 && allowedUnits <= 100 + lost, `${allowedUnits}, lost ${lost}`);
 });
 
-/** Judges units of one key, admitted by a store that fails over after 5 s without its last second. */
+/** Judges units of one key, allowed by a store that fails over after 5 s without its last second. */
 function judge(
   coordination: "central" | "hybrid",
-  admitted: readonly (readonly [atMs: number, units: number])[],
+  allowed: readonly (readonly [atMs: number, units: number])[],
   lostUnits: ReadonlyMap<string, number> = new Map(),
 ) {
   const result = validateScenario({
@@ -195,9 +195,9 @@ function judge(
   const { checked: scenario } = result;
   const subject = { scenario, configuration: scenario.configurations[0]!, startUs: START_US };
   const checkers = new Checkers(subject, new VirtualTime(START_US), () => {
-    return { units: 0, admittedUnits: 0, idealUnits: 0 };
+    return { units: 0, allowedUnits: 0, idealUnits: 0 };
   });
-  for (const [atMs, cost] of admitted) {
+  for (const [atMs, cost] of allowed) {
     const source = coordination === "central" ? "store" : "lease";
     checkers.answered({
       request: { atUs: 1_000 * atMs, stream: 0, key: "a", units: cost, node: 0 },
@@ -208,7 +208,7 @@ function judge(
     } as unknown as DecidedRequest);
   }
   const nodes: SimulatedNode[] = [];
-  const totals = { admittedUnits: 0, idealUnits: 0, lostUnits };
+  const totals = { allowedUnits: 0, idealUnits: 0, lostUnits };
   return checkers.verdicts(nodes, totals, () => 100).find(({ check }) => check === "bound")!;
 }
 
@@ -220,7 +220,7 @@ test("central: one unit more than the lost ones is detected, before and after th
   assert.ok(judge("central", [...before, [7_000, 40]]).held);
   assert.equal(
     judge("central", [...before, [7_000, 41]]).detail,
-    '"a" was admitted 1 unit beyond limit simulated on all nodes together, plus 40 units lost in a failover',
+    '"a" was allowed 1 unit beyond limit simulated on all nodes together, plus 40 units lost in a failover',
   );
   const early = judge("central", [...before, [5_000, 1]]);
   assert.deepEqual([early.held, early.atMs], [false, 5_000]);

@@ -30,7 +30,7 @@ function excess(limit: Limit, steps: readonly Step[]): number {
   assert.ok("checked" in result);
   const configuration = result.checked.configurations[0]!;
   const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
-  const admissions = steps.map(({ node, atMs, cost, state = "reachable", skewMs = 0 }) => {
+  const requests = steps.map(({ node, atMs, cost, state = "reachable", skewMs = 0 }) => {
     const others = ["a", "b", "c"].filter((one) => one !== node);
     const peers = others.map((instance) => ({ instance, state, lagMs: 90 }));
     const fake = { clockUs: 1_000 * (atMs + skewMs), gossip: () => ({ instance: node, peers }) };
@@ -38,7 +38,7 @@ function excess(limit: Limit, steps: readonly Step[]): number {
     return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
   });
   const isShared = steps.some(({ node }) => node === "b");
-  return Math.round(bound.excessOf(configuration.limits[0]!, admissions, isShared).units);
+  return Math.round(bound.excessOf(configuration.limits[0]!, requests, isShared).units);
 }
 
 const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });
@@ -68,10 +68,10 @@ test("a burst on a new key exceeds the bucket by less than a fifth, and the verd
   const limit = tokenBucket({ capacity: 100, refill: "1/h" });
   for (const seed of [1, 2, 3]) {
     const scenario = scenarioOf(limit, 3, [{ rate: 909, keys: ["k"], until: 330 }]);
-    const { verdicts, admittedUnits } = (await simulate({ ...scenario, seed })).configurations[0]!;
+    const { verdicts, allowedUnits } = (await simulate({ ...scenario, seed })).configurations[0]!;
     const { held, excesses } = verdicts[0]!;
-    assert.ok(held && admittedUnits < 120, `${admittedUnits} units`);
-    assert.equal(Math.round(excesses![0]!.units), Math.max(admittedUnits - 100, 0));
+    assert.ok(held && allowedUnits < 120, `${allowedUnits} units`);
+    assert.equal(Math.round(excesses![0]!.units), Math.max(allowedUnits - 100, 0));
   }
 });
 
@@ -84,7 +84,7 @@ for (const [capacity, cost] of [
     const scenario = scenarioOf(limit, 2, [{ rate: 100, keys: ["k"], cost }]);
     const [report] = (await simulate({ ...scenario, duration: "5m" })).configurations;
     for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
-    assert.ok(report!.admittedOverIdeal! > 0.97, `${report!.admittedOverIdeal}`);
+    assert.ok(report!.allowedOverIdeal! > 0.97, `${report!.allowedOverIdeal}`);
   });
 }
 

@@ -28,7 +28,7 @@ const FAULTS: readonly (readonly [FaultOptions, number, number])[] = [
 ];
 
 for (const [fault, least, most] of FAULTS) {
-  test(`${fault.fault}: five Envoys admit ${least} to ${most} times the limit`, async () => {
+  test(`${fault.fault}: five Envoys allow ${least} to ${most} times the limit`, async () => {
     for (const seed of isLong ? [1, 2, 3] : [1]) {
       const configurations = {
         quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
@@ -38,7 +38,7 @@ for (const [fault, least, most] of FAULTS) {
       assert.ok(verdicts[0]!.held, verdicts[0]!.detail);
       for (let second = 15; second < 60; second += 5) {
         const part =
-          timeline.admittedUnits.slice(2 * second, 2 * second + 10).reduce((a, b) => a + b) / 1_000;
+          timeline.allowedUnits.slice(2 * second, 2 * second + 10).reduce((a, b) => a + b) / 1_000;
         assert.ok(part >= least && part <= most, `seed ${seed}, second ${second}: ${part}`);
       }
     }
@@ -64,8 +64,8 @@ test("keys far below their limit are almost never denied, while their buckets co
     traffic,
     configurations: { quota: { limits, envoys: { count: 5 } } },
   });
-  const { admittedOverIdeal, verdicts } = report.configurations[0]!;
-  assert.ok(admittedOverIdeal! > 0.999 && verdicts[0]!.held);
+  const { allowedOverIdeal, verdicts } = report.configurations[0]!;
+  assert.ok(allowedOverIdeal! > 0.999 && verdicts[0]!.held);
 });
 
 test("options that Envoys cannot follow are refused", () => {

@@ -14,7 +14,7 @@ const LIMIT = { capacity: RATE, perSecond: RATE };
 const FIRST_SECOND = 20;
 
 interface Run {
-  /** Requests for each one that the limit admits. */
+  /** Requests for each one that the limit allows. */
   readonly demand: number;
   /** Seconds from one Envoy's event to that of the next. */
   readonly every: number;
@@ -22,7 +22,7 @@ interface Run {
   readonly gap?: number;
 }
 
-/** Returns the share of denied requests from the first event on, and the most admitted in 5 s ÷ the limit. */
+/** Returns the share of denied requests from the first event on, and the most allowed in 5 s ÷ the limit. */
 async function run({ demand, every, gap }: Run, seed: number) {
   const time = new VirtualTime(0);
   const random = createSeededRandom(seed, 1);
@@ -50,17 +50,17 @@ async function run({ demand, every, gap }: Run, seed: number) {
     if (gap !== undefined) time.at(atUs + 1e6 * gap, start);
   }
   const end = FIRST_SECOND + 2 * every + 15;
-  const admitted = new Array<number>(end).fill(0);
+  const allowed = new Array<number>(end).fill(0);
   const counts = { all: 0, denied: 0 };
   for (let second = 0; second < end; second += -Math.log(1 - random.next()) / (demand * RATE)) {
     await time.runUntil(Math.floor(1e6 * second));
-    const isDenied = envoys[Math.floor(random.next() * envoys.length)]!.admits("acme") === false;
+    const isDenied = envoys[Math.floor(random.next() * envoys.length)]!.allows("acme") === false;
     if (second < FIRST_SECOND) continue;
     counts.all += 1;
     if (isDenied) counts.denied += 1;
-    else admitted[Math.floor(second)]! += 1;
+    else allowed[Math.floor(second)]! += 1;
   }
-  const sums = admitted.map((_, at) => admitted.slice(at, at + 5).reduce((a, b) => a + b));
+  const sums = allowed.map((_, at) => allowed.slice(at, at + 5).reduce((a, b) => a + b));
   return { denied: counts.denied / counts.all, most: Math.max(...sums) / (5 * RATE) };
 }
 

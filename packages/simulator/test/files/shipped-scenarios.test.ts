@@ -67,7 +67,7 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
     await run("envoy-quota", { whole: true }),
   )) {
     for (const second of [30, 75]) {
-      const units = timeline.admittedUnits
+      const units = timeline.allowedUnits
         .slice(2 * second, 2 * (second + 30))
         .reduce((sum, one) => sum + one);
       assert.ok(
@@ -81,15 +81,15 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
 
 test("redis-killed: each onStoreFailure has a different cost", { skip: onlyLong }, async () => {
   const { deny, allow, local, "hybrid, local": hybrid } = await run("redis-killed");
-  assert.ok(deny!.admittedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
-  assert.ok(allow!.admittedOverIdeal! > 1.1);
+  assert.ok(deny!.allowedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
+  assert.ok(allow!.allowedOverIdeal! > 1.1);
   for (const one of [local!, hybrid!]) {
-    assert.ok(Math.abs(one.admittedOverIdeal! - 1) < 0.05, `${one.name}: ${one.admittedOverIdeal}`);
+    assert.ok(Math.abs(one.allowedOverIdeal! - 1) < 0.05, `${one.name}: ${one.allowedOverIdeal}`);
     assert.ok(one.sources.fallback! > 0);
   }
 });
 
-test("failover: the units of the lost half second are admitted again", {
+test("failover: the units of the lost half second are allowed again", {
   skip: onlyLong,
 }, async () => {
   const { "central, deny": central, "hybrid, deny": hybrid } = await run("failover", {
@@ -98,17 +98,17 @@ test("failover: the units of the lost half second are admitted again", {
   const { detail } = central!.verdicts.find(({ check }) => check === "bound")!;
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
   assert.ok(lost > 200 && lost < 300, `half a second of 500 a second: ${lost}`);
-  assert.equal(central!.admittedUnits - central!.idealUnits, lost);
-  assert.ok(hybrid!.admittedUnits < hybrid!.idealUnits + 2 * lost);
+  assert.equal(central!.allowedUnits - central!.idealUnits, lost);
+  assert.ok(hybrid!.allowedUnits < hybrid!.idealUnits + 2 * lost);
 });
 
-test("notifications: leases call the store rarely and admit no more", {
+test("notifications: leases call the store rarely and allow no more", {
   skip: onlyLong,
 }, async () => {
   const { central, hybrid, local } = await run("notifications");
-  assert.ok(Math.abs(central!.admittedOverIdeal! - 1) < 0.01);
-  assert.ok(hybrid!.admittedOverIdeal! < 1.005 && hybrid!.admittedOverIdeal! > 0.97);
-  assert.ok(local!.admittedOverIdeal! > 1.5);
+  assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01);
+  assert.ok(hybrid!.allowedOverIdeal! < 1.005 && hybrid!.allowedOverIdeal! > 0.97);
+  assert.ok(local!.allowedOverIdeal! > 1.5);
   assert.ok(hybrid!.storeCalls < central!.storeCalls / 2);
 });
 
@@ -119,21 +119,21 @@ test("attacker: the store has little load, and other users lose nothing", {
   const [users, attacker] = central!.traffic;
   assert.ok(central!.sources.cache! > attacker!.units / 2, "denials are known");
   assert.ok(central!.storeCalls < central!.requests / 2);
-  assert.equal(users!.admittedUnits, users!.idealUnits);
-  assert.ok(local!.traffic[1]!.admittedUnits > 2 * attacker!.admittedUnits);
+  assert.equal(users!.allowedUnits, users!.idealUnits);
+  assert.ok(local!.traffic[1]!.allowedUnits > 2 * attacker!.allowedUnits);
 });
 
-/** Returns admitted / ideal between two seconds. */
+/** Returns allowed / ideal between two seconds. */
 function ratio({ timeline }: ConfigurationReport, from: number, until: number): number {
-  const { intervalMs, admittedUnits, idealUnits } = timeline;
+  const { intervalMs, allowedUnits, idealUnits } = timeline;
   const sum = (units: readonly number[]) => {
     const span = units.slice((from * 1_000) / intervalMs, (until * 1_000) / intervalMs);
     return span.reduce((total, one) => total + one, 0);
   };
-  return sum(admittedUnits) / sum(idealUnits);
+  return sum(allowedUnits) / sum(idealUnits);
 }
 
-test("gossip-partition: each side admits the whole limit or its share, then the nodes converge", {
+test("gossip-partition: each side allows the whole limit or its share, then the nodes converge", {
   skip: onlyLong,
 }, async () => {
   const runs = await run("gossip-partition");
@@ -167,14 +167,14 @@ test("a limit in a scenario equals the same limit of the library", () => {
 
 test("fair-shares: each stream is within 5 % of its exact share", { skip: onlyLong }, async () => {
   const { traffic } = (await run("fair-shares", { whole: true }))["fair share"]!;
-  for (const { name, admittedUnits, fairUnits } of traffic)
-    assert.ok(Math.abs(admittedUnits / fairUnits! - 1) <= 0.05, name);
+  for (const { name, allowedUnits, fairUnits } of traffic)
+    assert.ok(Math.abs(allowedUnits / fairUnits! - 1) <= 0.05, name);
 });
 
 test("model-budgets: users keep their tokens, and the agent gets its budget", {
   skip: onlyLong,
 }, async () => {
   const [users, agent] = (await run("model-budgets", { whole: true })).tokens!.traffic;
-  assert.equal(users!.admittedUnits, users!.units);
-  assert.ok(agent!.admittedUnits >= 180_000 && agent!.admittedUnits < 0.1 * agent!.units);
+  assert.equal(users!.allowedUnits, users!.units);
+  assert.ok(agent!.allowedUnits >= 180_000 && agent!.allowedUnits < 0.1 * agent!.units);
 });

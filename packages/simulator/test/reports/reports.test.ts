@@ -54,7 +54,7 @@ test("the table has a column for each configuration, and rare rows only if neede
   const report = await run();
   const rows = createRows(report);
   const labels = rows.map(({ label }) => label);
-  assert.ok(labels.includes("Decided by fail-open") && labels.includes("Admitted ÷ ideal, one"));
+  assert.ok(labels.includes("Decided by fail-open") && labels.includes("Allowed ÷ ideal, one"));
   assert.ok(!labels.includes("Never answered"));
   for (const { values, label } of rows) assert.equal(values.length, 2, label);
   const said = sayReport(report);
@@ -68,7 +68,7 @@ test("the table has a column for each configuration, and rare rows only if neede
 test("figures are formatted: none as 0, large ones with separators", async () => {
   const report = await run();
   const [central, local] = report.configurations;
-  const worstSecond = { second: 1, admittedUnits: 2_561, idealUnits: 0, over: 2_561 };
+  const worstSecond = { second: 1, allowedUnits: 2_561, idealUnits: 0, over: 2_561 };
   const rows = createRows({ ...report, configurations: [{ ...central!, worstSecond }, local!] });
   const valuesOf = (label: string) => rows.find((row) => row.label === label)!.values;
   assert.match(valuesOf("Store calls per request")[0]!, /^0\.\d{3}$/);
@@ -128,11 +128,11 @@ test("the page has the conclusion first, then charts, then numbers", async () =>
     /With \d+ requests to 2 nodes in 3 s and 3 faults, .*<figure>.*<table>/s,
   );
   assert.match(writePage(fail(report)), /failed the check “bound”/);
-  const pageOf = (...admitted: number[]) => {
-    const configurations = admitted.map((units) => ({
+  const pageOf = (...allowed: number[]) => {
+    const configurations = allowed.map((units) => ({
       ...report.configurations[0]!,
       name: `c${units}`,
-      admittedUnits: units,
+      allowedUnits: units,
       idealUnits: 1_000,
       storeCalls: units,
       requests: 2_000,
@@ -145,13 +145,10 @@ test("the page has the conclusion first, then charts, then numbers", async () =>
   );
   assert.match(pageOf(1_000, 995), /within 1 % .* “c995” needed the fewest store calls/);
   assert.doesNotMatch(pageOf(1_000, 1_000), /fewest/);
-  assert.match(
-    pageOf(1_000),
-    /“c1000” admitted the same amount.* 50 store calls per 100 requests/s,
-  );
+  assert.match(pageOf(1_000), /“c1000” allowed the same amount.* 50 store calls per 100 requests/s);
 });
 
-test("the chart works if the ideal admits nothing", async () => {
+test("the chart works if the ideal allows nothing", async () => {
   const report = await simulate({
     name: "nothing",
     duration: "1s",
@@ -159,9 +156,9 @@ test("the chart works if the ideal admits nothing", async () => {
     traffic: [{ rate: 5, arrivals: "constant", cost: 50, keys: ["a"] }],
     configurations: { central: { limits } },
   });
-  assert.equal(report.configurations[0]!.admittedOverIdeal, null);
+  assert.equal(report.configurations[0]!.allowedOverIdeal, null);
   assert.ok(!/NaN|Infinity|undefined/.test(writePage(report)));
-  assert.match(sayReport(report), /Admitted ÷ ideal +–/);
+  assert.match(sayReport(report), /Allowed ÷ ideal +–/);
 });
 
 for (const [most, count, ticks] of [

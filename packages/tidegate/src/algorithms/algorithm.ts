@@ -33,7 +33,7 @@ export type OptionValues<Options extends OptionRules> = {
 export interface AlgorithmTraits {
   /** Units are held as permits, so callers use `reserve` or `schedule` instead of `check`. */
   readonly holdsPermits?: boolean;
-  /** An admitted request may have to wait for `delayMs`. */
+  /** An allowed request may have to wait for `delayMs`. */
   readonly delays?: boolean;
   /** Nodes can decide it in their memory, with the coordinations "hybrid" and "gossip". */
   readonly leasable?: boolean;
@@ -124,7 +124,7 @@ export const NAME: OptionRule<string | undefined> = {
 /** Options of limits that can be soft. */
 export interface SoftOptions extends NamedOptions {
   /**
-   * Never denies. Requests beyond the limit are admitted with `decision.soft`. A window or a log counts them in full; a
+   * Never denies. Requests beyond the limit are allowed with `decision.soft`. A window or a log counts them in full; a
    * bucket only gives the units that it has left.
    */
   readonly soft?: boolean | undefined;

@@ -128,7 +128,7 @@ export function advance(limit: CompiledLimit, state: State): void {
   }
 }
 
-/** Returns the microseconds until `limit` alone admits `cost`: 0 for now, Infinity for never. */
+/** Returns the microseconds until `limit` alone allows `cost`: 0 for now, Infinity for never. */
 export function waitFor(limit: CompiledLimit, state: State, cost: number): number {
   switch (limit.algorithm) {
     case "token-bucket":

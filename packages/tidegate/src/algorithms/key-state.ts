@@ -63,7 +63,7 @@ export interface Receipt {
 }
 
 /**
- * Takes `cost` units after a `peek` that admitted them.
+ * Takes `cost` units after a `peek` that allowed them.
  * @param refunds by limit, recorded by giveBack() so far.
  */
 export function takeFrom(

@@ -27,7 +27,7 @@ export interface AlgorithmDescription extends AlgorithmTraits {
 const COMMON: Readonly<Record<string, OptionWords>> = {
   name: ["Name in decisions and headers", "hourly"],
   unit: ["Unit of the cost that it counts", "tokens"],
-  soft: ["Flag, but admit", true],
+  soft: ["Flag, but allow", true],
 };
 
 /** All algorithms by name, for schemas and forms. */

@@ -40,7 +40,7 @@ export function createAnswer(
         telemetry?.adapted?.(name, key, adaptation);
         if (adaptation.isStarved) {
           const message =
-            `This node admits almost no normal priority under policy ${name}, because the backend stays slower than ` +
+            `This node allows almost no normal priority under policy ${name}, because the backend stays slower than ` +
             `${Math.ceil(adaptation.targetMs)} ms. Unless other traffic fills the backend, raise the target.`;
           warn({ code: "TIDEGATE_STARVED", message }, name);
         }

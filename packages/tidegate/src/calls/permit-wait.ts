@@ -1,5 +1,5 @@
 // Lets a request wait briefly for a permit. A response leaves before its permit is back in the store, so a caller who
-// keeps a concurrency limit would otherwise be denied now and then. Middlewares and the service's `admit` use it.
+// keeps a concurrency limit would otherwise be denied now and then. Middlewares and the service's `guard` use it.
 
 import type { Decision } from "../decision.ts";
 import { indexOf } from "../decisions/combine.ts";

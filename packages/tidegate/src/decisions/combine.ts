@@ -2,7 +2,7 @@
 
 import { type Decision, isCounted, type Source } from "../decision.ts";
 
-/** Of parts that all admit, the one with the lowest rank is the most restrictive. */
+/** Of parts that all allow, the one with the lowest rank is the most restrictive. */
 type Rank = (decision: Decision, index: number) => number;
 
 /** Like combineKnown(). If one part is degraded, the whole is. @param rank default: the remaining units. */
@@ -25,7 +25,7 @@ export function combineShared(decisions: readonly (Decision | undefined)[], rank
 
 /**
  * Combines the decisions of parts that were decided as one. At least one part must have a decision. The numbers come
- * from the most restrictive part. If all parts were admitted, the flags and the delay cover all of them.
+ * from the most restrictive part. If all parts were allowed, the flags and the delay cover all of them.
  */
 export function combineKnown(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
   let bound = decisions.find(Boolean)!;

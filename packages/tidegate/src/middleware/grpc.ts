@@ -11,7 +11,7 @@ import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../options/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
-import { type AdmissionOptions, createAdmission, type Refusal } from "./core/admission.ts";
+import { type CallGuardOptions, createCallGuard, type Refusal } from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
@@ -45,7 +45,7 @@ export interface CallOutcome extends RequestOutcome {
 
 /** Options for one method. The headers are sent as trailers. */
 export interface MethodOptions<Name extends string = string>
-  extends AdmissionOptions<GrpcCall, CallAnswer, CallOutcome, Name>,
+  extends CallGuardOptions<GrpcCall, CallAnswer, CallOutcome, Name>,
     HeaderOptions {}
 
 /** Options of `rateLimit()`. Without `policy`, only methods that name one in `methods` are limited. */
@@ -70,8 +70,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const wrong = Object.keys(methods ?? {}).find((path) => !/^\/[^/]+\/[^/]+$/.test(path));
   if (wrong !== undefined)
     throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
-  const admissionOf = createNamedRoutes(defaults, methods, (one: MethodOptions) =>
-    createAdmission(
+  const guardOf = createNamedRoutes(defaults, methods, (one: MethodOptions) =>
+    createCallGuard(
       one,
       clientAddress,
       (result) => Number.isInteger(Object(result).code),
@@ -79,8 +79,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     ),
   );
   return ({ path, requestStream, responseStream }, transport) => {
-    const admit = admissionOf(path);
-    if (admit === undefined) return new ServerInterceptingCall(transport);
+    const decide = guardOf(path);
+    if (decide === undefined) return new ServerInterceptingCall(transport);
     const exchange = new ManualExchange<CallOutcome>();
     let call: GrpcCall | undefined;
     let received: (() => void) | undefined;
@@ -96,11 +96,11 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
       call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
       calls.set(metadata, call);
-      const admission = await admit(call, exchange);
-      if (admission === "proceed") next(metadata);
-      else if (admission !== "gone") {
+      const verdict = await decide(call, exchange);
+      if (verdict === "proceed") next(metadata);
+      else if (verdict !== "gone") {
         const { refusal, answer = { code: CODES[refusal.status], details: refusal.detail } } =
-          admission;
+          verdict;
         const trailers = new Metadata();
         trailers.set(
           "grpc-retry-pushback-ms",

@@ -3,14 +3,14 @@
 import type { Event, Socket } from "socket.io";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
-import { type AdmissionOptions, createAdmission, requireJson } from "./core/admission.ts";
+import { type CallGuardOptions, createCallGuard, requireJson } from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { Inbox } from "./core/inbox.ts";
 import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { AdmissionOptions, Refusal } from "./core/admission.ts";
+export type { CallGuardOptions, Refusal } from "./core/call-guard.ts";
 export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options.ts";
 export type { Defaults, RouteOverride } from "./core/routes.ts";
@@ -30,7 +30,7 @@ export interface SocketIoOutcome extends RequestOutcome {
 }
 
 /** Options of `limitConnections()`. The answer of `onDenied` becomes `error.data` in the client. */
-export type ConnectionOptions<Name extends string = string> = AdmissionOptions<
+export type ConnectionOptions<Name extends string = string> = CallGuardOptions<
   Socket,
   object | string,
   RequestOutcome,
@@ -38,7 +38,7 @@ export type ConnectionOptions<Name extends string = string> = AdmissionOptions<
 >;
 
 /** Options for one event. The answer of `onDenied` replaces `{ error, event }`. */
-export type EventOptions<Name extends string = string> = AdmissionOptions<
+export type EventOptions<Name extends string = string> = CallGuardOptions<
   SocketIoMessage,
   object | string,
   SocketIoOutcome,
@@ -62,7 +62,7 @@ const MAX_UNSENT = 10_000;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): (socket: Socket, next: (error?: Error) => void) => void {
-  const admit = createAdmission<Socket, object | string, RequestOutcome>(
+  const decide = createCallGuard<Socket, object | string, RequestOutcome>(
     options,
     clientAddress,
     isAnswer,
@@ -78,11 +78,11 @@ export function limitConnections<Name extends string>(
     socket.conn.once("close", abandon);
     socket.once("disconnect", () => end(true));
     if (socket.conn.readyState === "closed") abandon();
-    const admission = await admit(socket, exchange);
-    if (admission !== "proceed" || !exchange.isWatched) abandon();
-    if (admission === "proceed") next();
-    else if (admission !== "gone") {
-      const { refusal, answer = refusal } = admission;
+    const verdict = await decide(socket, exchange);
+    if (verdict !== "proceed" || !exchange.isWatched) abandon();
+    if (verdict === "proceed") next();
+    else if (verdict !== "gone") {
+      const { refusal, answer = refusal } = verdict;
       next(Object.assign(new Error(refusal.detail), { data: answer }));
     }
   };
@@ -98,8 +98,8 @@ export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
-  const admissionOf = createNamedRoutes(defaults, events, (one: EventOptions) =>
-    createAdmission(one, clientAddress, isAnswer),
+  const guardOf = createNamedRoutes(defaults, events, (one: EventOptions) =>
+    createCallGuard(one, clientAddress, isAnswer),
   );
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.
@@ -112,7 +112,7 @@ export function limitMessages<Name extends string>(
       const event = String(name);
       const acknowledge = typeof args.at(-1) === "function" ? args.pop() : undefined;
       void inbox.receive(packet, {
-        admit: (exchange) => admissionOf(event)?.({ socket, event, args }, exchange) ?? "proceed",
+        decide: (exchange) => guardOf(event)?.({ socket, event, args }, exchange) ?? "proceed",
         deliver(exchange) {
           if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
           next();

@@ -5,11 +5,11 @@ import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import {
-  type AdmissionOptions,
-  createAdmission,
+  type CallGuardOptions,
+  createCallGuard,
   reportError,
   requireJson,
-} from "./core/admission.ts";
+} from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
@@ -18,7 +18,7 @@ import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/opti
 import { PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { AdmissionOptions, Refusal } from "./core/admission.ts";
+export type { CallGuardOptions, Refusal } from "./core/call-guard.ts";
 export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options.ts";
 
@@ -46,11 +46,11 @@ export interface UpgradeAnswer {
 
 /** Options of `limitConnections()`. Only refusals have the headers. */
 export interface ConnectionOptions<Name extends string = string>
-  extends AdmissionOptions<IncomingMessage, UpgradeAnswer, RequestOutcome, Name>,
+  extends CallGuardOptions<IncomingMessage, UpgradeAnswer, RequestOutcome, Name>,
     HeaderOptions {}
 
 /** Options of `limitMessages()`. The answer of `onDenied` is sent as a message. */
-export type MessageOptions<Name extends string = string> = AdmissionOptions<
+export type MessageOptions<Name extends string = string> = CallGuardOptions<
   WsMessage,
   string | Uint8Array,
   WsOutcome,
@@ -68,7 +68,7 @@ const MAX_UNSENT_BYTES = 1 << 20;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): VerifyClientCallbackAsync {
-  const admit = createAdmission<IncomingMessage, UpgradeAnswer, RequestOutcome>(
+  const decide = createCallGuard<IncomingMessage, UpgradeAnswer, RequestOutcome>(
     options,
     clientAddress,
     (result) => Number.isInteger(Object(result).status) && requireJson(Object(result).body),
@@ -81,12 +81,12 @@ export function limitConnections<Name extends string>(
     // Before the upgrade, a socket stays half open if its client disconnects.
     req.socket.once("end", end).once("close", end);
     if (!req.socket.readable) end();
-    const admission = await admit(req, exchange);
+    const verdict = await decide(req, exchange);
     sent = true;
-    if (admission === "proceed") done(true);
-    else if (admission === "gone") req.socket.destroy();
+    if (verdict === "proceed") done(true);
+    else if (verdict === "gone") req.socket.destroy();
     else {
-      const { refusal, answer = { status: refusal.status, body: refusal } } = admission;
+      const { refusal, answer = { status: refusal.status, body: refusal } } = verdict;
       done(false, answer.status, JSON.stringify(answer.body), {
         ...headersOf(req),
         ...PROBLEM_HEADERS,
@@ -96,7 +96,7 @@ export function limitConnections<Name extends string>(
 }
 
 /**
- * Calls `handler` for each admitted message, in order: `server.on("connection", limitMessages(handler, options))`. The
+ * Calls `handler` for each allowed message, in order: `server.on("connection", limitMessages(handler, options))`. The
  * sender of a refused message receives `{ "error": Refusal }` as JSON. Permits and refunds wait for the handler's
  * promise. Its errors go to `onError`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
@@ -106,7 +106,7 @@ export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
 ): (socket: WebSocket, request: IncomingMessage) => void {
   requireFunction("handler", handler);
-  const admit = createAdmission<WsMessage, string | Uint8Array, WsOutcome>(
+  const decide = createCallGuard<WsMessage, string | Uint8Array, WsOutcome>(
     options,
     clientAddress,
     (result) => typeof result === "string" || ArrayBuffer.isView(result),
@@ -127,7 +127,7 @@ export function limitMessages<Name extends string>(
       if (!inbox.accepts()) return socket.close(1013, "Too many messages in progress");
       const message = { socket, request, data, isBinary };
       void inbox.receive(data, {
-        admit: (exchange) => admit(message, exchange),
+        decide: (exchange) => decide(message, exchange),
         deliver: (exchange) => deliver(message, exchange),
         refuse({ refusal, answer = JSON.stringify({ error: refusal }) }) {
           if (socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.send(answer);

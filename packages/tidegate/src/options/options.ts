@@ -25,7 +25,7 @@ export function optionError(
 
 /** For a limit or rate of 0, which others use for "no requests" and for "no limit". */
 export const BLOCKED_OR_UNLIMITED =
-  "to deny or to admit all requests, write an override with blocked: true or unlimited: true";
+  "to deny or to allow all requests, write an override with blocked: true or unlimited: true";
 
 /**
  * Returns `value` if it is an integer from 1 to `max`; otherwise throws INVALID_OPTION naming `field`.

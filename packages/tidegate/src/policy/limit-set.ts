@@ -71,8 +71,8 @@ export function costOf(policy: { readonly unit?: string | undefined }, cost: Cos
   return unitsOf(policy, cost) ?? (policy.unit === undefined ? 1 : 0);
 }
 
-/** Whether `cost` fits all limits that can deny it, so that they admit it once enough units are available. */
-export function couldAdmit({ policies }: LimitSet, cost: Cost): boolean {
+/** Whether `cost` fits all limits that can deny it, so that they allow it once enough units are available. */
+export function couldAllow({ policies }: LimitSet, cost: Cost): boolean {
   return policies.every((policy) => policy.shadow || !isNever(policy, costOf(policy, cost)));
 }
 

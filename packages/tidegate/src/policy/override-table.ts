@@ -6,7 +6,7 @@ import { optionError } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { LargeMap } from "./large-map.ts";
-import { couldAdmit, type LimitSet } from "./limit-set.ts";
+import { couldAllow, type LimitSet } from "./limit-set.ts";
 import { effectText, type OverrideLimits, readOverride } from "./overrides.ts";
 import type { Policy } from "./policy.ts";
 import type { OverrideOptions } from "./policy-options.ts";
@@ -128,15 +128,15 @@ export class OverrideTable {
   }
 
   /**
-   * Returns the earliest time at which `cost` could be admitted, if the override `holding` cannot admit it. That is
-   * when it ends, or when the last of its successors ends that cannot admit it either. Infinity for never.
+   * Returns the earliest time at which `cost` could be allowed, if the override `holding` cannot allow it. That is
+   * when it ends, or when the last of its successors ends that cannot allow it either. Infinity for never.
    * @param chosen the limits of the request, or else of the policy.
    */
-  admitsFrom(key: string, holding: TableEntry, cost: Cost, chosen: LimitSet): number {
+  allowsFrom(key: string, holding: TableEntry, cost: Cost, chosen: LimitSet): number {
     for (let from = holding.untilUs; from !== Number.POSITIVE_INFINITY; ) {
       const next = this.find(key, from);
-      if (next === undefined) return couldAdmit(chosen, cost) ? from : Number.POSITIVE_INFINITY;
-      if (next.effect ? couldAdmit(next.effect.over(chosen), cost) : next.options.unlimited)
+      if (next === undefined) return couldAllow(chosen, cost) ? from : Number.POSITIVE_INFINITY;
+      if (next.effect ? couldAllow(next.effect.over(chosen), cost) : next.options.unlimited)
         return from;
       from = next.untilUs;
     }

@@ -6,7 +6,7 @@ import type { Rate } from "../options/rate.ts";
 
 /**
  * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All
- * parts together admit no more than the limit, or than one unit each if that is more.
+ * parts together allow no more than the limit, or than one unit each if that is more.
  */
 export function partOfLimit(limit: CompiledLimit, weight: number, whole: number): CompiledLimit {
   // Each node finds its own share of a backend.

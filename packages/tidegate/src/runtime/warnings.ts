@@ -23,7 +23,7 @@ const TEXTS = {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
     return (
       `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it answers, ` +
-      "onStoreFailure of each policy decides; the default admits all requests. Check that it runs, and its " +
+      "onStoreFailure of each policy decides; the default allows all requests. Check that it runs, and its " +
       "address, password and permissions."
     );
   },
@@ -34,7 +34,7 @@ export const SERVICE_TEXTS = {
   back: "The Tidegate service answers again.",
   unavailable: (node: string, reason: string | undefined) =>
     `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
-    "enforced as configured: the fallback decides, and by default admits all requests; but if the token was never " +
+    "enforced as configured: the fallback decides, and by default allows all requests; but if the token was never " +
     "accepted, every call fails. Check that the service runs, and the url, token and timeout of the client.",
 };
 

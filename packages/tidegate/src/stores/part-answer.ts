@@ -29,7 +29,7 @@ export interface NumberReader {
 
 export interface PartAnswer {
   readonly state: State;
-  /** Microseconds until the part is admitted, and the same by limit. */
+  /** Microseconds until the part is allowed, and the same by limit. */
   readonly wait: number;
   readonly waits: readonly number[];
   /** Microseconds until the key's block ends. */

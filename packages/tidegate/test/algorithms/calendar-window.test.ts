@@ -1,5 +1,5 @@
-// The calendar window: tables of answers, then properties beside the dates of `Intl`. Each day, week or month admits at
-// most the limit, days of 23 and 25 hours included, so any span no longer than a window admits at most twice that.
+// The calendar window: tables of answers, then properties beside the dates of `Intl`. Each day, week or month allows at
+// most the limit, days of 23 and 25 hours included, so any span no longer than a window allows at most twice that.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,7 +11,7 @@ import { ZONES } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { DAY, HOUR, runSteps } from "../support/step-table.ts";
 import { createOpenKey, createTestKey } from "../support/test-key.ts";
-import { type Admission, busiestSpan, replay, trafficArbitrary } from "../support/traffic.ts";
+import { type AllowedRequest, busiestSpan, replay, trafficArbitrary } from "../support/traffic.ts";
 
 // 2026-03-28T23:00Z and 2026-10-24T22:00Z, midnights in Berlin before the clocks change.
 const SPRING = 27 * DAY + 23 * HOUR;
@@ -60,7 +60,7 @@ runSteps(
 const daily = calendarWindow({ limit: 3, per: "day" });
 
 runSteps(
-  "calendar window: a cost of 0 peeks, a cost above the limit is never admitted",
+  "calendar window: a cost of 0 peeks, a cost above the limit is never allowed",
   [daily],
   [
     [0, 0, true, 3, 0, 0],
@@ -71,7 +71,7 @@ runSteps(
 );
 
 runSteps(
-  "calendar window: a clock that jitters at midnight admits nothing twice",
+  "calendar window: a clock that jitters at midnight allows nothing twice",
   [daily],
   [
     [DAY, 3, true, 0, 0, DAY],
@@ -138,7 +138,7 @@ const ruleArbitrary = fc.record({
   timeZone: fc.constantFrom(...ZONES),
 });
 
-test("calendar window: a local day, week or month admits at most the limit, any such span twice that", {
+test("calendar window: a local day, week or month allows at most the limit, any such span twice that", {
   skip: onlyLong,
 }, () => {
   let beyond = 0;
@@ -150,17 +150,17 @@ test("calendar window: a local day, week or month admits at most the limit, any 
       trafficArbitrary,
       (rule, start, traffic) => {
         const limit = calendarWindow(rule);
-        const admitted = admissionsFrom(limit, start, traffic);
+        const allowed = allowedFrom(limit, start, traffic);
         const perWindow = new Map<string, number>();
-        for (const { at, cost } of admitted) {
+        for (const { at, cost } of allowed) {
           const name = windowOf(rule.per, rule.timeZone, at);
           perWindow.set(name, (perWindow.get(name) ?? 0) + cost);
         }
         for (const [name, sum] of perWindow) assert.ok(sum <= rule.limit, `${sum} in ${name}`);
-        const most = busiestSpan(admitted, SHORTEST_US[rule.per]);
+        const most = busiestSpan(allowed, SHORTEST_US[rule.per]);
         assert.ok(most <= 2 * rule.limit);
         if (most > rule.limit) beyond += 1;
-        if (admitted.some(({ at }) => isOdd(numbersOf(limit), at))) odd += 1;
+        if (allowed.some(({ at }) => isOdd(numbersOf(limit), at))) odd += 1;
       },
     ),
     { numRuns: 400 },
@@ -175,14 +175,14 @@ function isOdd(limit: CalendarWindowLimit, us: number): boolean {
   return (boundaries[2]! - boundaries[1]!) % DAY_US !== 0;
 }
 
-function admissionsFrom(limit: Limit, start: number, traffic: Parameters<typeof replay>[0]) {
+function allowedFrom(limit: Limit, start: number, traffic: Parameters<typeof replay>[0]) {
   const key = createTestKey([limit]);
   key.clock.setUs(start);
-  const admitted: Admission[] = [];
+  const allowed: AllowedRequest[] = [];
   replay(traffic, limit, key.clock, (cost) => {
-    if (key.check(cost).allowed) admitted.push({ at: key.clock.now(), cost });
+    if (key.check(cost).allowed) allowed.push({ at: key.clock.now(), cost });
   });
-  return admitted;
+  return allowed;
 }
 
 /** Zone, period, a window's start and its end: the whole hours in it. */

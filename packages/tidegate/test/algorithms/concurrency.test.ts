@@ -34,7 +34,7 @@ runPermitSteps(
 );
 
 runPermitSteps(
-  "concurrency: a held permit is not acquired again; a cost above the limit is never admitted",
+  "concurrency: a held permit is not acquired again; a cost above the limit is never allowed",
   [jobs],
   [
     [0, "acquire", "a", 4, false, 3, null, 0],

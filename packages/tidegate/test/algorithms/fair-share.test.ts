@@ -86,7 +86,7 @@ test("shares count units, not requests", () => {
   assertShares([{ asks: 500 }, { asks: 50, cost: 10 }], [50, 50]);
 });
 
-test("every newcomer is admitted at once beside twenty flooders", () => {
+test("every newcomer is allowed at once beside twenty flooders", () => {
   assertShares(
     [
       { asks: 5, keys: 1_000 },
@@ -135,7 +135,7 @@ test("weights hold through short pauses of all callers, but not through long one
   assert.ok(measureShares(groups, 500).rates[3]! < 40);
 });
 
-test("a key is admitted if it has units remaining, or has waited as told", async () => {
+test("a key is allowed if it has units remaining, or has waited as told", async () => {
   const step = fc.record({
     key: fc.nat(3),
     cost: fc.integer({ min: 1, max: 60 }),
@@ -184,7 +184,7 @@ test("a key over its share backs off, but its denial is cached only until the ea
 });
 
 for (const call of ["settle", "refund"]) {
-  test(`after a ${call} of all its units, the same check is admitted again`, () => {
+  test(`after a ${call} of all its units, the same check is allowed again`, () => {
     // Each key has one cost: a smaller one lowers its size, even if it is given back.
     const cost = fc.integer({ min: 1, max: 30 });
     const asks = fc.array(fc.constantFrom("ann", "bob"), { minLength: 40 });

@@ -1,5 +1,5 @@
-// The fixed window: tables of answers, then properties. Each window admits at most the limit, so any span as long as n
-// windows admits at most n + 1 times the limit. Two bursts beside a boundary do reach twice the limit.
+// The fixed window: tables of answers, then properties. Each window allows at most the limit, so any span as long as n
+// windows allows at most n + 1 times the limit. Two bursts beside a boundary do reach twice the limit.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,7 +7,7 @@ import { fixedWindow } from "tidegate";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
-import { admissionsOf, createTestKey } from "../support/test-key.ts";
+import { allowedRequestsOf, createTestKey } from "../support/test-key.ts";
 import { boundaryFrom, busiestSpan, START_US, trafficArbitrary } from "../support/traffic.ts";
 
 const window = fixedWindow({ limit: 3, window: "1m" });
@@ -27,7 +27,7 @@ runSteps(
 );
 
 runSteps(
-  "fixed window: a cost of 0 peeks, a cost above the limit is never admitted",
+  "fixed window: a cost of 0 peeks, a cost above the limit is never allowed",
   [window],
   [
     [0, 0, true, 3, 0, 0],
@@ -38,7 +38,7 @@ runSteps(
 );
 
 runSteps(
-  "fixed window: a clock that jitters at the boundary admits nothing twice",
+  "fixed window: a clock that jitters at the boundary allows nothing twice",
   [window],
   [
     [60_000, 3, true, 0, 0, 60_000],
@@ -65,20 +65,20 @@ const ruleArbitrary = fc.record({
   window: fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000)),
 });
 
-test("fixed window: each window admits at most the limit, any span of n windows n + 1 times that", () => {
+test("fixed window: each window allows at most the limit, any span of n windows n + 1 times that", () => {
   let beyond = 0;
   fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = fixedWindow(rule);
-      const admitted = admissionsOf([limit], traffic);
+      const allowed = allowedRequestsOf([limit], traffic);
       const perWindow = new Map<number, number>();
-      for (const { at, cost } of admitted) {
+      for (const { at, cost } of allowed) {
         const index = Math.floor(at / numbersOf(limit).windowUs);
         perWindow.set(index, (perWindow.get(index) ?? 0) + cost);
       }
       for (const sum of perWindow.values()) assert.ok(sum <= rule.limit);
       for (const windows of [1, 2, 5]) {
-        const most = busiestSpan(admitted, windows * numbersOf(limit).windowUs);
+        const most = busiestSpan(allowed, windows * numbersOf(limit).windowUs);
         assert.ok(most <= (windows + 1) * rule.limit, `${most} in ${windows} windows`);
         if (windows === 1 && most > rule.limit) beyond += 1;
       }

@@ -1,5 +1,5 @@
 // The leaky bucket: tables of answers, then properties beside an oracle in exact integers. Requests leave in the order
-// of admission, any span lets out at most the largest cost and the rate, and at most `queue` units wait.
+// of arrival, any span lets out at most the largest cost and the rate, and at most `queue` units wait.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -47,7 +47,7 @@ runSteps(
 );
 
 runSteps(
-  "leaky bucket: a cost of 0 returns the wait for one unit, a cost above queue + 1 is never admitted",
+  "leaky bucket: a cost of 0 returns the wait for one unit, a cost above queue + 1 is never allowed",
   [queue],
   [
     [0, 0, true, 3, 0, 0],
@@ -60,7 +60,7 @@ runSteps(
 );
 
 runSteps(
-  "leaky bucket: without a queue a request is admitted at once or denied",
+  "leaky bucket: without a queue a request is allowed at once or denied",
   [leakyBucket({ queue: 0, rate: "1/s" })],
   [
     [0, 1, true, 0, 0, 1_000],
@@ -118,7 +118,7 @@ interface Departure {
   readonly toldUs: number;
 }
 
-/** Runs a history, compares every decision with the oracle, and returns the admitted requests with a cost. */
+/** Runs a history, compares every decision with the oracle, and returns the allowed requests with a cost. */
 function departuresOf(rule: Rule, traffic: readonly Burst[]) {
   const limit = queueOf(rule);
   const key = createTestKey([limit]);
@@ -171,7 +171,7 @@ test("leaky bucket: requests leave in order; any span passes the largest cost an
         const first = departures[from]!;
         for (let to = from; to < departures.length; to += 1) {
           const { goes, cost, toldUs } = departures[to]!;
-          assert.ok(goes >= first.goes, "never before one that was admitted earlier");
+          assert.ok(goes >= first.goes, "never before one that was allowed earlier");
           assert.ok(toldUs > first.toldUs - 1_000, "nor told to by a whole millisecond");
           sum += BigInt(cost);
           if (BigInt(cost) > largest) largest = BigInt(cost);

@@ -1,4 +1,4 @@
-// The sliding log: tables of answers, then properties. Any span [t, t + W) admits at most the limit, and a request is
+// The sliding log: tables of answers, then properties. Any span [t, t + W) allows at most the limit, and a request is
 // denied only if it would go beyond that. The log never has more entries than the limit has units, plus one for debt.
 
 import assert from "node:assert/strict";
@@ -11,7 +11,7 @@ import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { createOpenKey, createTestKey, type OpenKey } from "../support/test-key.ts";
 import {
-  type Admission,
+  type AllowedRequest,
   busiestSpan,
   costOf,
   instantOf,
@@ -41,7 +41,7 @@ runSteps(
 );
 
 runSteps(
-  "sliding log: a cost of 0 peeks, a cost above the limit is never admitted",
+  "sliding log: a cost of 0 peeks, a cost above the limit is never allowed",
   [log],
   [
     [0, 0, true, 3, 0, 0],
@@ -94,24 +94,24 @@ const ruleArbitrary = fc.record({
   window: fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000)),
 });
 
-test("sliding log: any span admits at most the limit, and a request within it is never denied", () => {
+test("sliding log: any span allows at most the limit, and a request within it is never denied", () => {
   let denied = 0;
   let full = 0;
   fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingLog(rule);
       const key = createTestKey([limit]);
-      const admitted: Admission[] = [];
+      const allowed: AllowedRequest[] = [];
       replay(traffic, limit, key.clock, (cost) => {
         const now = key.clock.now();
-        const used = unitsBetween(admitted, now - numbersOf(limit).windowUs + 1, now + 1);
+        const used = unitsBetween(allowed, now - numbersOf(limit).windowUs + 1, now + 1);
         const decision = key.check(cost);
         assert.equal(decision.allowed, cost === 0 || used + cost <= rule.limit);
-        if (decision.allowed) admitted.push({ at: now, cost });
+        if (decision.allowed) allowed.push({ at: now, cost });
         else if (cost <= rule.limit) denied += 1;
         assert.equal(decision.remaining, rule.limit - used - (decision.allowed ? cost : 0));
       });
-      const most = busiestSpan(admitted, numbersOf(limit).windowUs);
+      const most = busiestSpan(allowed, numbersOf(limit).windowUs);
       assert.ok(most <= rule.limit, `${most} of ${rule.limit}`);
       if (most === rule.limit) full += 1;
     }),
@@ -121,7 +121,7 @@ test("sliding log: any span admits at most the limit, and a request within it is
   assert.ok(full > 300, `${full} histories had a span that held the whole limit`);
 });
 
-test("sliding log: admits the whole limit again in every window, exactly when each unit is a window old", () => {
+test("sliding log: allows the whole limit again in every window, exactly when each unit is a window old", () => {
   fc.assert(
     fc.property(
       ruleArbitrary,
@@ -129,7 +129,7 @@ test("sliding log: admits the whole limit again in every window, exactly when ea
       (rule, thousandths) => {
         const limit = slidingLog(rule);
         const key = createOpenKey(limit);
-        const admitted: Admission[] = [];
+        const allowed: AllowedRequest[] = [];
         const offsets = [0, ...thousandths].sort((a, b) => a - b);
         const units = Math.min(offsets.length, rule.limit);
         for (let round = 0; round < 3; round += 1) {
@@ -139,10 +139,10 @@ test("sliding log: admits the whole limit again in every window, exactly when ea
             const cost = index === 0 ? rule.limit - units + 1 : 1;
             if (round > 0) assert.equal(key.take(at - 1, cost), false, "a microsecond before");
             assert.ok(key.take(at, cost));
-            admitted.push({ at, cost });
+            allowed.push({ at, cost });
           }
         }
-        assert.equal(busiestSpan(admitted, numbersOf(limit).windowUs), rule.limit);
+        assert.equal(busiestSpan(allowed, numbersOf(limit).windowUs), rule.limit);
       },
     ),
     { numRuns: 200 },

@@ -1,5 +1,5 @@
 // The sliding window: tables of answers, then properties. Take a limit L and windows of length W. A span [t, t + W)
-// begins at the fraction f of an aligned window that admitted P units, A of them inside the span. The span admits at
+// begins at the fraction f of an aligned window that allowed P units, A of them inside the span. The span allows at
 // most L + A - ceil(P (1 - f)). That is L if the earlier window was evenly busy, at most L + floor(P f), and so at
 // most 2 L - 1. A denied request may have to wait up to W longer than with an exact log.
 
@@ -10,9 +10,9 @@ import { fc } from "../../../../test/support/fast-check.ts";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
-import { admissionsOf, createOpenKey } from "../support/test-key.ts";
+import { allowedRequestsOf, createOpenKey } from "../support/test-key.ts";
 import {
-  type Admission,
+  type AllowedRequest,
   boundaryFrom,
   costOf,
   instantOf,
@@ -47,7 +47,7 @@ runSteps(
 );
 
 runSteps(
-  "sliding window: a cost of 0 peeks, a cost above the limit is never admitted",
+  "sliding window: a cost of 0 peeks, a cost above the limit is never allowed",
   [counter],
   [
     [0, 0, true, 6, 0, 0],
@@ -69,7 +69,7 @@ runSteps(
 );
 
 runSteps(
-  "sliding window: a clock that jitters at the boundary admits nothing twice",
+  "sliding window: a clock that jitters at the boundary allows nothing twice",
   [counter],
   [
     [60_000, 6, true, 0, 0, 120_000],
@@ -115,14 +115,14 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
       const { windowUs } = numbersOf(limit);
-      const admitted = admissionsOf([limit], traffic);
-      for (const { at } of admitted) {
-        // Of all spans that end with this admission the longest, [t, t + W).
+      const allowed = allowedRequestsOf([limit], traffic);
+      for (const { at } of allowed) {
+        // Of all spans that end with this allowed request the longest, [t, t + W).
         const t = at - windowUs + 1;
         const start = at - (at % windowUs);
-        const before = unitsBetween(admitted, start - windowUs, start);
-        const late = unitsBetween(admitted, t, start);
-        const sum = late + unitsBetween(admitted, start, at + 1);
+        const before = unitsBetween(allowed, start - windowUs, start);
+        const late = unitsBetween(allowed, t, start);
+        const sum = late + unitsBetween(allowed, start, at + 1);
         assert.ok(sum - late <= rule.limit, "in the aligned window at most the limit");
         // 1 - f of the window before is in the span.
         const average = Number(ceilDivide(BigInt(before) * BigInt(start - t), BigInt(windowUs)));
@@ -169,7 +169,7 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
   assert.ok(most > 40, `${most} histories reached 2 L - 1`);
 });
 
-test("sliding window: after even traffic any span admits at most the limit", () => {
+test("sliding window: after even traffic any span allows at most the limit", () => {
   let full = 0;
   fc.assert(
     fc.property(
@@ -183,12 +183,12 @@ test("sliding window: after even traffic any span admits at most the limit", () 
         const units = Math.ceil((Math.min(rule.limit, 200) * tenths) / 10);
         const key = createOpenKey(limit);
         const boundary = boundaryFrom(limit, START_US);
-        const admitted: Admission[] = [];
+        const allowed: AllowedRequest[] = [];
         // Evenly spaced through one window, from some instant of it on.
         for (let index = 0; index < units; index += 1) {
           const at = boundary + Math.floor((windowUs * (index + offset / 1_000)) / units);
           assert.ok(key.take(at, 1));
-          admitted.push({ at, cost: 1 });
+          allowed.push({ at, cost: 1 });
         }
         const next = boundary + windowUs;
         let now = next;
@@ -196,11 +196,11 @@ test("sliding window: after even traffic any span admits at most the limit", () 
           now = instantOf(burst, limit, now);
           const cost = costOf(burst, limit);
           for (let time = 0; time < burst.times; time += 1) {
-            if (now < next + windowUs && key.take(now, cost)) admitted.push({ at: now, cost });
+            if (now < next + windowUs && key.take(now, cost)) allowed.push({ at: now, cost });
           }
         }
-        for (const { at } of admitted) {
-          const sum = unitsBetween(admitted, at - windowUs + 1, at + 1);
+        for (const { at } of allowed) {
+          const sum = unitsBetween(allowed, at - windowUs + 1, at + 1);
           assert.ok(sum <= rule.limit, `${sum} of ${rule.limit}`);
           if (at >= next && sum === rule.limit) full += 1;
         }
@@ -211,11 +211,16 @@ test("sliding window: after even traffic any span admits at most the limit", () 
   assert.ok(full > 80, `${full} spans across the boundary held the whole limit`);
 });
 
-/** Returns when a log of the admissions has room for `cost` again. */
-function logAdmitsAt(admitted: readonly Admission[], most: number, now: number, windowUs: number) {
+/** Returns when a log of the allowed requests has room for `cost` again. */
+function logAllowsAt(
+  allowed: readonly AllowedRequest[],
+  most: number,
+  now: number,
+  windowUs: number,
+) {
   let at = now;
-  let used = unitsBetween(admitted, now - windowUs + 1, now + 1);
-  for (const one of admitted) {
+  let used = unitsBetween(allowed, now - windowUs + 1, now + 1);
+  for (const one of allowed) {
     if (used <= most) break;
     if (one.at <= now - windowUs) continue;
     used -= one.cost;
@@ -232,19 +237,19 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
       const limit = slidingWindow(rule);
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
-      const admitted: Admission[] = [];
+      const allowed: AllowedRequest[] = [];
       let now = START_US;
       for (const burst of traffic) {
         now = instantOf(burst, limit, now);
         const cost = costOf(burst, limit);
         for (let time = 0; time < burst.times; time += 1) {
-          if (key.take(now, cost)) admitted.push({ at: now, cost });
+          if (key.take(now, cost)) allowed.push({ at: now, cost });
         }
         const wait = key.waitUs(now, cost);
         if (wait === 0 || wait === Number.POSITIVE_INFINITY) continue;
         const start = now - (now % windowUs);
-        const before = unitsBetween(admitted, start - windowUs, start);
-        const count = unitsBetween(admitted, start, now + 1);
+        const before = unitsBetween(allowed, start - windowUs, start);
+        const count = unitsBetween(allowed, start, now + 1);
         const missing = before + count + cost - rule.limit;
         const [from, units, index] =
           missing <= before
@@ -252,7 +257,7 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
             : [start + windowUs, count, missing - before];
         const share = Number(ceilDivide(BigInt(index) * BigInt(windowUs), BigInt(units)));
         assert.equal(now + wait, from + share);
-        const logAt = logAdmitsAt(admitted, rule.limit - cost, now, windowUs);
+        const logAt = logAllowsAt(allowed, rule.limit - cost, now, windowUs);
         assert.ok(now + wait - logAt <= share, `${now + wait - logAt} us later`);
         assert.ok(logAt - now - wait < windowUs, `${logAt - now - wait} us earlier`);
         if (now + wait > logAt) later += 1;

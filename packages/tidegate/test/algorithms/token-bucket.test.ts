@@ -1,5 +1,5 @@
-// The token bucket: tables of answers, then properties beside an oracle in exact integers. Any span admits at most the
-// capacity and the refill of that span, and does admit that much.
+// The token bucket: tables of answers, then properties beside an oracle in exact integers. Any span allows at most the
+// capacity and the refill of that span, and does allow that much.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +15,7 @@ import {
 import { createManualClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
-import { admissionsOf, createTestKey } from "../support/test-key.ts";
+import { allowedRequestsOf, createTestKey } from "../support/test-key.ts";
 import { replay, START_US, trafficArbitrary } from "../support/traffic.ts";
 
 const bucket = tokenBucket({ capacity: 3, refill: "1/s" });
@@ -48,7 +48,7 @@ runSteps(
 );
 
 runSteps(
-  "token bucket: a cost of 0 peeks, a cost above the capacity is never admitted",
+  "token bucket: a cost of 0 peeks, a cost above the capacity is never allowed",
   [bucket],
   [
     [0, 0, true, 3, 0, 0],
@@ -153,19 +153,19 @@ for (const [name, rules, numRuns] of [
   });
 }
 
-test("token bucket: any span admits at most the capacity and the refill of that span", () => {
+test("token bucket: any span allows at most the capacity and the refill of that span", () => {
   let beyond = 0;
   fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const period = BigInt(rule.periodMs) * 1_000n;
       const capacity = BigInt(rule.capacity) * period;
-      // Admitted units minus the refill of the time. Its largest rise between two instants must not exceed the
+      // Allowed units minus the refill of the time. Its largest rise between two instants must not exceed the
       // capacity.
       let level = 0n;
       let lowest: bigint | undefined;
       let total = 0n;
       let lastUs: number | undefined;
-      for (const { at, cost } of admissionsOf([bucketOf(rule)], traffic)) {
+      for (const { at, cost } of allowedRequestsOf([bucketOf(rule)], traffic)) {
         level -= BigInt(rule.units) * BigInt(at - (lastUs ?? at));
         lastUs = at;
         if (lowest === undefined || level < lowest) lowest = level;
@@ -177,10 +177,10 @@ test("token bucket: any span admits at most the capacity and the refill of that 
     }),
     { numRuns: 500 },
   );
-  assert.ok(beyond > 100, `${beyond} histories admitted more than the capacity`);
+  assert.ok(beyond > 100, `${beyond} histories allowed more than the capacity`);
 });
 
-test("token bucket: admits the whole capacity at once, and after any span the whole refill", () => {
+test("token bucket: allows the whole capacity at once, and after any span the whole refill", () => {
   let cameBack = 0;
   fc.assert(
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 1_000 }), (rule, thousandths) => {
@@ -200,17 +200,17 @@ test("token bucket: admits the whole capacity at once, and after any span the wh
   assert.ok(cameBack > 300, `of ${cameBack} buckets something had come back`);
 });
 
-test("token bucket: no drift over a hundred thousand admissions at 7 a second", () => {
+test("token bucket: no drift over a hundred thousand allowed requests at 7 a second", () => {
   const rule = { capacity: 5, units: 7, periodMs: 1_000 };
   const clock = createManualClock(START_US);
   const store = memoryStore({ clock });
   const policy = createPolicy("api", { limits: [bucketOf(rule)] });
-  let admitted = 0;
-  // A request every 10 ms, 14 times the rate: exactly the capacity plus 7 per second are admitted.
+  let allowed = 0;
+  // A request every 10 ms, 14 times the rate: exactly the capacity plus 7 per second are allowed.
   const seconds = 15_000;
   for (let at = 0; at <= seconds * 100; at += 1) {
     clock.setUs(START_US + at * 10_000);
-    if (store.decide(policy, "k", 1, true).allowed) admitted += 1;
+    if (store.decide(policy, "k", 1, true).allowed) allowed += 1;
   }
-  assert.equal(admitted, rule.capacity + 7 * seconds);
+  assert.equal(allowed, rule.capacity + 7 * seconds);
 });

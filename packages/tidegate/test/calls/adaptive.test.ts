@@ -45,7 +45,7 @@ function create(policy: Partial<PolicyOptions> = {}) {
     await limiter.settle(held, undefined, options);
     return steps.at(-1)![request.priority ?? "normal"];
   };
-  const admitted = async (request: CheckRequest, count = 20) => {
+  const allowed = async (request: CheckRequest, count = 20) => {
     const all = await Promise.all(Array.from({ length: count }, () => limiter.reserve(request)));
     return all.filter(({ allowed }) => allowed).length;
   };
@@ -55,7 +55,7 @@ function create(policy: Partial<PolicyOptions> = {}) {
     steps,
     warnings,
     answer,
-    admitted,
+    allowed,
     codes: () => warnings.map(({ code }) => code),
   };
 }
@@ -116,28 +116,28 @@ test("an overload during a recovery ends it", async () => {
 });
 
 test("each priority has its own places, and a request takes one whatever it costs", async () => {
-  const { answer, admitted, limiter } = create();
+  const { answer, allowed: passed, limiter } = create();
   await answer(1, OVERLOAD);
-  assert.equal(await admitted({ ...normal, cost: 5_000 }), 6);
-  assert.equal(await admitted(high), 8);
+  assert.equal(await passed({ ...normal, cost: 5_000 }), 6);
+  assert.equal(await passed(high), 8);
   const { allowed, limit, remaining, retryAfterMs, limits } = await limiter.peek(normal);
   assert.deepEqual([allowed, limit, remaining, retryAfterMs], [false, 6, 0, 60]);
   assert.deepEqual([limits[0]!.limit, (await limiter.peek(high)).limits[0]!.limit], [6, 8]);
 });
 
 test("below one request, normal priority pauses, and high priority keeps one place", async () => {
-  const { answer, limiter, admitted } = create();
+  const { answer, limiter, allowed } = create();
   for (let count = 0; count < 12; count += 1) await answer(1, OVERLOAD, high);
   for (let count = 0; count < 12; count += 1) await answer(1, OVERLOAD);
   assert.equal((await limiter.peek(normal)).retryAfterMs, 19 * 60);
-  assert.equal(await admitted(high), 1);
+  assert.equal(await allowed(high), 1);
 });
 
 test("floor and max bound the limit, and an unused limit does not grow", async () => {
   const bounded = create({ limits: [adaptive({ target: "60ms", floor: 3, max: 5 })] });
   assert.equal(await bounded.answer(1), 5);
   for (let count = 0; count < 4; count += 1) await bounded.answer(1, OVERLOAD);
-  assert.equal(await bounded.admitted(normal), 3);
+  assert.equal(await bounded.allowed(normal), 3);
   const idle = create();
   for (let count = 0; count < 50; count += 1) await idle.answer(0);
   assert.equal(idle.steps.at(-1)!.normal, 10);
@@ -162,14 +162,14 @@ test("permits that another node was asked to settle are reported, expire, and lo
     assert.equal(settled, false);
   }
   assert.deepEqual(second.codes(), ["TIDEGATE_PERMIT_NOT_HERE"]);
-  assert.equal(await first.admitted(normal), 0);
+  assert.equal(await first.allowed(normal), 0);
   first.clock.advanceMs(10_000);
-  assert.equal(await first.admitted(normal), 8);
+  assert.equal(await first.allowed(normal), 8);
 });
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: the adaptive limit counts in memory, also while the store is down`, async () => {
-    const { answer, admitted, limiter, store, steps, codes, timer } = create({
+    const { answer, allowed, limiter, store, steps, codes, timer } = create({
       coordination,
       limits: [HOURLY, LIMIT],
     });
@@ -179,24 +179,24 @@ for (const coordination of ["central", "hybrid"] as const) {
     assert.equal((await limiter.settle(held, 1, OVERLOAD)).pending, true);
     await timer.advanceMs(2_000);
     assert.deepEqual([steps.length, codes()], [2, ["TIDEGATE_STORE_FAILED"]]);
-    assert.equal(await admitted(normal), 4);
+    assert.equal(await allowed(normal), 4);
     assert.equal((await limiter.peek(normal)).limits[0]!.remaining, 1_000 - 6);
     store!.endings.push(...Array<"lost">(50).fill("lost"));
-    assert.equal(await admitted(high), 8);
+    assert.equal(await allowed(high), 8);
     assert.ok(store!.works.flatMap(partsOf).every(({ policy }) => !policy.isAdaptive));
   });
 }
 
 test("a denial by another limit holds no place and moves nothing", async () => {
   const limits = [fixedWindow({ limit: 1, window: "1h" }), LIMIT];
-  const { admitted, limiter, steps } = create({ coordination: "central", limits });
-  assert.equal(await admitted(normal, 5), 1);
+  const { allowed, limiter, steps } = create({ coordination: "central", limits });
+  assert.equal(await allowed(normal, 5), 1);
   assert.deepEqual([(await limiter.peek(normal)).limits[1]!.remaining, steps], [7, []]);
 });
 
 test("shed load does not reach the store", async () => {
-  const { admitted, store } = create({ coordination: "central", limits: [HOURLY, LIMIT] });
-  assert.equal(await admitted(normal, 20), 8);
+  const { allowed, store } = create({ coordination: "central", limits: [HOURLY, LIMIT] });
+  assert.equal(await allowed(normal, 20), 8);
   assert.equal(store!.works.length, 8);
 });
 
@@ -267,8 +267,8 @@ test("only timeouts, 429, 503, 504, 529 and their gRPC twins are overload", () =
 });
 
 test("in schedule, high priority does not wait behind normal priority", async () => {
-  const { limiter, admitted, timer } = create();
-  await admitted(normal);
+  const { limiter, allowed, timer } = create();
+  await allowed(normal);
   const waiting = limiter.schedule(normal, undefined, { maxWait: "1s" });
   await timer.advanceMs(1);
   assert.equal((await limiter.schedule(high, undefined, { maxWait: 0 })).allowed, true);
@@ -278,8 +278,8 @@ test("in schedule, high priority does not wait behind normal priority", async ()
 
 test("an override replaces the adaptive limit", async () => {
   const overrides = [{ key: "small", limits: [adaptive({ target: "1s", max: 2, name: "own" })] }];
-  const { admitted } = create({ overrides });
-  assert.equal(await admitted({ ...normal, key: "small" }), 2);
+  const { allowed } = create({ overrides });
+  assert.equal(await allowed({ ...normal, key: "small" }), 2);
 });
 
 test("a priority without an adaptive limit, and a check with one, are reported", async () => {

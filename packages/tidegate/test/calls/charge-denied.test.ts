@@ -25,7 +25,7 @@ test("the excess is a debt, of at most the limit", async () => {
   assert.equal((await limiter.check(request)).retryAfterMs, 11_000);
 });
 
-test("an override and own limits apply, and a shadow policy admits", async () => {
+test("an override and own limits apply, and a shadow policy allows", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);
   const own = await charge(5, { limits: upTo(3) });

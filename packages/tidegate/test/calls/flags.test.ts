@@ -162,7 +162,7 @@ test("invalid flags are rejected by name", () => {
 
 const isShadowed = ({ allowed, shadow, retryAfterMs }: Decision) => [allowed, shadow, retryAfterMs];
 
-test("a shadow policy decides, counts and reports, and always admits", async () => {
+test("a shadow policy decides, counts and reports, and always allows", async () => {
   const limits = [fixedWindow({ limit: 3, window: "1h" })];
   const { limiter, told } = createTestLimiter({ api: { limits, shadow: true } });
   assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 2 })), [true, false, 0]);

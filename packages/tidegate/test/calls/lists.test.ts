@@ -54,9 +54,9 @@ test("all or nothing: if one request is denied, no units are taken", async () =>
   const every = (cost: number) => {
     return limiter.check([{ ...user, cost }, organisation, { ...endpoint, cost: 10 }]);
   };
-  const admitted = await every(2);
-  assert.equal(admitted.allowed, true);
-  assert.deepEqual([admitted.policy, admitted.key, admitted.remaining], ["user", "u", 3]);
+  const allowed = await every(2);
+  assert.equal(allowed.allowed, true);
+  assert.deepEqual([allowed.policy, allowed.key, allowed.remaining], ["user", "u", 3]);
   assert.deepEqual(await lefts(), [3, 7, 40]);
   await limiter.check({ ...organisation, cost: 7 });
   for (let time = 0; time < 3; time += 1) {
@@ -81,8 +81,8 @@ test("the decision is that of the request with the longest wait, in any order", 
     clock.advanceMs(denied.retryAfterMs! - 1);
     assert.equal((await limiter.check(requests)).allowed, false);
     clock.advanceMs(1);
-    const admitted = await limiter.check(requests);
-    assert.equal(admitted.allowed, true, "exactly then");
+    const allowed = await limiter.check(requests);
+    assert.equal(allowed.allowed, true, "exactly then");
     await limiter.refund(user);
     await limiter.refund(organisation);
     await limiter.check({ ...organisation, cost: 8 });
@@ -132,7 +132,7 @@ test("requests of 0 units take nothing, and 1 to 256 requests are accepted", asy
   }
 });
 
-test("an unlimited key is ignored; if all keys are unlimited, the request is admitted", async () => {
+test("an unlimited key is ignored; if all keys are unlimited, the request is allowed", async () => {
   const { limiter, left } = create();
   const free = { policy: "lists", key: "free", cost: 1_000_000 };
   const mixed = await limiter.check([free, user]);
@@ -152,8 +152,8 @@ test("a blocked key denies everything, unless its policy is a shadow, which is r
   );
   assert.deepEqual([await left("user", "u"), await left("organisation", "o")], [5, 8]);
   const marked = { policy: "marked", key: "bad" };
-  const admitted = await limiter.check([user, marked]);
-  assert.deepEqual([admitted.allowed, admitted.shadow], [true, true]);
+  const allowed = await limiter.check([user, marked]);
+  assert.deepEqual([allowed.allowed, allowed.shadow], [true, true]);
   assert.equal((await limiter.check([marked])).shadow, true);
   assert.equal((await limiter.check([{ policy: "lists", key: "free" }, marked])).shadow, true);
   assert.equal(await left("user", "u"), 4);

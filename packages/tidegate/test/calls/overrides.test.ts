@@ -78,7 +78,7 @@ test("an expired override gives way to the next less specific one, then to the p
   assert.equal(await limitOf("user:42"), 10);
 });
 
-test("an unlimited key is admitted and not counted", async () => {
+test("an unlimited key is allowed and not counted", async () => {
   const { limiter, check, clock } = createApi([
     { key: "admin", unlimited: true, until: "2026-01-01T00:30Z" },
   ]);
@@ -118,7 +118,7 @@ test("a blocked key is denied until its block ends", async () => {
   assert.equal((await check("late")).remaining, 9, "nothing was counted meanwhile");
 });
 
-test("a blocked key has no time to retry if the limits after the block cannot admit the cost", async () => {
+test("a blocked key has no time to retry if the limits after the block cannot allow the cost", async () => {
   const until = (second: number) => Date.UTC(2026, 0, 1, 0, 0, second);
   const { limiter, check, clock } = createApi([
     { key: "late", blocked: true, until: until(1) },
@@ -241,7 +241,7 @@ test("a permit of a blocked key has no time to retry if there are never enough p
   }
 });
 
-test("a blocked key of a shadow policy is admitted and reported as blocked", async () => {
+test("a blocked key of a shadow policy is allowed and reported as blocked", async () => {
   const { check } = createApi([{ key: "abuser", blocked: true }], { shadow: true });
   const decision = await check("abuser");
   assert.deepEqual(

@@ -22,7 +22,7 @@ function create(api: PolicyOptions) {
   return { limiter, told, ask, takes };
 }
 
-test("a request that gets its permit after a wait is reported once, as admitted", async () => {
+test("a request that gets its permit after a wait is reported once, as allowed", async () => {
   const { limiter, told, ask, takes } = create({ limits: [ONE] });
   const held = await limiter.reserve(request);
   const [decision] = await Promise.all([ask(), limiter.settle(held)]);

@@ -12,7 +12,7 @@ function create(options: Partial<PolicyOptions>) {
   return createLimiter({ policies: { mail: { limits, ...options } }, clock: createManualClock() });
 }
 
-test("schedule admits under a shadow policy, however long its queue is", async () => {
+test("schedule allows under a shadow policy, however long its queue is", async () => {
   const limiter = create({ shadow: true });
   await limiter.check(request);
   assert.equal((await limiter.schedule(request, () => {}, { maxWait: "1s" })).allowed, true);

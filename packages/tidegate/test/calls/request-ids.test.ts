@@ -220,17 +220,17 @@ test("if one id in a batch is rejected, the other decisions are still reported",
 
 test("after a change of limits, a repeated answer stays the same, with current numbers", async () => {
   const { limiter } = create();
-  const admitted = { ...a, cost: 6, id: "r1" };
+  const allowed = { ...a, cost: 6, id: "r1" };
   const denied = { ...a, cost: 6, id: "r2" };
-  await limiter.check(...splitId(admitted));
+  await limiter.check(...splitId(allowed));
   await limiter.check(...splitId(denied));
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
-  const again = await limiter.check(...splitId(admitted));
+  const again = await limiter.check(...splitId(allowed));
   assert.deepEqual([again.allowed, again.limit, again.remaining], [true, 100, 94]);
   const still = await limiter.check(...splitId(denied));
   assert.deepEqual([still.allowed, still.limit, still.remaining], [false, 100, 94]);
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 3, window: "1h" })] });
-  const beyond = await limiter.check(...splitId(admitted));
+  const beyond = await limiter.check(...splitId(allowed));
   assert.deepEqual([beyond.allowed, beyond.remaining, beyond.retryAfterMs], [true, 0, 0]);
 });
 

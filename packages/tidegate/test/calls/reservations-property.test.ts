@@ -76,7 +76,7 @@ function mostIn(uses: readonly Use[], isTogether: (first: Use, other: Use) => bo
 }
 
 for (const refill of ["10/s", "7/s", "3/2s", "100/s"]) {
-  test(`a bucket of 10 at ${refill} never admits more than it has`, () => {
+  test(`a bucket of 10 at ${refill} never allows more than it has`, () => {
     const [, units, seconds] = /^(\d+)\/(\d*)s$/.exec(refill)!;
     const perUs = Number(units) / (Number(seconds || 1) * 1_000_000);
     fc.assert(
@@ -95,7 +95,7 @@ for (const refill of ["10/s", "7/s", "3/2s", "100/s"]) {
   });
 }
 
-test("a fixed window and a log of 10 never admit more than 10", () => {
+test("a fixed window and a log of 10 never allow more than 10", () => {
   const windowUs = 1_000_000;
   const sameWindow = (a: Use, b: Use) => {
     return Math.floor(a.atUs / windowUs) === Math.floor(b.atUs / windowUs);

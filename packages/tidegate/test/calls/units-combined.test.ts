@@ -132,7 +132,7 @@ test("a reservation is settled after a reload has removed its plan", async () =>
   assert.deepEqual(await left(limiter), [80]);
 });
 
-test("a list is extended although one of its slots was admitted without the store", async () => {
+test("a list is extended although one of its slots was allowed without the store", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock, { slots: true });
   const { limiter } = createTestLimiter({ ai: { limits: [streams] } }, { clock, store });

@@ -13,7 +13,7 @@ import {
   remaining,
 } from "./contract-setup.ts";
 
-/** The reply as a client receives it. An admitted call has status 200, and a custom answer 418. */
+/** The reply as a client receives it. An allowed call has status 200, and a custom answer 418. */
 export interface Reply {
   readonly status: number;
   readonly retryAfterMs?: number | null;
@@ -28,7 +28,7 @@ export interface CallOptions extends GuardOptions {
 /** Makes a call on a new connection. */
 type Call = (headers?: Record<string, string>) => { reply: Promise<Reply>; disconnect(): void };
 
-/** Starts a server for one test. An admitted call lasts until `handle` resolves. */
+/** Starts a server for one test. An allowed call lasts until `handle` resolves. */
 export type ServeCalls = (
   t: TestContext,
   options: CallOptions,
@@ -53,7 +53,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
   }
 
   describe(`middleware contract, ${name}`, () => {
-    it("admits exactly the limit, and sends the reason and the time to retry", async (t) => {
+    it("allows exactly the limit, and sends the reason and the time to retry", async (t) => {
       const { call, status, handled, clock } = await start(t, {});
       assert.deepEqual((await Promise.all([status(), status(), status()])).sort(), [200, 200, 429]);
       const { retryAfterMs, detail } = await call().reply;
@@ -160,7 +160,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
       await store.untilAsked("settle", 2);
     });
 
-    it("admits a call whose permit is on its way back", async (t) => {
+    it("allows a call whose permit is on its way back", async (t) => {
       const gate = createGate();
       const { call, store, limiter } = await start(t, { policy: "exports" }, gate.answer);
       const held = await limiter.reserve({ policy: "exports", key: "nobody", cost: 2 });

@@ -50,7 +50,7 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     });
   });
 
-  it("admits again at Retry-After, and not a second earlier", async () => {
+  it("allows again at Retry-After, and not a second earlier", async () => {
     const { clock, limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "login", key: byUser }] });
     clock.advanceMs(12_345);
@@ -105,7 +105,7 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     assert.equal((await fetch(server.url, { method: "OPTIONS" })).status, 429);
   });
 
-  it("admits exactly the limit if many requests arrive at once", async () => {
+  it("allows exactly the limit if many requests arrive at once", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
     const responses = await Promise.all(Array.from({ length: 25 }, () => get(server)));

@@ -86,7 +86,7 @@ export function describeFaults(
   }
 
   for (const reason of [undefined, null, "route", "router", 0]) {
-    it(`does not admit a request if the key function rejects with ${String(reason)}`, async () => {
+    it(`does not allow a request if the key function rejects with ${String(reason)}`, async () => {
       const { limiter } = createSetup();
       const key = () => Promise.reject<string>(reason);
       const server = await serve({ guards: [{ limiter, policy: "api", key }] });
@@ -135,7 +135,7 @@ export function describeFaults(
     assert.equal(server.handled(), 0);
   });
 
-  it("admits requests if the store fails and the policy allows it", async () => {
+  it("allows requests if the store fails and the policy fails open", async () => {
     const { limiter } = createSetup(failingStore(AWAY));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
     for (let times = 0; times < 10; times += 1) {
@@ -165,7 +165,7 @@ export function describeFaults(
     });
     const dear = await serve({ guards: [{ ...guard, cost: 4 }] });
     const never = await get(dear);
-    assert.equal(never.status, 429, "no store would admit it");
+    assert.equal(never.status, 429, "no store would allow it");
     assert.equal(never.headers.get("retry-after"), null);
     const own = await serve({ guards: [{ ...guard, onDenied: "answer" }] });
     assert.equal((await get(own)).status, 418);

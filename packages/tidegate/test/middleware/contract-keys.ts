@@ -74,7 +74,7 @@ export function describeKeys(serve: Serve): void {
     });
   }
 
-  it("sends the end of a block, and admits after it", async () => {
+  it("sends the end of a block, and allows after it", async () => {
     const { ask, clock } = await serveOne({
       limits: [fixedWindow({ limit: 9, window: "1h" })],
       overrides: [{ key: "eve", blocked: true, until: "2026-01-01T00:01:29.500Z" }],

@@ -23,7 +23,7 @@ export function describeLists(serve: Serve): void {
     assert.equal(await remaining(limiter, "login", "bob"), 2);
   });
 
-  it("does not admit a request if the policy function returns an empty list", async () => {
+  it("does not allow a request if the policy function returns an empty list", async () => {
     const server = await serve({ guards: [{ limiter: createSetup().limiter, policy: () => [] }] });
     assert.equal((await get(server)).status, 500);
   });

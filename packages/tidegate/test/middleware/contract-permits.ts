@@ -22,7 +22,7 @@ export function describePermits(serve: Serve): void {
     return { ...setup, server: await serve({ guards, answer }) };
   }
 
-  it("admits as many concurrent requests as there are permits, and the next one after a release", async () => {
+  it("allows as many concurrent requests as there are permits, and the next one after a release", async () => {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
     const first = get(server);
@@ -53,7 +53,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(await heldBy(limiter), 0);
   });
 
-  it("admits a caller who keeps the limit, although the permit of its last response is not back yet", async () => {
+  it("allows a caller who keeps the limit, although the permit of its last response is not back yet", async () => {
     const limits = [concurrency({ limit: 1, ttl: "30s" })];
     const { limiter, store } = createSetup(undefined, { one: { limits, blockFor: "1h" } });
     const server = await serve({ guards: [{ limiter, policy: "one", key: byUser }] });
@@ -139,7 +139,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(await heldBy(limiter), 0);
   });
 
-  it("a request continues if its permit is lost, and others are admitted", async () => {
+  it("a request continues if its permit is lost, and others are allowed", async () => {
     const gate = createGate();
     const { server, limiter, store, timer } = await serveExports(gate);
     const long = get(server);

@@ -1,4 +1,4 @@
-// The middleware contract: policies with a queue. Admitted requests wait for their turn, unless the client disconnects.
+// The middleware contract: policies with a queue. Allowed requests wait for their turn, unless the client disconnects.
 
 import assert from "node:assert/strict";
 import { it } from "node:test";

@@ -129,7 +129,7 @@ describe("rateLimit on gRPC", () => {
       ]);
       const upload = client.makeClientStreamRequest("/Shop/Get", encode, String, () => {});
       upload.write("hello");
-      // The same connection, so the upload has been admitted by then.
+      // The same connection, so the upload has been allowed by then.
       await call("/Shop/Health").ended;
       clock.advanceMs(300_000);
       const now = performance.now.bind(performance);

@@ -109,13 +109,13 @@ test("units taken under one share count under the next", () => {
       const policy = createPolicy("api", { limits: [limit] });
       const store = memoryStore({ clock: createManualClock() });
       let permits = 0;
-      const admit = (nodes: number) => {
+      const allow = (nodes: number) => {
         const share = shareOfPolicy(policy, nodes);
         const parts = [{ policy: share, key: "k", cost: share.limits[0]!.limit }];
         permits += 1;
         return store.run({ kind: "take", parts, permit: `p${permits}` }).done ? parts[0]!.cost : 0;
       };
-      const [first, second] = [admit(before), admit(after)];
+      const [first, second] = [allow(before), allow(after)];
       assert.ok(first > 0);
       // All of one share is gone, so there is no whole one left.
       assert.equal(second, 0);

@@ -13,14 +13,14 @@ const from = (second: number) => ({
 });
 
 test("under hybrid, used units end with their own period", async () => {
-  const { limiters, admitted, timer, close } = createHybridNodes(from(20).limits, {}, { count: 2 });
-  assert.equal(await admitted(6), 6);
+  const { limiters, allowed, timer, close } = createHybridNodes(from(20).limits, {}, { count: 2 });
+  assert.equal(await allowed(6), 6);
   for (const limiter of limiters) limiter.setPolicy("api", from(10));
-  assert.equal(await admitted(1), 1);
+  assert.equal(await allowed(1), 1);
   await timer.advanceMs(15_000);
-  assert.equal(await admitted(9, "k", 1), 2);
+  assert.equal(await allowed(9, "k", 1), 2);
   await timer.advanceMs(6_000);
-  assert.equal(await admitted(12, "k", 1), 9);
+  assert.equal(await allowed(12, "k", 1), 9);
   await close();
 });
 

@@ -77,12 +77,12 @@ for (const maxOvershoot of [0, 0.5]) {
 
 test("hybrid: leases under other limits hand out nothing of a quota", async () => {
   const { a, b, quota } = await createNodes("hybrid");
-  let admitted = 0;
+  let allowed = 0;
   for (let round = 0; round < 30; round += 1) {
-    for (let time = 0; time < 10; time += 1) admitted += Number((await a.check(quota)).allowed);
+    for (let time = 0; time < 10; time += 1) allowed += Number((await a.check(quota)).allowed);
     for (const node of [a, b]) assert.equal((await node.check()).allowed, true);
   }
-  assert.equal(admitted, 100);
+  assert.equal(allowed, 100);
   assert.equal((await a.check(quota, false)).remaining, 0, "the lease of the burst is not added");
 });
 

@@ -27,7 +27,11 @@ export function denialOf(
   };
 }
 
-/** Returns an admission by a policy's first limit, with these fields. */
-export function admissionOf(policy: Policy, key: string, fields: Partial<Decision> = {}): Decision {
+/** Returns a decision that allows, by a policy's first limit, with these fields. */
+export function allowedDecisionOf(
+  policy: Policy,
+  key: string,
+  fields: Partial<Decision> = {},
+): Decision {
   return denialOf(policy, key, 0, { allowed: true, remaining: 1, nearLimit: false, ...fields });
 }

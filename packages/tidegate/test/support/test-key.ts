@@ -9,7 +9,7 @@ import { chargeTo, freshState, giveBack, takeFrom } from "../../src/algorithms/k
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock, type ManualClock } from "./manual-clock.ts";
 import { numbersOf } from "./numbers-of.ts";
-import { type Admission, type Burst, replay, START_US } from "./traffic.ts";
+import { type AllowedRequest, type Burst, replay, START_US } from "./traffic.ts";
 
 /** A key in a store. */
 export interface TestKey {
@@ -64,14 +64,17 @@ export function createTestKey(
   return keyOf("k");
 }
 
-/** Returns the admissions of a history: their time and cost. */
-export function admissionsOf(limits: readonly Limit[], traffic: readonly Burst[]): Admission[] {
+/** Returns the allowed requests of a history: their time and cost. */
+export function allowedRequestsOf(
+  limits: readonly Limit[],
+  traffic: readonly Burst[],
+): AllowedRequest[] {
   const key = createTestKey(limits);
-  const admitted: Admission[] = [];
+  const allowed: AllowedRequest[] = [];
   replay(traffic, limits[0]!, key.clock, (cost) => {
-    if (key.check(cost).allowed) admitted.push({ at: key.clock.now(), cost });
+    if (key.check(cost).allowed) allowed.push({ at: key.clock.now(), cost });
   });
-  return admitted;
+  return allowed;
 }
 
 /** A key of one limit with visible state. */

@@ -117,28 +117,32 @@ export function boundaryFrom(limit: Limit, now: number): number {
   return Math.ceil(now / numbersOf(limit).windowUs) * numbersOf(limit).windowUs;
 }
 
-/** Units that were admitted at an instant. */
-export interface Admission {
+/** Units that were allowed at an instant. */
+export interface AllowedRequest {
   readonly at: number;
   readonly cost: number;
 }
 
-/** Returns the most units that were admitted in any span [t, t + spanUs). */
-export function busiestSpan(admissions: readonly Admission[], spanUs: number): number {
+/** Returns the most units that were allowed in any span [t, t + spanUs). */
+export function busiestSpan(requests: readonly AllowedRequest[], spanUs: number): number {
   let busiest = 0;
   let sum = 0;
   let first = 0;
-  for (const { at, cost } of admissions) {
+  for (const { at, cost } of requests) {
     sum += cost;
-    for (; admissions[first]!.at <= at - spanUs; first += 1) sum -= admissions[first]!.cost;
+    for (; requests[first]!.at <= at - spanUs; first += 1) sum -= requests[first]!.cost;
     busiest = Math.max(busiest, sum);
   }
   return busiest;
 }
 
-/** Returns the units that were admitted from `from` on and before `to`. */
-export function unitsBetween(admissions: readonly Admission[], from: number, to: number): number {
+/** Returns the units that were allowed from `from` on and before `to`. */
+export function unitsBetween(
+  requests: readonly AllowedRequest[],
+  from: number,
+  to: number,
+): number {
   let sum = 0;
-  for (const { at, cost } of admissions) if (at >= from && at < to) sum += cost;
+  for (const { at, cost } of requests) if (at >= from && at < to) sum += cost;
   return sum;
 }

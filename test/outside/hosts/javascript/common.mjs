@@ -43,7 +43,7 @@ export async function* chunks(kind, id) {
 }
 
 /** Sends more requests than there are permits, and reads no response. */
-export async function assertAdmitted(statusOf) {
+export async function assertAllowed(statusOf) {
   for (let times = 0; times < 10; times += 1) {
     const status = await statusOf("/plain");
     if (status !== 200) throw new Error(`request ${times} got ${status}`);

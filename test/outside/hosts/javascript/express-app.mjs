@@ -12,7 +12,7 @@ import { createProxyMiddleware } from "http-proxy-middleware";
 import multer from "multer";
 import supertest from "supertest";
 import { rateLimit } from "tidegate/express";
-import { assertAdmitted, CORS, call, chunks, MOUNT, OPTIONS, TEXT, UP } from "./common.mjs";
+import { assertAllowed, CORS, call, chunks, MOUNT, OPTIONS, TEXT, UP } from "./common.mjs";
 
 const trace = new AsyncLocalStorage();
 const { app } = expressWs(express());
@@ -38,7 +38,7 @@ app.get("/:kind/:id", ({ params }, res) => pipeline(chunks(params.kind, params.i
 app.use((error, _req, res, _next) => res.status(error.status ?? 500).send(error.message));
 
 if (process.argv[2] === "test") {
-  await assertAdmitted(async (path) => (await supertest(app).get(path)).status);
+  await assertAllowed(async (path) => (await supertest(app).get(path)).status);
   process.exit();
 }
 app.listen(process.argv[2], "127.0.0.1");

@@ -10,7 +10,7 @@ import replyFrom from "@fastify/reply-from";
 import websocket from "@fastify/websocket";
 import Fastify from "fastify";
 import { rateLimit, rateLimitHook } from "tidegate/fastify";
-import { assertAdmitted, CORS, call, chunks, MOUNT, OPTIONS, TEXT, UP } from "./common.mjs";
+import { assertAllowed, CORS, call, chunks, MOUNT, OPTIONS, TEXT, UP } from "./common.mjs";
 
 const trace = new AsyncLocalStorage();
 const app = Fastify();
@@ -49,7 +49,7 @@ app.get("/:kind/:id", { compress: false }, ({ params }) =>
 );
 
 if (process.argv[2] === "test") {
-  await assertAdmitted(async (path) => (await app.inject(path)).statusCode);
+  await assertAllowed(async (path) => (await app.inject(path)).statusCode);
   process.exit();
 }
 await app.listen({ port: Number(process.argv[2]), host: "127.0.0.1" });

@@ -8,7 +8,7 @@ import { timeout } from "hono/timeout";
 import { validator } from "hono/validator";
 import { withRateLimit } from "tidegate/fetch";
 import { rateLimit } from "tidegate/hono";
-import { assertAdmitted, CORS, call, chunks, MOUNT, OPTIONS, TEXT, UP } from "./common.mjs";
+import { assertAllowed, CORS, call, chunks, MOUNT, OPTIONS, TEXT, UP } from "./common.mjs";
 
 const GZIP = { "content-encoding": "gzip" };
 const app = new Hono().use(cors({ exposeHeaders: CORS.exposedHeaders }), contextStorage());
@@ -58,7 +58,7 @@ const handle = MOUNT === "wrapper" ? withRateLimit(app.fetch, OPTIONS) : app.fet
 export default {
   async fetch(request, ...rest) {
     if (!request.url.endsWith("/test")) return handle(request, ...rest);
-    await assertAdmitted(async (path) => (await app.request(path)).status);
+    await assertAllowed(async (path) => (await app.request(path)).status);
     return new Response("passed");
   },
 };

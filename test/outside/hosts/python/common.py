@@ -52,7 +52,7 @@ def proxy(path, body):
     return iter(answer.read1, b""), headers
 
 
-def assert_admitted(get):
+def assert_allowed(get):
     """Tests rarely read or close a response. More of them than there are permits must pass."""
     statuses = [get("/plain").status_code for _ in range(10)]
     assert statuses == [200] * 10, statuses

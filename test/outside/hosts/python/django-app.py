@@ -4,7 +4,7 @@ import json
 
 import django
 from asgiref.sync import async_to_sync, iscoroutinefunction, markcoroutinefunction, sync_to_async
-from common import CLIENT, MOUNT, OPTIONS, PACKED, SETTINGS, TEXT, assert_admitted, async_endless, proxy, stream
+from common import CLIENT, MOUNT, OPTIONS, PACKED, SETTINGS, TEXT, assert_allowed, async_endless, proxy, stream
 from django.conf import settings
 from django.core.asgi import get_asgi_application
 from django.core.wsgi import get_wsgi_application
@@ -116,5 +116,5 @@ if __name__ == "__main__":
     async def fetch(url):
         return await test.AsyncClient().get(url)
 
-    assert_admitted(test.Client().get)
-    assert_admitted(async_to_sync(fetch))
+    assert_allowed(test.Client().get)
+    assert_allowed(async_to_sync(fetch))

@@ -3,7 +3,7 @@
 import asyncio
 from contextvars import ContextVar
 
-from common import CLIENT, MOUNT, OPTIONS, PACKED, TEXT, UP, assert_admitted, async_endless, proxy, stream, urlopen
+from common import CLIENT, MOUNT, OPTIONS, PACKED, TEXT, UP, assert_allowed, async_endless, proxy, stream, urlopen
 from fastapi import APIRouter, Depends, FastAPI, Request, Response, UploadFile, WebSocket
 from fastapi.middleware.cors import CORSMiddleware
 from fastapi.middleware.gzip import GZipMiddleware
@@ -91,4 +91,4 @@ async def socket(socket: WebSocket):
 if __name__ == "__main__":
     from fastapi.testclient import TestClient
 
-    assert_admitted(TestClient(app).get)
+    assert_allowed(TestClient(app).get)

@@ -1,6 +1,6 @@
 """The application of ../README.md in Flask. As a program, it runs the test client."""
 
-from common import CLIENT, MOUNT, OPTIONS, PACKED, assert_admitted, proxy, stream
+from common import CLIENT, MOUNT, OPTIONS, PACKED, assert_allowed, proxy, stream
 from flask import Flask, Response, g, redirect, request, send_file, stream_with_context
 from flask_cors import CORS
 from tidegate_client import Client
@@ -31,4 +31,4 @@ for rule, view in {
     app.add_url_rule(rule, rule, view, methods=["GET", "POST"])
 
 if __name__ == "__main__":
-    assert_admitted(app.test_client().get)
+    assert_allowed(app.test_client().get)

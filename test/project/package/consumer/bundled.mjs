@@ -13,7 +13,7 @@ async function main() {
   const decisions = [];
   for (let turn = 0; turn < 2; turn += 1) {
     const { allowed, source } = await limiter.check({ policy: "api", key });
-    decisions.push(`${source} ${allowed ? "admits" : "denies"}`);
+    decisions.push(`${source} ${allowed ? "allows" : "denies"}`);
   }
   console.log(decisions.join(", "));
   await limiter.close();

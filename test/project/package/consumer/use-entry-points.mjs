@@ -59,7 +59,7 @@ const { configurations } = await simulate({
   traffic: [{ rate: 10, arrivals: "constant", keys: ["a"] }],
   configurations: { central: { limits: policies.api.limits } },
 });
-assert.deepEqual(configurations[0].admittedOverIdeal, 1);
+assert.deepEqual(configurations[0].allowedOverIdeal, 1);
 console.log("tidegate-simulator");
 
 assert.throws(() => validateNumber("size", 9, { least: 1, most: 5 }), {

@@ -32,7 +32,7 @@ export function addAdminCommands(
     "the denials of the last 15 minutes",
   )
     .description(
-      "Show why a key is denied or admitted, in one policy or in all, or look up the id of a denial.",
+      "Show why a key is denied or allowed, in one policy or in all, or look up the id of a denial.",
     )
     .option(
       "--cost <units>",
@@ -99,7 +99,7 @@ function addOverride(program: Command, add: Add): void {
     .option("--plan <plan>", "a plan of the policy, whichever one the requests choose")
     .addOption(new Option("--only", "no other limit than --limit stays in force").conflicts("plan"))
     .addOption(
-      new Option("--unlimited", "admit all requests").conflicts(["limit", "plan", "only"]),
+      new Option("--unlimited", "allow all requests").conflicts(["limit", "plan", "only"]),
     );
   withRevision(add(override, "remove <policy> <key>", "removeOverride"))
     .description("Remove an override or a block. The key keeps its plan.")

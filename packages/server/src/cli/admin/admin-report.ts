@@ -46,7 +46,7 @@ export function writeExplanations(all: readonly Explanation[]): string {
   return [
     ...all.slice(0, 1).map(({ key }) => `The key ${quote(key)} in all policies:\n`),
     ...(rows.length > 0 ? [writeTable(rows)] : []),
-    ...(others.length > 0 ? [`Admitted, and no denial is known: ${sayFirst(others)}.`] : []),
+    ...(others.length > 0 ? [`Allowed, and no denial is known: ${sayFirst(others)}.`] : []),
     ...new Set(all.flatMap(({ gaps = [] }) => gaps)),
     "For the limits of one policy: tidegate explain POLICY KEY\n",
   ].join("\n");

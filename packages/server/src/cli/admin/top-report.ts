@@ -50,9 +50,9 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
     );
   };
   const figures = [
-    `${sayNumber(allowed)} admitted`,
+    `${sayNumber(allowed)} allowed`,
     `${sayNumber(denied)} denied (${sayPercent(denied / (allowed + denied || 1))})`,
-    ...(shadowDenied > 0 ? [`${sayNumber(shadowDenied)} admitted only by shadow mode`] : []),
+    ...(shadowDenied > 0 ? [`${sayNumber(shadowDenied)} allowed only by shadow mode`] : []),
     ...(degraded > 0 ? [`${sayNumber(degraded)} answered without the store`] : []),
     distinctKeys === 1 ? "one key" : `about ${sayNumber(distinctKeys)} keys`,
   ];

@@ -32,7 +32,7 @@ export async function openRatelimit(
     const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
     return (response, answered) => {
       const { questions } = answered;
-      // A denial stands, also one for overload: after an error, Envoy may admit the request.
+      // A denial stands, also one for overload: after an error, Envoy may allow the request.
       const hasFailed =
         questions.some((one) => one?.decision?.source === "fail-open") &&
         !questions.some((one) => one?.isDenied);

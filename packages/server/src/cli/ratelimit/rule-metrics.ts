@@ -13,7 +13,7 @@ const COUNTERS = {
   within_limit: "Hits within the limit.",
   near_limit: "Hits within the limit, but above NEAR_LIMIT_RATIO of it.",
   over_limit: "Hits over the limit.",
-  shadow_mode: "Hits over the limit that shadow mode admitted.",
+  shadow_mode: "Hits over the limit that shadow mode allowed.",
 };
 
 type RuleCounts = Record<keyof typeof COUNTERS, number> & { labels: Record<string, string> };

@@ -1,5 +1,5 @@
 // `tidegate simulate SCENARIO`: runs configurations side by side in virtual time, with the faults of the scenario, and
-// prints how much each admitted, denied and cost.
+// prints how much each allowed, denied and cost.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";

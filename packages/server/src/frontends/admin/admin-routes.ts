@@ -98,7 +98,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   "/explain": {
     GET: {
       name: "explain",
-      summary: "Why a key is denied or admitted; takes nothing",
+      summary: "Why a key is denied or allowed; takes nothing",
       query: explainQuery,
       response: explanation,
       answer: getExplanation,

@@ -49,7 +49,7 @@ const ruleEntries = {
   }),
   alternative: optional(looseFlag, {
     description:
-      "`true`: of all descriptors of a request that match such rules, only one must be admitted",
+      "`true`: of all descriptors of a request that match such rules, only one must be allowed",
   }),
 };
 

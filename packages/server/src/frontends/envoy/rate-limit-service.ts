@@ -1,4 +1,4 @@
-// envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
+// envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy allows the request by default. So only a wrong
 // token or permission gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
 // answered with a denial.
 
@@ -24,7 +24,7 @@ import { type DescriptorStatus, writeResponse } from "./write-response.ts";
 
 const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
 const METHOD = "ShouldRateLimit";
-const ADMITTED: DescriptorStatus = { isDenied: false };
+const ALLOWED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
 /** Created once, because a stack trace takes longer than a decision. */
 const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived by xDS yet.");
@@ -107,7 +107,7 @@ export class RateLimitService implements GrpcService {
       if (this.lacksLimits()) throw NO_LIMITS;
       this.#misses.unknownDomain(`envoy.domains and envoy.files lack ${show(request.domain)}`);
       return writeResponse(
-        request.descriptors.map(() => ADMITTED),
+        request.descriptors.map(() => ALLOWED),
         false,
       );
     }
@@ -149,7 +149,7 @@ export class RateLimitService implements GrpcService {
   readonly #refundFailed = (error: unknown) => this.#misses.refund(messageOf(error));
 
   readonly #statusOf = (question: DescriptorCall | undefined): DescriptorStatus => {
-    if (question === undefined) return ADMITTED;
+    if (question === undefined) return ALLOWED;
     const { limiter, node } = this.#context;
     const { isDenied, decision, request, noUnits } = question;
     // A reload may have removed the policy during the call.
@@ -211,7 +211,7 @@ function createMisses({ metrics, timers, logger, node }: FrontendContext) {
     noRule: counter("no-rule"),
     rejected: problem(
       "rejected",
-      "a call of Envoy was rejected, so Envoy admits the request unless it has failure_mode_deny",
+      "a call of Envoy was rejected, so Envoy allows the request unless it has failure_mode_deny",
     ),
     refund: warning("refund", "could not refund units for Envoy"),
     unknownDomain: problem(

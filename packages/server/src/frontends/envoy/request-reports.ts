@@ -25,16 +25,16 @@ export class RequestReports {
     const requests = questions.filter(
       (one) => !this.#isSecondCall(one) && one.alternative !== "exhausted",
     );
-    const isAdmitted = ![...requests, ...checks].some(({ isDenied }) => isDenied);
+    const isAllowed = ![...requests, ...checks].some(({ isDenied }) => isDenied);
     // Like a list of checks, a request counts under its strictest policy.
     const strictest = checks.length > 0 ? undefined : requests.reduce(stricter, undefined);
     for (const one of questions) {
       const { decision, kind, hits } = one;
       const units = kind === "charge" ? hits : 0;
-      const isAlsoAdmitted = isAdmitted && one !== strictest && requests.includes(one);
-      if (one === strictest) this.#telemetry.onDecision(decision!, isAdmitted ? units : hits || 1);
-      if (one !== strictest || !isAdmitted)
-        this.#telemetry.alsoUsed(decision!, units, isAlsoAdmitted);
+      const isAlsoAllowed = isAllowed && one !== strictest && requests.includes(one);
+      if (one === strictest) this.#telemetry.onDecision(decision!, isAllowed ? units : hits || 1);
+      if (one !== strictest || !isAllowed)
+        this.#telemetry.alsoUsed(decision!, units, isAlsoAllowed);
     }
   };
 

@@ -16,7 +16,7 @@ import { headersOf, isDecision, type LimiterRoute } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
 
-/** With a shorter timeout, a client would take the wait for a permit for an outage, and might admit the request. */
+/** With a shorter timeout, a client would take the wait for a permit for an outage, and might allow the request. */
 const PATIENT_MS = 200;
 
 type AnyCall = ServiceCall<CallInput, Promise<unknown>>;
@@ -25,8 +25,8 @@ const METHODS = new Map<string, AnyCall>(Object.entries(CALLS));
 
 const batchItem = v.strictObject({
   method: about(v.string("the name of a method"), {
-    enum: [...METHODS.keys(), "admit"],
-    description: "admit is reserve if the limits of the key have permits, and otherwise check",
+    enum: [...METHODS.keys(), "guard"],
+    description: "guard is reserve if the limits of the key have permits, and otherwise check",
   }),
   body: about(
     v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
@@ -43,7 +43,7 @@ const batchBody = resource("BatchRequest", {
   ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
   timeoutMs: optionalOf(
     v.number("a number"),
-    `The caller's timeout. From ${PATIENT_MS} on, admit waits up to 50 ms for a permit`,
+    `The caller's timeout. From ${PATIENT_MS} on, allow waits up to 50 ms for a permit`,
   ),
 });
 
@@ -101,7 +101,7 @@ async function run(
 ): Promise<v.InferOutput<typeof batchAnswer>> {
   const { limiter, unexpected } = context;
   try {
-    const call = method === "admit" ? admission(limiter, body, timeoutMs) : METHODS.get(method);
+    const call = method === "guard" ? guardCall(limiter, body, timeoutMs) : METHODS.get(method);
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
@@ -126,7 +126,7 @@ async function run(
   }
 }
 
-function admission(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
+function guardCall(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
   try {
     const request = body as CheckRequest;
     const { limits } = limiter.describe(request.policy ?? "", request.key, request);

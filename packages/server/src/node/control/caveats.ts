@@ -27,7 +27,7 @@ export function findCaveat(
       ? "only after the other override of the key has ended"
       : undefined;
   if (!(value as OverrideDefinition).blocked) return undefined;
-  if (live?.definition.shadow) return "the policy has shadow: true, and admits blocked keys too";
+  if (live?.definition.shadow) return "the policy has shadow: true, and allows blocked keys too";
   const hasOthers =
     (live?.overrides.size ?? 0) > (current ? 1 : 0) && live?.definition.plans !== undefined;
   const isMany = key.includes("*") || /\/(?!32$|128$)\d+$/.test(canonicalKey(key));

@@ -1,4 +1,4 @@
-// Explains why a key is admitted or denied. Takes nothing.
+// Explains why a key is allowed or denied. Takes nothing.
 
 import {
   type CheckRequest,
@@ -78,7 +78,7 @@ export async function explain(
     summary:
       summarize(decision, reasonOf(decision, request.cost, override, isShare)) + block + note,
     ...outlook,
-    admittedAt: retryAfterMs === null ? null : toIso(node.date.nowMs() + retryAfterMs),
+    allowedAt: retryAfterMs === null ? null : toIso(node.date.nowMs() + retryAfterMs),
     onlyHeld: decision.onlyHeld,
     definitions: limits,
     override,
@@ -120,14 +120,14 @@ function outlookOf(decision: KeyStatus, limits: readonly ShownLimit[]): Outlook 
 
 function summarize(decision: Decision, reason: string): string {
   const { allowed, shadow, retryAfterMs } = decision;
-  if (allowed) return `Admitted${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
+  if (allowed) return `Allowed${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
   if (!isCounted(decision)) return `Denied: ${reason}.`;
   if (decision.onlyHeld)
     return `Denied: ${reason}. The missing units are only held, and may come back at any time.`;
   const wait =
     retryAfterMs === null
       ? "Waiting does not help"
-      : `Admitted again in ${sayDuration(retryAfterMs)}`;
+      : `Allowed again in ${sayDuration(retryAfterMs)}`;
   return `Denied: ${reason}. ${wait}.`;
 }
 
@@ -144,7 +144,7 @@ function reasonOf(
   if (!isCounted(decision) && decision.retryAfterMs === null)
     return "the request costs more than the limit";
   if (!isCounted(decision))
-    return `the policy ${decision.allowed ? "admits" : "refuses"} requests while the store does not answer`;
+    return `the policy ${decision.allowed ? "allows" : "refuses"} requests while the store does not answer`;
   if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
   const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
   const left = isShare

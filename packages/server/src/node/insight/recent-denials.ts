@@ -17,10 +17,10 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
   blocked: ["the key was blocked", "If it still is, remove its override, or reset the key."],
   "(fail-closed)": [
     "the store did not answer",
-    'With onStoreFailure "local" or "allow", the policy admits requests during an outage.',
+    'With onStoreFailure "local" or "allow", the policy allows requests during an outage.',
   ],
   "(other)": ["one of many limits was exceeded", "The history does not name that limit."],
-  "(overload)": ["a node was overloaded", "No limit would have admitted them: add nodes."],
+  "(overload)": ["a node was overloaded", "No limit would have allowed them: add nodes."],
   "(quota)": [
     "an Envoy had no quota left for the key",
     "Raise the limit of the key by an override, or lift its block.",

@@ -71,7 +71,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
 
 /** The effect of each onStoreFailure, for one policy and for several. */
 const EFFECTS = {
-  allow: ["admits all requests", "admit all requests"],
+  allow: ["allows all requests", "allow all requests"],
   deny: ["refuses all requests", "refuse all requests"],
   local: ["is counted by each node alone", "are counted by each node alone"],
 } as const;

@@ -15,9 +15,9 @@ const HELP = {
   lag_seconds: "Age of the most outdated data from a reachable node.",
   keys: "Keys with counts.",
   keys_waiting: "Keys with counts that did not fit into a message or the memory yet.",
-  keys_in_debt: "Keys with more units admitted than their limit.",
-  debt_units: "Units admitted above the limits and not repaid yet.",
-  forgiven_units_total: "Units admitted above the limits that are never repaid.",
+  keys_in_debt: "Keys with more units allowed than their limit.",
+  debt_units: "Units allowed above the limits and not repaid yet.",
+  forgiven_units_total: "Units allowed above the limits that are never repaid.",
 };
 
 /** Yields the metrics rate_limiter_gossip_*. */

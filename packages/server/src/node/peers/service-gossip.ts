@@ -123,7 +123,7 @@ async function openTransport(
       connections: {
         // With TLS, only peers complete the handshake.
         watch: (server, extraBytes) =>
-          watchHttp(server, budget, { admits: () => tls !== undefined, extraBytes }),
+          watchHttp(server, budget, { allows: () => tls !== undefined, extraBytes }),
         trust: (socket) => budget.trust(socket, RANK.named),
       },
       telemetry: {

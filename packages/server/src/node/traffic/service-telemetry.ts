@@ -60,7 +60,7 @@ export interface PolicyFacts {
   readonly shadow: boolean;
   /** Has no effect if the policy does not use the store. */
   readonly onStoreFailure: OnStoreFailure;
-  /** Whether `maxOvershoot` lets the policy admit requests without a lease. */
+  /** Whether `maxOvershoot` lets the policy allow requests without a lease. */
   readonly lends: boolean;
 }
 
@@ -269,14 +269,14 @@ export class ServiceTelemetry implements Telemetry {
 
   /**
    * Adds a decision that is not counted as a request of its own.
-   * @param isAdmitted whether it belongs to an admitted request, which counts under another policy.
+   * @param isAllowed whether it belongs to an allowed request, which counts under another policy.
    */
-  alsoUsed(decision: Decision, units: number, isAdmitted: boolean): void {
+  alsoUsed(decision: Decision, units: number, isAllowed: boolean): void {
     const { policy, key } = decision;
-    if (isAdmitted && decision.shadow) this.#shadowed(decision);
+    if (isAllowed && decision.shadow) this.#shadowed(decision);
     const spent = isCounted(decision) ? units : 0;
-    if (isAdmitted || spent > 0)
-      trafficOf(this.#find(policy)).allow(key, hashOf(key), spent, isAdmitted ? 1 : 0);
+    if (isAllowed || spent > 0)
+      trafficOf(this.#find(policy)).allow(key, hashOf(key), spent, isAllowed ? 1 : 0);
   }
 
   quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {

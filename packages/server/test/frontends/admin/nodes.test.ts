@@ -144,12 +144,12 @@ test("while Redis is away, changes stay and new ones are refused; an empty Redis
   await assert.rejects(node.override({ key: "b", blocked: true }), /503 Nothing was changed/);
   assert.ok(await isBlocked(node, "a"));
   assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "b" }), {
-    summary: "Admitted: the policy admits requests while the store does not answer.",
+    summary: "Allowed: the policy allows requests while the store does not answer.",
   });
   await eventually(async () =>
     assert.match(
       (await node.status()).degraded[0]!,
-      /^Redis is down since 20.*Z: `api`.* admits? all requests/,
+      /^Redis is down since 20.*Z: `api`.* allows? all requests/,
     ),
   );
   const empty = await startRedis({ port: redis.port });

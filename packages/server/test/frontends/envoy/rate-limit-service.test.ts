@@ -179,7 +179,7 @@ test("256 descriptors are decided as one, and a request with more is denied", as
   assert.match(JSON.stringify(log.lines), /descriptors must be at most 256 with a limit, got 257/);
 });
 
-test("a message that is too large is denied, because Envoy would admit after an error", {
+test("a message that is too large is denied, because Envoy would allow after an error", {
   skip: onlyLong,
 }, async (context) => {
   const { ask, log } = await serve(context);
@@ -200,7 +200,7 @@ test("a wrong token or permission is a gRPC error, and the dashboard shows it", 
   });
   const headers = { authorization: "Bearer ops" };
   const admin = createHttpClient(service.addresses.admin.port);
-  const shown = /Envoy admits the request unless it has failure_mode_deny: The token is unknown/;
+  const shown = /Envoy allows the request unless it has failure_mode_deny: The token is unknown/;
   assert.match((await admin("GET", "/admin/v1/status", undefined, { headers })).text, shown);
   assert.match(JSON.stringify(log.lines), shown);
   // A refund without the permission `hold` is left out, and the check beside it is decided.

@@ -86,10 +86,10 @@ test("the service never replaces another file, and needs a short absolute path",
     await assert.rejects(createConfiguration({ socket: path }), /absolute path/);
 });
 
-test("a thin client gets headers, denials and plain limits, and admit holds only permits", async (t) => {
+test("a thin client gets headers, denials and plain limits, and guard holds only permits", async (t) => {
   const { http } = await serve(t);
-  const job = { method: "admit", body: JOB };
-  const calls = [job, job, { method: "admit", body: API }, { method: "admit", body: null }];
+  const job = { method: "guard", body: JOB };
+  const calls = [job, job, { method: "guard", body: API }, { method: "guard", body: null }];
   const { text } = await http("POST", "/v1/batch", { calls, ready: true });
   const { answers, catalog } = JSON.parse(text);
   assert.ok(answers[0].result.ttlMs > 0);
@@ -100,14 +100,14 @@ test("a thin client gets headers, denials and plain limits, and admit holds only
   assert.deepEqual([catalog.limits.ai[""][0].limit, catalog.limits.ai.pro[0].limit], [100, 1_000]);
 });
 
-test("admit waits for a permit, unless the timeout of the client is too short for that", async (t) => {
+test("guard waits for a permit, unless the timeout of the client is too short for that", async (t) => {
   const { http } = await serve(t);
-  const admit = { method: "admit", body: JOB };
+  const guard = { method: "guard", body: JOB };
   const run = async (timeoutMs: number, calls: object[]) =>
     JSON.parse((await http("POST", "/v1/batch", { calls, timeoutMs })).text).answers[0].result;
   for (const timeoutMs of [50, 250]) {
-    const held = await run(timeoutMs, [admit]);
-    const next = await run(timeoutMs, [admit, { method: "settle", body: held }]);
+    const held = await run(timeoutMs, [guard]);
+    const next = await run(timeoutMs, [guard, { method: "settle", body: held }]);
     assert.equal(next.allowed, timeoutMs === 250);
   }
 });

@@ -22,9 +22,9 @@ test("replies keep their order, and another command waits for those before it", 
   );
   await until(() => store.waiting.length >= 2);
   assert.equal(store.waiting.length, 2);
-  for (const { admit } of store.waiting.splice(0).reverse()) admit();
+  for (const { allow } of store.waiting.splice(0).reverse()) allow();
   await until(() => store.waiting.length === 1);
-  store.waiting[0]!.admit();
+  store.waiting[0]!.allow();
   assert.match(await replies, /:99\r.*:98\r.*:97\r.*\+OK/s);
 });
 
@@ -36,10 +36,10 @@ test("long pipelines wait for the store, and are not refused as overload", async
     exchange(encode(`TIDEGATE.CHECK api ${key}`).repeat(2_000) + encode("QUIT")),
   );
   await until(() => keys.every((key) => store.waiting.some((call) => call.key === key)));
-  let admitted = 0;
+  let allowed = 0;
   await until(() => {
-    admitted += store.waiting.splice(0).map(({ admit }) => admit()).length;
-    return admitted === 16_000;
+    allowed += store.waiting.splice(0).map(({ allow }) => allow()).length;
+    return allowed === 16_000;
   });
   assert.equal((await Promise.all(replies)).join("").match(/\+store/g)?.length, 16_000);
 });
@@ -72,7 +72,7 @@ test("a drain answers the commands in flight, and closes idle connections", asyn
   await until(() => store.waiting.length === 1);
   void service.drain();
   assert.equal(await idle, "");
-  store.waiting[0]!.admit();
+  store.waiting[0]!.allow();
   assert.match(await busy, /\+store.*PONG/s);
 });
 

@@ -88,7 +88,7 @@ test("a reader finds no name of another policy in an outage, or by the id of a d
   const headers = { authorization: `Bearer ${TOKEN}` };
   const { text } = await http("POST", "/v1/check", { policy: "login", key: "a" }, { headers });
   const { call, status, explain } = adminOf(service.addresses.admin.port, "api");
-  await eventually(async () => assert.match((await status()).degraded[0]!, /`api` admits all/));
+  await eventually(async () => assert.match((await status()).degraded[0]!, /`api` allows all/));
   for (const path of ["/status", "/history", "/history?policy=", "/policies"])
     assert.doesNotMatch(JSON.stringify(await call("GET", path).catch(String)), /login/, path);
   await assert.rejects(explain({ id: JSON.parse(text).problem.instance }), /403/);

@@ -90,12 +90,12 @@ test("explain has every limit and the author of the override, and takes nothing"
   );
   assert.match(
     summary,
-    /^Denied: the limit "short" has 1 of 2 left, and the request costs 2. Admitted again in/,
+    /^Denied: the limit "short" has 1 of 2 left, and the request costs 2. Allowed again in/,
   );
   await node.override({ key: "user:*", blocked: true, author: "ada" }, "login");
   assert.partialDeepStrictEqual(await node.explain(query), {
     summary: "Denied: an override blocks the key. Waiting does not help.",
-    ...{ admittedAt: null, revision: 1, override: { key: "user:*", origin: { author: "ada" } } },
+    ...{ allowedAt: null, revision: 1, override: { key: "user:*", origin: { author: "ada" } } },
   });
 });
 

@@ -28,17 +28,17 @@ async function allKnow(nodes: readonly ClusterNode[], policy: string, used: numb
   }
 }
 
-/** Takes units one by one until so many were admitted, or it denies for good; resolves to how many were. */
+/** Takes units one by one until so many were allowed, or it denies for good; resolves to how many were. */
 async function takeUpTo(node: ClusterNode, policy: string, units: number): Promise<number> {
-  let admitted = 0;
+  let allowed = 0;
   let denied = 0;
-  while (admitted < units && denied < 50) {
+  while (allowed < units && denied < 50) {
     if (await node.check(policy)) {
-      admitted += 1;
+      allowed += 1;
       denied = 0;
     } else denied += 1;
   }
-  return admitted;
+  return allowed;
 }
 
 /** Returns the complete lines of gossip in a folder of counts, decoded. */
@@ -172,13 +172,13 @@ test("a frozen node is away; each side uses the whole limit or its share, by pol
     for (const node of [b, c]) node.thaw();
     for (const node of nodes) await node.waitForReachable(3);
     await allKnow(nodes, "api", 100);
-    let admitted = share;
+    let allowed = share;
     for (const [index, node] of nodes.entries()) {
-      admitted += await takeUpTo(node, "shared", 100);
-      // A node that does not have the latest counts yet may admit a unit too many.
-      await allKnow(nodes.slice(index + 1), "shared", admitted);
+      allowed += await takeUpTo(node, "shared", 100);
+      // A node that does not have the latest counts yet may allow a unit too many.
+      await allKnow(nodes.slice(index + 1), "shared", allowed);
     }
-    assert.ok(admitted <= 100, `${admitted} of 100`);
+    assert.ok(allowed <= 100, `${allowed} of 100`);
     for (const node of nodes) assert.equal(await node.check("api"), false);
   });
 });

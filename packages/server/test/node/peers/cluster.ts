@@ -100,7 +100,7 @@ export class ClusterNode {
     });
   }
 
-  /** Takes `cost`; answers whether it was admitted. */
+  /** Takes `cost`; answers whether it was allowed. */
   async check(policy: string, cost = 1): Promise<boolean> {
     const { status, json } = await this.http("POST", "/v1/check", { policy, key: "k", cost });
     assert.equal(status, 200);

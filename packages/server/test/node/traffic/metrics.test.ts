@@ -131,7 +131,7 @@ test("flags that a policy can set have a series from the start", async () => {
       `rate_limiter_request_total{policy="trial",allowed="${allowed}",source="local"}`,
     );
   };
-  assert.deepEqual([count(true), count(false)], [2, 0], "what a shadow denied was admitted");
+  assert.deepEqual([count(true), count(false)], [2, 0], "what a shadow denied was allowed");
 });
 
 test("policies with leases have lease metrics from the start", async () => {

@@ -17,7 +17,7 @@ import { ADAPTIVE_WIDTH, type AdaptiveLimit } from "./arithmetic.ts";
 export interface AdaptiveOptions extends Omit<NamedOptions, "unit"> {
   /** The mean latency to hold, such as "60ms": about three times that without load. A number means milliseconds. */
   readonly target: string | number;
-  /** Requests in flight that each node always admits. By default the limit can fall below one request. */
+  /** Requests in flight that each node always allows. By default the limit can fall below one request. */
   readonly floor?: number | undefined;
   /** The most requests in flight of each priority, on each node. Default 1,000. */
   readonly max?: number | undefined;
@@ -57,7 +57,7 @@ export const ADAPTIVE = defineAlgorithm({
 export const ADAPTIVE_WORDS: AlgorithmWords<typeof ADAPTIVE> = {
   options: {
     target: ["Mean latency to hold: about three times that without load", "60ms"],
-    floor: ["Requests in flight that each node always admits", 5],
+    floor: ["Requests in flight that each node always allows", 5],
     max: ["Most requests in flight of each priority on each node; default 1,000", 200],
     ttl: ["Time until a permit expires, unless it is extended", "30s"],
   },

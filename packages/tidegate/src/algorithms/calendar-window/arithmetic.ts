@@ -1,5 +1,5 @@
 // Calendar window: at most `limit` units per day, week, month or year, in the local time of a time zone. A day of 23 or
-// 25 hours is one day. Any span no longer than a window admits at most twice the limit, if there is a burst on each
+// 25 hours is one day. Any span no longer than a window allows at most twice the limit, if there is a burst on each
 // side of midnight. If the clock is stepped back, no units become free, and no key is locked out beyond the end of the
 // next window. This node computes the boundaries, also for the Lua twin, arithmetic.lua.
 

@@ -103,7 +103,7 @@ function untilCovered({ guaranteed }: FairShareLimit, { spent, burst }: Amounts,
 }
 
 /**
- * Returns the microseconds until `cost` units are admitted: 0 for now, Infinity for never.
+ * Returns the microseconds until `cost` units are allowed: 0 for now, Infinity for never.
  * @param ahead units that other keys of the same call take first.
  * @param backsOff whether a key that is over its share waits longer. Others would take the first free units anyway.
  */
@@ -129,7 +129,7 @@ export function waitFairShare(
   return Math.min(wait, untilFull, Math.max(untilCovered(limit, amounts, amount), untilFree));
 }
 
-/** Takes `cost` units, which must be admitted. Returns whether the guarantee paid. */
+/** Takes `cost` units, which must be allowed. Returns whether the guarantee paid. */
 export function takeFairShare(limit: FairShareLimit, state: State, cost: number): boolean {
   const { numbers, at } = state;
   const amounts = read(limit, state);
@@ -148,7 +148,7 @@ export function chargeFairShare(limit: FairShareLimit, state: State, units: numb
   const amounts = read(limit, state);
   const { whole, used, lead } = amounts;
   const amount = Math.min(units * SCALE, Math.max(16 * whole - lead, 2 * whole - used));
-  // The guarantee pays until it is in debt. Otherwise it would go on admitting small estimates of large costs.
+  // The guarantee pays until it is in debt. Otherwise it would go on allowing small estimates of large costs.
   const isCovered = limit.guaranteed.units > 0 && amounts.spent <= amounts.burst;
   if (amount > 0) add(limit, state, amounts, amount, isCovered);
 }
@@ -210,7 +210,7 @@ function write(limit: FairShareLimit, state: State, used: number, lead: number, 
   if (keepUs === 0) numbers.fill(0, at + TAG, at + limit.width);
 }
 
-/** Estimates how many requests of one unit the key can make now. If that is above 0, the next one is admitted. */
+/** Estimates how many requests of one unit the key can make now. If that is above 0, the next one is allowed. */
 export function remainingFairShare(limit: FairShareLimit, state: State): number {
   if (waitFairShare(limit, state, 1) > 0) return 0;
   const { whole, used, capacity, size, lead, slope, spent, burst } = read(limit, state, SCALE);

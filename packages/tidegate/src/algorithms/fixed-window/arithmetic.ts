@@ -1,5 +1,5 @@
 // Fixed window: at most `limit` units per window, with windows aligned to the epoch. Any span of n windows' length
-// admits at most n + 1 times the limit; even a short one admits twice the limit if there is a burst on each side of a
+// allows at most n + 1 times the limit; even a short one allows twice the limit if there is a burst on each side of a
 // boundary. If the clock is stepped back, no units become free, and no key is locked out for more than one extra
 // window. Lua twin: arithmetic.lua.
 
@@ -19,7 +19,7 @@ export interface FixedWindowLimit extends LimitBase {
 
 /**
  * Brings the state to `now`. After a step back of the clock, the window of the state may be ahead. If it is at most one
- * length ahead, it stays with its count, so that jitter at a boundary admits nothing twice. If it is farther ahead, its
+ * length ahead, it stays with its count, so that jitter at a boundary allows nothing twice. If it is farther ahead, its
  * count moves to the current window, so that no key is locked out for more than one extra window.
  */
 export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }: State): void {

@@ -2,8 +2,8 @@
 // proportion to its overlap with the window that ends now, as if its units were evenly spread. Lua twin:
 // arithmetic.lua.
 //
-// Overshoot: an aligned window admits at most the limit L. Take a span of one window's length that begins at the
-// fraction f of a window with P units, A of them within the span. It admits at most L + A - ceil(P (1 - f)). That is at
+// Overshoot: an aligned window allows at most the limit L. Take a span of one window's length that begins at the
+// fraction f of a window with P units, A of them within the span. It allows at most L + A - ceil(P (1 - f)). That is at
 // most L if the end of the window was no busier than its average, never more than L + floor(P f), and 2 L - 1 in the
 // worst case: a burst at the end of a window, and another one window later.
 //

@@ -20,7 +20,7 @@ export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
 
 /**
  * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts
- * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length admits less
+ * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length allows less
  * than 2 × limit.
  * @throws TidegateError INVALID_OPTION naming the option.
  */

@@ -5,7 +5,7 @@
 // Example: 100 units, refilled at 10/s. With 30 in use, TAT is now + 3 s. A cost of 5 moves it to now + 3.5 s. A cost
 // that would move it beyond now + 10 s is denied.
 //
-// In any span of length s it admits at most capacity + rate × s, plus the units given back in the span. It denies no
+// In any span of length s it allows at most capacity + rate × s, plus the units given back in the span. It denies no
 // request that would keep to this. If the clock is stepped forward, the bucket refills for the skipped time. If it is
 // stepped back, no units become free, and no key is locked out for longer than a full refill takes.
 //
@@ -88,7 +88,7 @@ export const MAX_FILL_US = 36_500 * 86_400_000_000;
 // The exact TAT is `rest` / units of a microsecond later. At most `ceiling` units were in use when the state was
 // written, so a TAT farther ahead means that the clock was stepped back. The ceiling comes from the limit that wrote
 // the state. In a rolling deploy, two definitions of the limit are in use, and neither may forget units that the other
-// admitted. (0, 0) is an unused bucket, and so is every TAT that is not after `now`.
+// allowed. (0, 0) is an unused bucket, and so is every TAT that is not after `now`.
 
 /**
  * Brings the state to `now`. After a step back of the clock, it reduces the units in use to the ceiling, so that no key

@@ -47,7 +47,7 @@ export const TOKEN_BUCKET_WORDS: AlgorithmWords<typeof TOKEN_BUCKET> = {
 
 /**
  * Creates a token bucket: bursts of up to `capacity` units, and the rate `refill` in the long run. In any span of
- * length t it admits at most capacity + rate × t.
+ * length t it allows at most capacity + rate × t.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function tokenBucket(

@@ -6,7 +6,7 @@ import type { LimitDescription, PolicyDescription, Reservation } from "../../lim
 import { validateDuration } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
-import { reportError } from "../core/admission.ts";
+import { reportError } from "../core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../core/misuse.ts";
 import {
   type BudgetOptions,
@@ -23,7 +23,7 @@ import { type Asked, type CallTokens, TokenMeter, type UsageReport } from "./tok
 import { type CallCost, mapUnits, unitsOf } from "./tokens.ts";
 import { watch } from "./watch.ts";
 
-/** An admitted call. */
+/** An allowed call. */
 export interface Turn {
   /** Records an event of the response. Never throws. */
   note<Event>(event: Event, read: (event: Event) => UsageReport): void;
@@ -209,7 +209,7 @@ function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
   });
 }
 
-/** Lowers all units in proportion until they fit a limit. None falls to 0, which a used-up limit would admit. */
+/** Lowers all units in proportion until they fit a limit. None falls to 0, which a used-up limit would allow. */
 function lower(cost: CallCost, { unit = "", limit, soft }: LimitDescription): CallCost {
   const part = !soft && limit > 0 && cost[unit]! > limit ? limit / cost[unit]! : 1;
   return mapUnits(cost, (amount) => amount && Math.max(Math.round(amount * part), 1));

@@ -1,6 +1,6 @@
 // The messages of one socket. They are decided concurrently, and delivered in the order of their arrival.
 
-import type { Admission, Refused } from "./admission.ts";
+import type { Refused, Verdict } from "./call-guard.ts";
 import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
@@ -8,7 +8,7 @@ const MAX_OPEN = 10_000;
 /** Maximum size of the messages that wait behind the first. The server's own setting bounds a single message. */
 const MAX_WAITING_BYTES = 32 * 2 ** 20;
 
-/** A message that waits. `deliver` is set once it is admitted. */
+/** A message that waits. `deliver` is set once it is allowed. */
 interface WaitingMessage {
   readonly bytes: number;
   deliver?: () => void;
@@ -16,7 +16,7 @@ interface WaitingMessage {
 
 /** The steps for one message. */
 interface InboxSteps<Answer, Result extends RequestOutcome> {
-  admit(exchange: ManualExchange<Result>): Promise<Admission<Answer>> | "proceed";
+  decide(exchange: ManualExchange<Result>): Promise<Verdict<Answer>> | "proceed";
   /** Calls the handler, and ends the exchange if it is watched. */
   deliver(exchange: ManualExchange<Result>): void;
   refuse(refused: Refused<Answer>): void;
@@ -43,15 +43,15 @@ export class Inbox<Result extends RequestOutcome> {
 
   async receive<Answer>(
     data: unknown,
-    { admit, deliver, refuse }: InboxSteps<Answer, Result>,
+    { decide, deliver, refuse }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
     const place: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
     this.#waitingBytes += place.bytes;
     this.#open.add(exchange);
     this.#waiting.add(place);
-    const admission = await admit(exchange);
-    if (admission === "proceed") {
+    const verdict = await decide(exchange);
+    if (verdict === "proceed") {
       place.deliver = () => {
         deliver(exchange);
         if (exchange.isWatched) exchange.onceOver(() => this.#open.delete(exchange));
@@ -62,7 +62,7 @@ export class Inbox<Result extends RequestOutcome> {
       this.#waitingBytes -= place.bytes;
       this.#open.delete(exchange);
       exchange.end(this.#unanswered);
-      if (admission !== "gone") refuse(admission);
+      if (verdict !== "gone") refuse(verdict);
     }
     for (const first of this.#waiting) {
       if (first.deliver === undefined) break;

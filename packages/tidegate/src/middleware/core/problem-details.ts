@@ -52,7 +52,7 @@ function detailOf({ limitName, limit, remaining, retryAfterMs }: Decision): stri
   // Only a blocked key has a limit of 0.
   if (limit === 0) return `Requests of this caller are blocked; ${helps(retryAfterMs)}.`;
   if (retryAfterMs === null) {
-    return `The request costs more than the limit "${limitName}" of ${limit} can ever admit; ${helps(null)}.`;
+    return `The request costs more than the limit "${limitName}" of ${limit} can ever allow; ${helps(null)}.`;
   }
   return (
     `The limit "${limitName}" of ${limit} has ${remaining} left, which is less than the request costs; ` +

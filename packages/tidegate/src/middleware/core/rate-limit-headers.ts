@@ -98,7 +98,7 @@ function writeOlder(
  *   "concurrent-requests". Soft limits are sent too, with a mark, because clients should keep to them.
  * - `r` is the number of units left. `t` is the time until there are more, at least 1: until a bucket's next unit or a
  *   window's end. `t` is absent if the whole limit is left, and for permits, which return when their holders finish.
- * - `Retry-After` is the time until this request would be admitted, never less than `t`.
+ * - `Retry-After` is the time until this request would be allowed, never less than `t`.
  * - Clients take both as the time to retry. So a denial has neither if no wait helps, and at most MAX_WAIT_MS in each.
  *
  * Shadow policies send no headers, because they deny nothing. A key without a limit has no quota to send; a blocked key

@@ -21,7 +21,9 @@ export interface DropInOptions {
   readonly prefix?: string;
   /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
   readonly timeout?: string | number;
-  /** If the store does not answer: "error", the default, passes STORE_UNAVAILABLE to the library; "allow" admits. */
+  /**
+   * If the store does not answer: "error", the default, passes STORE_UNAVAILABLE to the library; "allow" ignores it.
+   */
   readonly onStoreFailure?: "error" | "allow";
 }
 

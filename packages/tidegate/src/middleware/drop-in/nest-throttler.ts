@@ -1,4 +1,4 @@
-// A storage for @nestjs/throttler. Like its own storage, it counts the admitted hits of a sliding window.
+// A storage for @nestjs/throttler. Like its own storage, it counts the allowed hits of a sliding window.
 
 import { isCounted } from "../../decision.ts";
 import { MAX_UNITS } from "../../options/options.ts";

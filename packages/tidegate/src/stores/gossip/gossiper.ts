@@ -159,7 +159,7 @@ export class Gossiper {
       this.#requests.start(this.#chooseTargets(now), nextMs);
       const lacksMembers =
         gossip.transport.knowsMembers?.() === false && now - this.#startedAt < REFUSED_US;
-      if (!cluster.hasJoined && (lacksMembers || this.#awaitsAdmission(now))) this.#openedAt = now;
+      if (!cluster.hasJoined && (lacksMembers || this.#awaitsListing(now))) this.#openedAt = now;
       const stalledUs = now - Math.max(this.#openedAt, replica.lastProgressAt);
       const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
       if (hasStalled || (cluster.nodes === 1 && !lacksMembers)) this.#setJoined();
@@ -170,7 +170,7 @@ export class Gossiper {
    * Whether a member may have counts, but does not list this node yet. It may also belong to another cluster. So nodes
    * that reach each other stop waiting for it, or it would keep them from starting.
    */
-  #awaitsAdmission(now: number): boolean {
+  #awaitsListing(now: number): boolean {
     const { gossip, peers } = this.#options;
     const isAlone = peers.away().length === peers.addresses().length;
     return (

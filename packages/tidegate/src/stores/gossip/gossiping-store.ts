@@ -213,7 +213,7 @@ export class GossipingStore implements Store {
     return { ...this.#deny(counted, policy, cost), limits };
   }
 
-  /** Denies a cost that the limits may admit, but that exceeds this node's allowance. */
+  /** Denies a cost that the limits may allow, but that exceeds this node's allowance. */
   #deny(counted: ActiveKey, policy: Policy, cost: number): Decision {
     const waitUs = estimateWaitUs(counted, cost, this.#context);
     const decision = this.#store.deny(policy, counted.counted, cost, waitUs);

@@ -1,5 +1,5 @@
 // Caches denials, so that a key under attack costs the store a call now and then instead of one per request. The cache
-// never admits a request. Each answer is one decision of the store, never a mix of several.
+// never allows a request. Each answer is one decision of the store, never a mix of several.
 
 import { type Decision, EARLIEST_US, withCrossed } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
@@ -20,7 +20,7 @@ interface CachedDenial {
   readonly decision: Decision;
   /** When the store was called, on this node's clock. */
   readonly askedAt: number;
-  /** When the limit admits the cost, unless a refund or reset comes first. Infinity: never. */
+  /** When the limit allows the cost, unless a refund or reset comes first. Infinity: never. */
   readonly until: number;
 }
 
@@ -92,7 +92,7 @@ export class DenialCache {
     const denial = this.#get(policy.name, key);
     if (denial === undefined || denial.policy !== policy) return undefined;
     const { askedAt, until, decision } = denial;
-    // A smaller cost may be admitted, unless the key is blocked. The limit of a blocked key is reported as 0.
+    // A smaller cost may be allowed, unless the key is blocked. The limit of a blocked key is reported as 0.
     if (cost < denial.cost && decision.limit > 0) return undefined;
     // A look changes no answer: the limits may have a longer wait than the block that it found.
     if (denial.cost === 0 && cost > 0 && !away) return undefined;
@@ -101,7 +101,7 @@ export class DenialCache {
     if (!away && now >= askedAt + FRESH_US) return undefined;
     const { limit, retryAfterMs } = decision;
     const never = retryAfterMs === null || (limit > 0 && cost > limit);
-    // Another limit can never admit this cost, and its numbers are not cached.
+    // Another limit can never allow this cost, and its numbers are not cached.
     if (!never && isNever(policy, cost)) return undefined;
     const ageMs = Math.floor((now - askedAt) / 1_000);
     return {

@@ -52,7 +52,7 @@ export class FailureAnswers {
     return asFallback(decision, isNever(policy, cost) ? null : retryMs);
   }
 
-  /** Admits all parts or none. Parts of `local` policies are counted in memory, the others are not counted. */
+  /** Allows all parts or none. Parts of `local` policies are counted in memory, the others are not counted. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
     const decisions = take.parts.map((part) => {

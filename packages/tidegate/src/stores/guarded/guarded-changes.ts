@@ -39,7 +39,7 @@ export class GuardedChanges {
     // Not async, which would cost each lease another promise.
     try {
       const { policy, key } = command.part;
-      // The units that go back may admit a request that was denied for lack of them.
+      // The units that go back may allow a request that was denied for lack of them.
       if (command.ask.backs.length > 0 && !this.#options.denials.isEmpty)
         this.#options.denials.drop(policy, key, this.#options.clock.now());
       const circuit = this.#options.circuits.of(policy, key);

@@ -302,7 +302,7 @@ export class GuardedStore implements Store {
     const denials = take.parts.map(({ policy, key, cost }) =>
       this.#denials.find(policy, key, cost, now, away),
     );
-    // A part that can never be admitted decides the answer. If its numbers are not cached, ask the store.
+    // A part that can never be allowed decides the answer. If its numbers are not cached, ask the store.
     const isKnown = take.parts.every(
       ({ policy, cost }, at) => denials[at] || !isNever(policy, cost),
     );

@@ -1,4 +1,4 @@
-/** The debt of one key: units that this node admitted without a lease. It outlives changes of the policy's limits. */
+/** The debt of one key: units that this node allowed without a lease. It outlives changes of the policy's limits. */
 export class Debt {
   /** Units not reported to the store yet. */
   unreported = 0;

@@ -86,8 +86,8 @@ export class LastAnswer {
     this.#backOffUs = 0;
   }
 
-  /** Creates the decision for an admitted cost, with `held` units left on this node. */
-  admission(held: number, now: number): Decision {
+  /** Creates the decision for an allowed cost, with `held` units left on this node. */
+  allow(held: number, now: number): Decision {
     const { policy, key, limitName, limit, resetAfterMs } = this.#decision;
     const remaining = Math.min(limit, this.#decision.remaining + held);
     return {

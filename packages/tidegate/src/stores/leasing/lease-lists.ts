@@ -18,7 +18,7 @@ export interface LeaseListsOptions {
   readonly keeper: LeaseKeeper;
   readonly waits: LeaseWaits;
   readonly clock: Clock;
-  /** Whether a cost may be admitted without held units. */
+  /** Whether a cost may be allowed without held units. */
   lends(lease: Lease, cost: number, now: number): boolean;
   /** Decides a cost from a lease, and adds `demand` to the demand of its key. */
   decide(lease: Lease, cost: number, now: number, demand: number): Decision | undefined;

@@ -102,9 +102,9 @@ export class Lease {
   #isReplaced = false;
   #waiting = NO_CHECKS;
   #answer: LastAnswer | undefined;
-  /** Units held after the last grant or admission. If fewer are held now, some have expired or were returned. */
+  /** Units held after the last grant or allowed request. If fewer are held now, some have expired or were returned. */
   #unspent = 0;
-  /** The smallest cost that was denied since the last admission; 0 if none was. */
+  /** The smallest cost that was denied since the last allowed request; 0 if none was. */
   #denied = 0;
   /** Thresholds that the store's count has reached by this lease, and that are not reported yet. */
   #crossed: readonly Crossing[] = NO_CROSSINGS;
@@ -186,10 +186,10 @@ export class Lease {
   }
 
   /** Creates the decision for a cost that was just spent. */
-  admitted(now: number): Decision {
+  allowed(now: number): Decision {
     this.#unspent = this.held.unitsAt(now);
     this.#denied = 0;
-    const decision = this.#answer!.admission(this.#unspent, now);
+    const decision = this.#answer!.allow(this.#unspent, now);
     return this.#crossed.length === 0 ? decision : withCrossed(decision, this.takeCrossed(now));
   }
 
@@ -219,11 +219,11 @@ export class Lease {
     return this.#answer?.denial(cost, held, Math.max(this.#unspent - held, 0), now);
   }
 
-  /** Admits a cost without held units. The next request to the store charges it. */
+  /** Allows a cost without held units. The next request to the store charges it. */
   overshoot(cost: number, now: number): Decision {
     this.debt.unreported += cost;
     const decision =
-      this.#answer?.admission(this.held.unitsAt(now), now) ??
+      this.#answer?.allow(this.held.unitsAt(now), now) ??
       createFailOpen(this.policy, this.key, cost, now);
     const remaining = Math.max(decision.remaining - this.debt.units, 0);
     return { ...decision, remaining, source: "lease" };
@@ -339,7 +339,7 @@ export class Lease {
       if (check.isOver) continue;
       const { cost } = check.request;
       if ("retry" in check) check.retry();
-      else if (this.held.spend(cost, now)) check.resolve(this.admitted(now));
+      else if (this.held.spend(cost, now)) check.resolve(this.allowed(now));
       else {
         const denial = isShort ? this.deny(cost, now) : undefined;
         if (denial !== undefined) check.resolve(denial);

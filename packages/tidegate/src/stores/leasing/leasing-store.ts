@@ -78,7 +78,7 @@ export class LeasingStore implements Store {
     lease.demand.add(demand, now);
     // Only new demand renews a lease: a grant that a waiting list uses up may be all that the key needs.
     if (held.isLow(now) && lease.isBusy && demand > 0) this.#keeper.renew(lease, now);
-    return lease.admitted(now);
+    return lease.allowed(now);
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {
@@ -87,7 +87,7 @@ export class LeasingStore implements Store {
 
   #take(command: TakeCommand): Outcome | Promise<Outcome> {
     const now = this.#clock.now();
-    // Sent first, because the store may need the units of these leases to admit the request.
+    // Sent first, because the store may need the units of these leases to allow the request.
     for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
     return this.#store.run(command);
   }
@@ -102,7 +102,7 @@ export class LeasingStore implements Store {
     try {
       return await this.#store.run(command);
     } finally {
-      // The units that came back may admit a request that was denied before.
+      // The units that came back may allow a request that was denied before.
       for (const { policy, key } of partsOf(command))
         this.#keeper.find(policy.name, key)?.endBackOff();
     }

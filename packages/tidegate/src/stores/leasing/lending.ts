@@ -1,4 +1,4 @@
-// Decides whether a node may admit units that it does not hold, under `maxOvershoot`. All nodes together never owe more
+// Decides whether a node may allow units that it does not hold, under `maxOvershoot`. All nodes together never owe more
 // than that share of a limit, even while nodes come and go. Proof: docs/decisions/0017-lending.md.
 
 import type { Policy } from "../../policy/policy.ts";

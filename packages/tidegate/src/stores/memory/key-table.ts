@@ -185,7 +185,7 @@ export class KeyTable {
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
   markDenied(slot: number, denied: boolean): void {
-    // Most of the time no key is denied, and an admission need not touch the slot's flag.
+    // Most of the time no key is denied, and an allowed request need not touch the slot's flag.
     if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
   }
 

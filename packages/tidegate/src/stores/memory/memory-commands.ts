@@ -134,7 +134,7 @@ export class MemoryCommands {
         this.#space.sweep(parts[index]!.policy, now, isNew);
     }
     if (!command.chargeDenied) return outcome;
-    // In an admitted take, only a part in shadow mode can have a wait.
+    // In an allowed take, only a part in shadow mode can have a wait.
     for (const [index, part] of parts.entries())
       if (part.cost > 0 && (!allowed || answers[index]!.wait > 0))
         this.keys.charge(part, part.cost, now, true);

@@ -123,7 +123,7 @@ export class MemoryKeys {
     return true;
   }
 
-  /** Charges units whether or not the limits admit them. */
+  /** Charges units whether or not the limits allow them. */
   charge(part: Part, units: number, now: number, storesChoice = false): void {
     const { policy, key } = part;
     const located = this.locate([part], now);

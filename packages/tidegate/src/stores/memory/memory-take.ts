@@ -17,14 +17,14 @@ type Take = Omit<TakeCommand, "kind">;
 export function takeParts(keys: MemoryKeys, command: Take, now: number): Located[] {
   const { parts } = command;
   const located = keys.locate(parts, now);
-  const isAdmitted = findWaits(keys, command, located, now);
+  const isAllowed = findWaits(keys, command, located, now);
   for (let index = 0; index < parts.length; index += 1) {
     const part = parts[index]!;
-    if (command.waiter !== undefined) keys.waiters.note(command.waiter, part, isAdmitted, now);
+    if (command.waiter !== undefined) keys.waiters.note(command.waiter, part, isAllowed, now);
     const one = located[index]!;
     const { table, slot } = one.place;
-    // In shadow mode, a part with a wait is admitted, but not taken.
-    const isCharged = isAdmitted && one.wait === 0 && takePart(keys, command, part, one, now);
+    // In shadow mode, a part with a wait is allowed, but not taken.
+    const isCharged = isAllowed && one.wait === 0 && takePart(keys, command, part, one, now);
     one.held = keys.heldFor(part, one.wait, now);
     // A new key stays only if it has something to store.
     if (one.inserted && !isCharged && one.blockedUs === 0) table.remove(slot);
@@ -35,14 +35,14 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
   return located;
 }
 
-/** Writes the wait of each part into `located`. Returns whether all parts admit. */
+/** Writes the wait of each part into `located`. Returns whether all parts allow. */
 function findWaits(
   keys: MemoryKeys,
   { parts, deniedUs, waiter }: Take,
   located: readonly Located[],
   now: number,
 ): boolean {
-  let isAdmitted = true;
+  let isAllowed = true;
   let isJoined = false;
   for (let index = 0; index < parts.length; index += 1) {
     const { policy, cost } = parts[index]!;
@@ -53,11 +53,11 @@ function findWaits(
     one.blockedUs = blockedFor(one.state);
     one.wait = Math.max(own, deniedUs?.[index] ?? 0, one.blockedUs);
     if (waiter !== undefined) one.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
-    if (one.wait > 0 && !policy.shadow) isAdmitted = false;
+    if (one.wait > 0 && !policy.shadow) isAllowed = false;
     if (one.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
   }
   if (isJoined) joinUnits(parts, located, now);
-  return isAdmitted;
+  return isAllowed;
 }
 
 /** Takes the cost of a part, and writes its receipt. Returns whether that has changed the key. */
@@ -109,7 +109,7 @@ function peekShare(
 
 /**
  * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, all are blocked,
- * unless the cost is above a limit: no wait would admit it. A shared place belongs to many keys.
+ * unless the cost is above a limit: no wait would allow it. A shared place belongs to many keys.
  */
 function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
   for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {

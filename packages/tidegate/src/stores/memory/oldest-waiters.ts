@@ -33,11 +33,11 @@ export class OldestWaiters {
     return Math.min(Math.max(backUs, LEAST_YIELD_US), MOST_YIELD_US);
   }
 
-  /** Notes a denied waiter, unless an older one is noted. Removes an admitted one. */
+  /** Notes a denied waiter, unless an older one is noted. Removes an allowed one. */
   note(
     { id, waitedUs, headStartUs }: TakeWaiter,
     part: Part,
-    isAdmitted: boolean,
+    isAllowed: boolean,
     now: number,
   ): void {
     if (part.keepUs === undefined) return;
@@ -45,8 +45,8 @@ export class OldestWaiters {
     const since = now - waitedUs;
     const oldest = this.#find(name, now);
     const isOldest = oldest === undefined || oldest.id === id || since < oldest.since;
-    if (isAdmitted ? oldest?.id !== id : !isOldest || part.keepUs === 0) return;
-    const expiresAt = isAdmitted ? now : now + part.keepUs + 1_000 * LATE_MS;
+    if (isAllowed ? oldest?.id !== id : !isOldest || part.keepUs === 0) return;
+    const expiresAt = isAllowed ? now : now + part.keepUs + 1_000 * LATE_MS;
     const bytes = 240 + 2 * (name.length + id.length);
     const waiter = { name, id: ownCopy(id), since, headStartUs, expiresAt, bytes };
     this.records.set({ ...waiter, before: undefined, after: undefined }, now);

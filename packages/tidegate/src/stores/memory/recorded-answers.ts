@@ -8,7 +8,10 @@ import type { Part } from "../../ports/store.ts";
 import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
 import { recordName } from "./records.ts";
 
-/** "undone": its units were given back. The id then answers a denial. */
+/**
+ * Rows and files store these strings. "admitted": the request was allowed. "undone": its units were given back, and the
+ * id then answers a denial.
+ */
 type RecordStatus = "admitted" | "denied" | "settled" | "undone";
 
 /** A request other than a take of one part. */

@@ -20,7 +20,7 @@ import {
 const DONE = 1;
 const REUSED_ID = 2;
 const DENIED_BEFORE = 3;
-const ADMITTED_BEFORE = 4;
+const ALLOWED_BEFORE = 4;
 const HELD_ALREADY = 5;
 const RECORDED_DENIAL = 6;
 
@@ -116,7 +116,7 @@ function readRepeated(
     const answer = readPart(reply, policy, cost, now);
     // A recorded answer stays the same, even if the limits would decide differently now. A denial ends at `at`.
     if (status === DENIED_BEFORE) return { ...answer, wait: Math.max(answer.wait, at - now) };
-    return status === ADMITTED_BEFORE ? { ...answer, wait: 0 } : answer;
+    return status === ALLOWED_BEFORE ? { ...answer, wait: 0 } : answer;
   });
   if (status > HELD_ALREADY && kind === "take")
     return { ...outcomeOf(parts, answers, at, "store"), held };

@@ -80,7 +80,7 @@ export function writeCommand(
 /** Returns the second value of a part in the list. */
 function costIn(letter: unknown, { policy, cost, used }: Part): number | false {
   if (letter === "s") return used ?? false;
-  // A part in shadow mode may have been admitted without a permit.
+  // A part in shadow mode may have been allowed without a permit.
   return letter === "e" && policy.shadow ? 0 : cost;
 }
 

@@ -36,14 +36,14 @@ const LOST: Warning = {
   code: "TIDEGATE_REDIS_LOST_DATA",
   message:
     "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. Keys that have lost their " +
-    "counts are admitted again. Set appendonly yes and maxmemory-policy noeviction in Redis.",
+    "counts are allowed again. Set appendonly yes and maxmemory-policy noeviction in Redis.",
 };
 
 const otherVersion = (format: string): Warning => ({
   code: "TIDEGATE_OTHER_VERSION",
   message:
     `Another version of Tidegate has counts in this Redis, in format ${format}. This one reads only ${KEY_VERSION}, ` +
-    "so each version admits the whole limit. Run one version on all nodes.",
+    "so each version allows the whole limit. Run one version on all nodes.",
 });
 
 /** In place of a watch, a serverless store writes one mark in each process. Never rejects. */
@@ -134,7 +134,7 @@ export class DataWatch {
     const count = await this.#run(EVICTED, key).catch(() => "0");
     if (count === "0") return LOST;
     const message =
-      `Redis is full, and has evicted ${count} keys since its start. Keys that have lost their counts are admitted ` +
+      `Redis is full, and has evicted ${count} keys since its start. Keys that have lost their counts are allowed ` +
       "again. Give Redis more memory, and set maxmemory-policy to noeviction.";
     return { code: "TIDEGATE_REDIS_EVICTS", message };
   }

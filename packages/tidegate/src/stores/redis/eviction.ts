@@ -19,6 +19,6 @@ export async function findEviction(
   if (policy === "noeviction") return;
   const message =
     `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of limited keys, which are ` +
-    "then admitted again. Set maxmemory-policy to noeviction, on a Redis for Tidegate alone.";
+    "then allowed again. Set maxmemory-policy to noeviction, on a Redis for Tidegate alone.";
   warn({ code: "TIDEGATE_REDIS_EVICTS", message });
 }

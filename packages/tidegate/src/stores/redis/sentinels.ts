@@ -36,7 +36,7 @@ export function followSentinels(
     if (before === undefined || before === primary) return;
     const message =
       `The primary of Redis has changed from ${before} to ${primary}. Counts that the new one had not received are ` +
-      "lost, and their units may be admitted again.";
+      "lost, and their units may be allowed again.";
     warn({ code: "TIDEGATE_REDIS_FAILOVER", message });
   });
   const switched = (_channel: string, text: string) => {

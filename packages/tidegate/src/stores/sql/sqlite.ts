@@ -33,7 +33,7 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
     back: `${path} is available again: limits are enforced.`,
     unavailable: (_node: string, reason: string | undefined) =>
       `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, onStoreFailure of each ` +
-      "policy decides; the default admits all requests. Check that no process locks it, and that its disk has room.",
+      "policy decides; the default allows all requests. Check that no process locks it, and that its disk has room.",
   };
   try {
     const store = sqlStore(new InSqlite(path, createWallClock()));

@@ -1,4 +1,4 @@
-// Every decision of every algorithm, and of policies that mix them: `remaining` is the largest cost that is admitted,
+// Every decision of every algorithm, and of policies that mix them: `remaining` is the largest cost that is allowed,
 // `retryAfterMs` and `resetAfterMs` are exact, and a peek returns the answer of the check after it.
 
 import assert from "node:assert/strict";
@@ -27,7 +27,7 @@ const POLICIES: [string, fc.Arbitrary<Limit[]>, number][] = [
 ];
 
 for (const [name, limitsArbitrary, numRuns] of POLICIES) {
-  test(`${name}: admitted exactly at retryAfterMs, denied one millisecond before`, () => {
+  test(`${name}: allowed exactly at retryAfterMs, denied one millisecond before`, () => {
     let waited = 0;
     let never = 0;
     fc.assert(
@@ -89,7 +89,7 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
 }
 
 for (const algorithm of ALGORITHMS) {
-  test(`${algorithm}: admits exactly the costs up to the remaining units of a peek`, () => {
+  test(`${algorithm}: allows exactly the costs up to the remaining units of a peek`, () => {
     const seen = { allowed: 0, denied: 0 };
     fc.assert(
       fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
@@ -155,7 +155,7 @@ for (const algorithm of ALGORITHMS) {
       { numRuns: 100 },
     );
     assert.ok(reset > 70, `${reset} keys were used`);
-    assert.ok(again > 70, `${again} were admitted afterwards`);
+    assert.ok(again > 70, `${again} were allowed afterwards`);
   });
 }
 
@@ -163,25 +163,25 @@ function unnamed(decision: Decision): Decision {
   return { ...decision, key: "" };
 }
 
-/** Checks that two keys return the same decisions for a history. Returns the number of admitted requests. */
+/** Checks that two keys return the same decisions for a history. Returns the number of allowed requests. */
 function sameAnswers(
   limit: Limit,
   traffic: readonly Burst[],
   one: ReturnType<typeof createTestKey>,
   other: ReturnType<typeof createTestKey>,
 ): number {
-  let admitted = 0;
+  let allowed = 0;
   replay(traffic, limit, one.clock, (cost) => {
     if (cost === 0) return;
     const answer = unnamed(one.check(cost));
     assert.deepEqual(unnamed(other.check(cost)), answer);
-    if (answer.allowed) admitted += 1;
+    if (answer.allowed) allowed += 1;
   });
-  return admitted;
+  return allowed;
 }
 
 test("mixed: after the longest reset of all limits, a key decides like an unused one", () => {
-  let admitted = 0;
+  let allowed = 0;
   const mixed = fc.array(checkedLimit, { minLength: 2, maxLength: 4 });
   const used = fc.tuple(trafficArbitrary, trafficArbitrary);
   fc.assert(
@@ -195,11 +195,11 @@ test("mixed: after the longest reset of all limits, a key decides like an unused
       });
       const now = key.clock.now();
       key.clock.setUs(now + Math.max(...alone.map((one) => one.resetUs(now))));
-      admitted += sameAnswers(limits[0]!, later, key, key.sibling("fresh"));
+      allowed += sameAnswers(limits[0]!, later, key, key.sibling("fresh"));
     }),
     { numRuns: 200 },
   );
-  assert.ok(admitted > 500, `${admitted} were admitted afterwards`);
+  assert.ok(allowed > 500, `${allowed} were allowed afterwards`);
 });
 
 runSteps(

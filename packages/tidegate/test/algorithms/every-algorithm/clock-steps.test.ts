@@ -1,5 +1,5 @@
 // Trap 15, a clock that steps back or forward, or a paused process. For each algorithm: the most units that it then
-// admits (no flood), and the longest time that it denies (no lock-out beyond one more window).
+// allows (no flood), and the longest time that it denies (no lock-out beyond one more window).
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -56,9 +56,9 @@ const stepUs = ({ thousandths, us }: Step, limit: Limit) => {
 
 interface Event {
   readonly trueUs: number;
-  /** Units admitted; 0 for steps. */
+  /** Units allowed; 0 for steps. */
   readonly cost: number;
-  /** Negative for a step back, positive for a step forward, 0 for an admission. */
+  /** Negative for a step back, positive for a step forward, 0 for an allowed request. */
   readonly step: number;
 }
 
@@ -206,7 +206,7 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
   });
 }
 
-/** The most units admitted within the true time of one window, by the number of steps in it. */
+/** The most units allowed within the true time of one window, by the number of steps in it. */
 const FLOODS: [Algorithm, (limit: number, forward: number, back: number) => number][] = [
   ["token-bucket", (limit, forward) => (2 + forward) * limit],
   ["leaky-bucket", (limit, forward) => (2 + forward) * limit],
@@ -217,7 +217,7 @@ const FLOODS: [Algorithm, (limit: number, forward: number, back: number) => numb
 ];
 
 for (const [algorithm, mostOf] of FLOODS) {
-  test(`${algorithm}: no flood: within a window, each clock step adds at most the normal admissions`, () => {
+  test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, () => {
     const seen = { steps: 0, beyond: 0 };
     fc.assert(
       fc.property(
@@ -285,7 +285,7 @@ test("tight bound: fixed window: 4 × the limit within microseconds with a step 
   const limit = fixedWindow({ limit: 10, window: "1m" });
   const boundary = boundaryFrom(limit, START_US);
   const before = (minutes: number) => boundary + minutes * 60_000_000 - 1;
-  for (const [minutes, admitted] of [
+  for (const [minutes, allowed] of [
     [5, 4],
     [-5, 3],
   ] as const) {
@@ -295,6 +295,6 @@ test("tight bound: fixed window: 4 × the limit within microseconds with a step 
       if (key.take(now, 10)) batches += 1;
       assert.equal(key.take(now, 1), false);
     }
-    assert.equal(batches, admitted);
+    assert.equal(batches, allowed);
   }
 });

@@ -156,7 +156,7 @@ for (const [name, limit, days] of LARGE) {
   });
 }
 
-/** Limits under constant load, the number of windows, and the units that each admits in all. */
+/** Limits under constant load, the number of windows, and the units that each allows in all. */
 const LONG: [string, Limit, number, number][] = [
   ["fixed window", fixedWindow({ limit: 3, window: "7ms" }), 7_000, 3 * 10_000],
   ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 7_000, 3 + 2 * 9_999],
@@ -170,10 +170,10 @@ for (const [name, limit, windowUs, total] of LONG) {
     const key = createOpenKey(limit);
     const start = boundaryFrom(fixedWindow({ limit: 1, window: windowUs / 1_000 }), START_US);
     const end = start + 10_000 * windowUs;
-    let admitted = 0;
+    let allowed = 0;
     for (let now = start; now < end; now += Math.max(key.waitUs(now, 1), 1)) {
-      while (admitted <= total && key.take(now, 1)) admitted += 1;
+      while (allowed <= total && key.take(now, 1)) allowed += 1;
     }
-    assert.equal(admitted, total);
+    assert.equal(allowed, total);
   });
 }

@@ -1,5 +1,5 @@
 // The flags of decisions, for every algorithm. Soft limits never deny, and flag requests beyond them. Shadow policies
-// admit everything, and charge nothing that their limits deny. `nearLimit` is set from its threshold on.
+// allow everything, and charge nothing that their limits deny. `nearLimit` is set from its threshold on.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -55,7 +55,7 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
         const expected = hardOnly.check(cost);
         assert.equal(decision.allowed, expected.allowed);
         assert.equal(decision.retryAfterMs, expected.retryAfterMs);
-        // The soft limit behaves like one that gets only the admitted requests.
+        // The soft limit behaves like one that gets only the allowed requests.
         assert.equal(decision.soft, decision.allowed && softOnly.check(cost).soft);
         if (!decision.allowed) seen.denied += 1;
         if (decision.soft) seen.flagged += 1;
@@ -66,8 +66,8 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
   assert.ok(seen.denied > 500 && seen.flagged > 500, JSON.stringify(seen));
 });
 
-test("shadow: always admits, sets shadow if the limits deny, and then takes nothing", () => {
-  const seen = { admitted: 0, shadowed: 0 };
+test("shadow: always allows, sets shadow if the limits deny, and then takes nothing", () => {
+  const seen = { allowed: 0, shadowed: 0 };
   const limits = fc.array(hardLimit, { minLength: 1, maxLength: 3 });
   fc.assert(
     fc.property(limits, trafficArbitrary, (list, traffic) => {
@@ -81,12 +81,12 @@ test("shadow: always admits, sets shadow if the limits deny, and then takes noth
         const retryAfterMs = 0;
         // All other fields, including `remaining`, are those of a denial.
         assert.deepEqual(decision, { ...hard, allowed: true, retryAfterMs, delayMs: 0, shadow });
-        seen[shadow ? "shadowed" : "admitted"] += 1;
+        seen[shadow ? "shadowed" : "allowed"] += 1;
       });
     }),
     { numRuns: 300 },
   );
-  assert.ok(seen.admitted > 500 && seen.shadowed > 500, JSON.stringify(seen));
+  assert.ok(seen.allowed > 500 && seen.shadowed > 500, JSON.stringify(seen));
 });
 
 /** Thousandths of a percent, as "80%" or "12.345%", or left out for 80 %. */

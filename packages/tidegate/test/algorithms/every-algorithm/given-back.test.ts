@@ -8,7 +8,7 @@ import { fc } from "../../../../../test/support/fast-check.ts";
 import { ALGORITHMS, COUNTING, limitArbitraries } from "../../support/any-limit.ts";
 import { numbersOf } from "../../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../../support/test-key.ts";
-import { type Admission, replay, START_US, trafficArbitrary } from "../../support/traffic.ts";
+import { type AllowedRequest, replay, START_US, trafficArbitrary } from "../../support/traffic.ts";
 import { createLedger, type Ledger } from "./ledgers.ts";
 
 for (const algorithm of ALGORITHMS) {
@@ -167,14 +167,14 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
   });
 }
 
-test("token bucket: any span admits at most the capacity, the refill and the refunds", () => {
+test("token bucket: any span allows at most the capacity, the refill and the refunds", () => {
   const seen = { given: 0, beyond: 0 };
   fc.assert(
     fc.property(bucketRule, trafficArbitrary, (rule, traffic) => {
       const { capacity, units, periodMs } = rule;
       const limit = tokenBucket({ capacity, refill: `${units}/${periodMs}ms` });
       const key = createTestKey([limit]);
-      const events: (Admission & { given: number })[] = [];
+      const events: (AllowedRequest & { given: number })[] = [];
       let turn = 0;
       replay(traffic, limit, key.clock, (cost) => {
         turn += 1;

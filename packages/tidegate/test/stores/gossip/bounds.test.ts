@@ -62,8 +62,8 @@ test("a key beyond the maximum evicts the least used one, and has its whole limi
   };
   for (const [key, cost] of Object.entries({ a: 50, b: 1, c: 2 }))
     assert.equal(allowed(key, cost), true);
-  const admitted = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
-  assert.equal(admitted.length, 50);
+  const passed = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
+  assert.equal(passed.length, 50);
   assert.deepEqual([status().keys, status().recentKeys, counted], [4, 3, ["memory_evictions"]]);
   const take = async (key: string, cost: number) =>
     (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision.allowed;

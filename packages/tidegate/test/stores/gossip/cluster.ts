@@ -199,14 +199,14 @@ export class Cluster {
     await this.time.runUntil(this.time.nowUs + 1_000 * milliseconds);
   }
 
-  /** Sends `times` requests to a node at once. Returns the admitted units. */
+  /** Sends `times` requests to a node at once. Returns the allowed units. */
   async ask(node: number, policy: string, key: string, times = 1, cost = 1): Promise<number> {
-    let admitted = 0;
+    let passed = 0;
     for (let time = 0; time < times; time += 1) {
       const { allowed } = await this.nodes[node]!.limiter.check({ policy, key, cost });
-      if (allowed) admitted += cost;
+      if (allowed) passed += cost;
     }
-    return admitted;
+    return passed;
   }
 
   /** Wakes a sleeping node. */

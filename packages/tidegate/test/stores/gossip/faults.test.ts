@@ -39,10 +39,10 @@ async function take(cluster: Cluster, node: number, units: number, policy: strin
     left -= await cluster.ask(node, policy, key, left);
     await cluster.pass(100);
   }
-  assert.equal(left, 0, "admitted in the end");
+  assert.equal(left, 0, "allowed in the end");
 }
 
-test("in steady overload all nodes together admit the limit in every second", {
+test("in steady overload all nodes together allow the limit in every second", {
   skip: onlyLong,
 }, async () => {
   const cluster = await createCluster();
@@ -89,7 +89,7 @@ test("a stopped node is considered away after a second, even with slow messages"
   }
 });
 
-test("a node that restarts with empty memory recovers its admissions from peers", async () => {
+test("a node that restarts with empty memory recovers its allowed requests from peers", async () => {
   const cluster = await createCluster();
   await take(cluster, 4, 60, "day");
   await cluster.pass(500);
@@ -107,7 +107,7 @@ test("a node that restarts with empty memory recovers its admissions from peers"
   assert.ok(cluster.nodes[0]!.status().peers.every(({ state }) => state === "reachable"));
 });
 
-test("a node that restarts every second adds little load, and its admissions stay counted", {
+test("a node that restarts every second adds little load, and its allowed requests stay counted", {
   skip: onlyLong,
 }, async () => {
   const cluster = await createCluster();
@@ -121,13 +121,13 @@ test("a node that restarts every second adds little load, and its admissions sta
   for (const node of [0, 1, 2, 3, 4]) assert.equal(await remainingAt(cluster, node, "day"), 10);
 });
 
-test("a node that leaves first sends its unsent admissions", async () => {
+test("a node that leaves first sends its unsent allowed requests", async () => {
   const cluster = await createCluster();
   await take(cluster, 2, 5, "day");
   // Within a round, of more keys than a message has room for.
-  let admitted = 0;
-  for (let key = 0; key < 300; key += 1) admitted += await cluster.ask(2, "day", `key:${key}`);
-  admitted += await cluster.ask(2, "day", "k", 10);
+  let allowed = 0;
+  for (let key = 0; key < 300; key += 1) allowed += await cluster.ask(2, "day", `key:${key}`);
+  allowed += await cluster.ask(2, "day", "k", 10);
   const closed = cluster.nodes[2]!.limiter.close();
   await cluster.pass(600);
   await closed;
@@ -137,7 +137,7 @@ test("a node that leaves first sends its unsent admissions", async () => {
     counted += 100 - (await remainingAt(cluster, 0, "day", `key:${key}`));
   }
   counted += 95 - (await remainingAt(cluster, 0, "day"));
-  assert.equal(counted, admitted);
+  assert.equal(counted, allowed);
   const change = cluster.nodes[0]!.changes.at(-1)!;
   assert.deepEqual([change.peer.state, change.reachable, change.nodes], ["left", 4, 4]);
 });
@@ -173,7 +173,7 @@ test("a closed node sends and answers nothing", async () => {
   assert.equal(sent, 0);
 });
 
-test("a node that slept for 30 s continues, without wrong denials or extra admissions", {
+test("a node that slept for 30 s continues, without wrong denials or excess", {
   skip: onlyLong,
 }, async () => {
   const cluster = await createCluster();
@@ -263,7 +263,7 @@ test("a key that becomes active again is sent alone, without the node's full sta
   assert.ok(cluster.bytes < 40_000, `${cluster.bytes} bytes`);
 });
 
-test("an admission reaches a hundred nodes in slightly more rounds than their logarithm", {
+test("an allowed request reaches a hundred nodes in slightly more rounds than their logarithm", {
   skip: onlyLong,
 }, async () => {
   const cluster = new Cluster({
@@ -292,9 +292,9 @@ test("if the transport cannot open, ping() reports the reason and the node decid
   await assert.rejects(limiter.ping(), /the address is in use/);
   await cluster.pass(2_000);
   const fast = { policy: "day", key: "k" };
-  let admitted = 0;
-  for (let time = 0; time < 120; time += 1) if ((await limiter.check(fast)).allowed) admitted += 1;
-  assert.equal(admitted, 100);
+  let allowed = 0;
+  for (let time = 0; time < 120; time += 1) if ((await limiter.check(fast)).allowed) allowed += 1;
+  assert.equal(allowed, 100);
   await limiter.refund({ ...fast, cost: 5 });
   assert.equal((await limiter.check({ ...fast, cost: 5 })).allowed, true);
   for (let key = 0; key < 50; key += 1) await limiter.check({ policy: "api", key: `key:${key}` });

@@ -64,15 +64,15 @@ async function answerTo(cluster: Cluster, node: ClusterNode, fields: Partial<Hea
   return headerOf({ kind: "push", echo, ...fields });
 }
 
-/** Checks that all nodes decide, and count each other's admissions. */
+/** Checks that all nodes decide, and count each other's allowed requests. */
 async function requireUsable(cluster: Cluster): Promise<void> {
   await cluster.pass(2_000);
   for (const node of cluster.nodes) assert.equal(node.status().joined, true);
-  const admitted = await cluster.ask(1, "login", "fresh", 30);
+  const allowed = await cluster.ask(1, "login", "fresh", 30);
   await cluster.pass(20_000);
   const answer = await cluster.nodes[2]!.limiter.peek({ policy: "login", key: "fresh", cost: 0 });
-  assert.ok(admitted >= 30, `${admitted} admitted`);
-  assert.equal(answer.remaining, 100 - admitted);
+  assert.ok(allowed >= 30, `${allowed} allowed`);
+  assert.equal(answer.remaining, 100 - allowed);
   const state = JSON.stringify(cluster.nodes[0]!.status());
   assert.doesNotMatch(state, /null,"lag|NaN|Infinity/);
 }
@@ -228,10 +228,10 @@ test("a peer that sends false state of another node silences it only for a momen
     cluster.deliver(`node-${other}`, messageOf([[forged, 0]], 0, header));
   }
   await cluster.pass(500);
-  const admitted = await cluster.ask(0, "api", "again", 30);
+  const allowed = await cluster.ask(0, "api", "again", 30);
   await cluster.pass(100);
   const answer = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "again", cost: 0 });
-  assert.ok(admitted > 20 && answer.remaining < 100, `${admitted}, ${answer.remaining} remain`);
+  assert.ok(allowed > 20 && answer.remaining < 100, `${allowed}, ${answer.remaining} remain`);
   const huge = nodeStateOf(instance, address);
   huge.version = 2 * MAX_VERSION;
   const header = await answerTo(cluster, cluster.nodes[1]!);

@@ -35,7 +35,7 @@ async function take(cluster: Cluster, node: number, units: number, policy = "api
     left -= await cluster.ask(node, policy, key, left);
     await cluster.pass(100);
   }
-  assert.equal(left, 0, "admitted in the end");
+  assert.equal(left, 0, "allowed in the end");
 }
 
 const remainingAt = async (cluster: Cluster, node: number, policy: string, key = "k") => {
@@ -59,18 +59,18 @@ const LIMITS = {
 };
 
 for (const [name, limit] of Object.entries(LIMITS)) {
-  test(`${name}: admissions of every node count, and all together keep the limit`, async () => {
+  test(`${name}: allowed requests of every node count, and all together keep the limit`, async () => {
     const cluster = await createCluster({ api: { limits: [limit] } });
     await take(cluster, 0, 10);
     assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
     await take(cluster, 1, 20);
     assert.deepEqual(await remaining(cluster, "api"), [70, 70, 70]);
-    let admitted = 30;
+    let allowed = 30;
     for (let round = 0; round < 60; round += 1) {
-      for (const node of [0, 1, 2]) admitted += await cluster.ask(node, "api", "k", 5);
+      for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 5);
       await cluster.pass(100);
     }
-    assert.ok(admitted >= 98 && admitted <= 103, `${admitted} admitted`);
+    assert.ok(allowed >= 98 && allowed <= 103, `${allowed} allowed`);
     assert.equal(await cluster.ask(1, "api", "other", 10, 3), 30, "another key is another");
   });
 
@@ -86,22 +86,22 @@ for (const [name, limit] of Object.entries(LIMITS)) {
   });
 }
 
-test("admissions of one window do not count in the next", async () => {
+test("allowed requests of one window do not count in the next", async () => {
   const cluster = await createCluster({
     api: { limits: [fixedWindow({ limit: 30, window: "10s" })] },
   });
   await cluster.pass(9_000);
   for (let window = 0; window < 3; window += 1) {
-    let admitted = 0;
+    let allowed = 0;
     for (let round = 0; round < 50; round += 1) {
-      for (const node of [0, 1, 2]) admitted += await cluster.ask(node, "api", "k", 2);
+      for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 2);
       await cluster.pass(200);
     }
-    assert.ok(admitted >= 29 && admitted <= 34, `${admitted} in window ${window}`);
+    assert.ok(allowed >= 29 && allowed <= 34, `${allowed} in window ${window}`);
   }
 });
 
-test("several limits of a policy apply together, each with the admissions of all nodes", async () => {
+test("several limits of a policy apply together, each with the allowed requests of all nodes", async () => {
   const cluster = await createCluster({
     api: {
       limits: [
@@ -110,12 +110,12 @@ test("several limits of a policy apply together, each with the admissions of all
       ],
     },
   });
-  let admitted = 0;
+  let allowed = 0;
   for (let round = 0; round < 50; round += 1) {
-    for (const node of [0, 1, 2]) admitted += await cluster.ask(node, "api", "k", 3);
+    for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 3);
     await cluster.pass(100);
   }
-  assert.ok(admitted >= 118 && admitted <= 124, `${admitted} admitted`);
+  assert.ok(allowed >= 118 && allowed <= 124, `${allowed} allowed`);
   const denied = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k" });
   assert.deepEqual([denied.allowed, denied.limitName], [false, "day"]);
 });
@@ -145,7 +145,7 @@ test("overrides: unlimited, blocked, other limits, and the next one after an end
   assert.deepEqual(others, [first, first]);
 });
 
-test("a shadow policy admits everything, and charges only units that its limits admit", async () => {
+test("a shadow policy allows everything, and charges only units that its limits allow", async () => {
   const cluster = await createCluster({ api: { limits: day(10), shadow: true } });
   assert.equal(await cluster.ask(0, "api", "k", 4), 4);
   assert.deepEqual(await remaining(cluster, "api"), [6, 6, 6]);
@@ -271,7 +271,7 @@ test("nodes that have exchanged all counts show the same remaining units", async
   for (const key of keys) assert.deepEqual(await remaining(cluster, "api", key), [21, 21, 21], key);
 });
 
-test("a reset applies to all nodes, and later admissions count", async () => {
+test("a reset applies to all nodes, and later allowed requests count", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 3);
   await cluster.pass(600);
@@ -281,7 +281,7 @@ test("a reset applies to all nodes, and later admissions count", async () => {
   assert.deepEqual(await remaining(cluster, "api"), [8, 8, 8]);
 });
 
-test("limits that change at run time keep the admissions, and are still exchanged", async () => {
+test("limits that change at run time keep the allowed requests, and are still exchanged", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const change = (limits: PolicyOptions["limits"]) => {
     for (const { limiter } of cluster.nodes) limiter.setPolicy("api", { limits });

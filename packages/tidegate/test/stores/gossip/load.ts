@@ -1,4 +1,4 @@
-// Load on a cluster in virtual time. Counts the admitted requests, beside those of one limiter that sees all requests.
+// Load on a cluster in virtual time. Counts the allowed requests, beside those of one limiter that sees all requests.
 
 import { exponential } from "../../../../simulator/src/world/seeded-random.ts";
 import type { Limit } from "../../../src/index.ts";
@@ -18,12 +18,12 @@ export interface Load {
   readonly cost?: number;
 }
 
-/** Admitted requests, by second and key. */
-export interface Admitted {
+/** Allowed requests, by second and key. */
+export interface Allowed {
   readonly units: number;
   /** The same of the one limiter that saw every request. */
   readonly ideal: number;
-  /** The most units admitted within a second over all keys, by the nodes and by the one limiter. */
+  /** The most units allowed within a second over all keys, by the nodes and by the one limiter. */
   readonly worstSecond: number;
   readonly idealSecond: number;
   readonly byNode: readonly number[];
@@ -35,7 +35,7 @@ export async function ask(
   load: Load,
   milliseconds: number,
   ideal = idealOf(cluster, []),
-): Promise<Admitted> {
+): Promise<Allowed> {
   const { policy, keys, perSecond, random, cost = 1 } = load;
   const { time } = cluster;
   const beganUs = time.nowUs;

@@ -1,4 +1,4 @@
-// Partitions, with both policies. All sides together admit a bounded number of units. After healing the nodes agree
+// Partitions, with both policies. All sides together allow a bounded number of units. After healing the nodes agree
 // again within a few rounds, and no key stays locked for longer than its bucket takes to fill.
 
 import assert from "node:assert/strict";
@@ -45,7 +45,7 @@ const loadOf = (seed: number, perSecond = 100, policy = "api") => {
 async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>): Promise<void> {
   cluster.weather.sides = [];
   cluster.weather.blocks = () => false;
-  // A debt is the capacity at most, and repaid in the time that takes to fill. Meanwhile a round may admit some units
+  // A debt is the capacity at most, and repaid in the time that takes to fill. Meanwhile a round may allow some units
   // twice, before the nodes agree.
   const repaying = await ask(cluster, load, (1_000 * CAPACITY) / RATE + 500);
   const most = 1.5 * RATE + 1.1 * CAPACITY;
@@ -97,7 +97,7 @@ for (const [name, sides] of Object.entries(SIDES)) {
   });
 }
 
-test('a window in a partition: "full" admits it at most once per side, "share" once in total', {
+test('a window in a partition: "full" allows it at most once per side, "share" once in total', {
   skip: onlyLong,
 }, async () => {
   for (const [partition, most] of [
@@ -118,7 +118,7 @@ test('a window in a partition: "full" admits it at most once per side, "share" o
   }
 });
 
-test("a one-way partition admits no more than a full one, and heals", {
+test("a one-way partition allows no more than a full one, and heals", {
   skip: onlyLong,
 }, async () => {
   for (const partition of ["full", "share"] as const) {
@@ -135,7 +135,7 @@ test("a one-way partition admits no more than a full one, and heals", {
   }
 });
 
-test("if the sides change during a partition, the worst split bounds the admissions", {
+test("if the sides change during a partition, the worst split bounds the allowed requests", {
   skip: onlyLong,
 }, async () => {
   const cluster = await createCluster("full", 7);

@@ -28,7 +28,7 @@ export async function take(
   key = "k",
 ): Promise<void> {
   for (let left = units, round = 0; left > 0; round += 1) {
-    assert.ok(round < 50, "admitted in the end");
+    assert.ok(round < 50, "allowed in the end");
     left -= await cluster.ask(node, "api", key, left);
     await cluster.pass(2_000);
   }

@@ -87,7 +87,7 @@ test("every region queries every other, for any number of regions and any latenc
   assert.equal(pairs.size, 6 * 6);
 });
 
-test("split by demand: all regions together admit the limit, and a single active one all of it", {
+test("split by demand: all regions together allow the limit, and a single active one all of it", {
   skip: onlyLong,
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
@@ -116,7 +116,7 @@ test("partitioned regions continue with their parts until each considers the oth
   }
 });
 
-test("admissions of one region count in another within a few intervals", async () => {
+test("allowed requests of one region count in another within a few intervals", async () => {
   const cluster = await createCluster({ limits: [bucket] });
   for (let time = 0; time < 30; time += 1) {
     await cluster.ask(0, "day", "k", 1);
@@ -132,7 +132,7 @@ test("admissions of one region count in another within a few intervals", async (
   );
 });
 
-test("split by weights: each region admits its part, and sends nothing to others", async () => {
+test("split by weights: each region allows its part, and sends nothing to others", async () => {
   const cluster = await createCluster({ limits: [bucket], regions: { eu: 3, us: 1 } });
   const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(4) };
   await ask(cluster, load, 3_000);

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { concurrency, fixedWindow, type PolicyOptions } from "tidegate";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { DenialCache } from "../../../src/stores/guarded/denial-cache.ts";
-import { admissionOf, denialOf } from "../../support/decisions.ts";
+import { allowedDecisionOf, denialOf } from "../../support/decisions.ts";
 
 const NOW = Date.UTC(2026, 0, 1) * 1_000;
 const MS = 1_000;
@@ -60,7 +60,7 @@ test("a permanent denial stays permanent while the store is unavailable", () => 
   assert.equal(cache.find(policy, "k", 3, NOW + 900 * MS, false), undefined);
 });
 
-test("a cost above the limit is never admitted, even after a denial of a smaller one", () => {
+test("a cost above the limit is never allowed, even after a denial of a smaller one", () => {
   const cache = createKnowing();
   assert.equal(cache.find(policy, "k", 10, NOW, false)?.retryAfterMs, 60_000);
   assert.equal(cache.find(policy, "k", 11, NOW, false)?.retryAfterMs, null);
@@ -76,16 +76,16 @@ test("trap 6: a permanent denial never shows the numbers of a limit with room fo
   const cache = new DenialCache();
   cache.add(two, "k", 1, denialOf(two, "k", 60_000, { limitName: "hour", limit: 100 }), NOW);
   assert.equal(cache.find(two, "k", 5, NOW, false)?.retryAfterMs, 60_000);
-  // "second" can never admit this cost, and the cache has no state of it.
+  // "second" can never allow this cost, and the cache has no state of it.
   assert.equal(cache.find(two, "k", 6, NOW, false), undefined);
   assert.equal(cache.find(two, "k", 101, NOW, false)?.retryAfterMs, null, "nor does hour");
 });
 
-test("admissions, shadow decisions and permits are not cached", () => {
+test("allowed requests, shadow decisions and permits are not cached", () => {
   const cache = new DenialCache();
-  cache.add(policy, "k", 1, admissionOf(policy, "k"), NOW);
+  cache.add(policy, "k", 1, allowedDecisionOf(policy, "k"), NOW);
   const shadow = createApi({ shadow: true });
-  cache.add(shadow, "k", 1, admissionOf(shadow, "k", { shadow: true }), NOW);
+  cache.add(shadow, "k", 1, allowedDecisionOf(shadow, "k", { shadow: true }), NOW);
   const job = createPolicy("job", { limits: [concurrency({ limit: 1, ttl: "1m" }), ...limits] });
   cache.add(job, "k", 1, denialOf(job, "k", 60_000), NOW);
   assert.deepEqual([cache.isEmpty, cache.size], [true, 0]);

@@ -41,7 +41,7 @@ const brief = ({ allowed, remaining, retryAfterMs, source, shadow }: Decision) =
   return [allowed, remaining, retryAfterMs, source, shadow];
 };
 
-test("allow admits with the numbers of an unused key, but never a cost above the limit", () => {
+test("fail-open allows with the numbers of an unused key, but never a cost above the limit", () => {
   const { answers } = createAnswers();
   const allow = policyOf("allow");
   for (const consume of [true, false]) {
@@ -100,7 +100,7 @@ test("a cost above the share is denied until the next probe of the store", () =>
   assert.deepEqual(ask(6, 0), [false, 5, 1_000, "fallback", false]);
 });
 
-test("a cost above the whole limit is never admitted by allow, deny or local", () => {
+test("a cost above the whole limit is never allowed, whatever onStoreFailure says", () => {
   const { answers } = createAnswers(2);
   for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     const decision = answers.decide(
@@ -112,7 +112,7 @@ test("a cost above the whole limit is never admitted by allow, deny or local", (
   }
 });
 
-test("a shadow policy admits and reports its decision; a soft limit denies nothing", () => {
+test("a shadow policy allows and reports its decision; a soft limit denies nothing", () => {
   const { answers } = createAnswers(2);
   const shadow = (onStoreFailure: OnStoreFailure, cost: number) => {
     return brief(
@@ -135,7 +135,7 @@ test("a shadow policy admits and reports its decision; a soft limit denies nothi
   assert.deepEqual([softly("allow"), softly("local"), softly("deny")], [true, true, false]);
 });
 
-test("the decision names the limit that can never admit the cost", () => {
+test("the decision names the limit that can never allow the cost", () => {
   const { answers } = createAnswers();
   const several = [
     slidingLog({ limit: 100, window: "1h", name: "log" }),
@@ -149,7 +149,7 @@ test("the decision names the limit that can never admit the cost", () => {
   }
 });
 
-test("allow admits up to the limits and denies nothing, for any limits", () => {
+test("fail-open allows up to the limits and denies nothing, for any limits", () => {
   const { answers } = createAnswers();
   fc.assert(
     fc.property(fc.array(hardLimit, { minLength: 1, maxLength: 4 }), fc.boolean(), (many, more) => {

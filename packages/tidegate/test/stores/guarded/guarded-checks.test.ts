@@ -80,7 +80,7 @@ for (const policy of ANSWERS) {
     assert.deepEqual(brief(await one.limiter.check(request)), [true, 9, 0, "store"]);
   });
 
-  test(`${policy}: a cost above the limit is never admitted, and a cost of 0 always`, async () => {
+  test(`${policy}: a cost above the limit is never allowed, and a cost of 0 always`, async () => {
     const { limiter, store } = createGuardedLimiter();
     await settled();
     store.set("down");
@@ -131,7 +131,7 @@ test("deny returns the time of the next probe, for each step of the back-off", a
   }
 });
 
-test("admissions by the failure policy are not counted in the store afterwards", async () => {
+test("allowed requests by the failure policy are not counted in the store afterwards", async () => {
   const { limiter, goAway, comeBack } = createGuardedLimiter();
   await goAway();
   for (let time = 0; time < 20; time += 1) await limiter.check({ policy: "allow", key: "k" });
@@ -140,21 +140,21 @@ test("admissions by the failure policy are not counted in the store afterwards",
   assert.equal(remaining, 9);
 });
 
-test("in an outage, memory still counts admissions of the previous one, within the window", async () => {
+test("in an outage, memory still counts allowed requests of the previous one, within the window", async () => {
   const { limiter, timer, goAway, comeBack } = createGuardedLimiter();
   await settled();
-  const admit = async () => {
-    let admitted = 0;
-    while ((await limiter.check({ policy: "local", key: "k" })).allowed) admitted += 1;
-    return admitted;
+  const allow = async () => {
+    let allowed = 0;
+    while ((await limiter.check({ policy: "local", key: "k" })).allowed) allowed += 1;
+    return allowed;
   };
   await goAway();
-  assert.equal(await admit(), 5);
+  assert.equal(await allow(), 5);
   await comeBack();
   await goAway();
-  assert.equal(await admit(), 0);
+  assert.equal(await allow(), 0);
   await timer.advanceMs(3_600_000);
-  assert.equal(await admit(), 5);
+  assert.equal(await allow(), 5);
 });
 
 test("the circuit reports each change with node, timeout, state and reason", async () => {
@@ -176,7 +176,7 @@ test("the circuit reports each change with node, timeout, state and reason", asy
   assert.ok(changes.every(({ node, timeoutMs }) => node === "" && timeoutMs === 50));
 });
 
-test("a late admission is reported once; late denials and peeks are not", async () => {
+test("a late allowed request is reported once; late denials and peeks are not", async () => {
   const { limiter, store, late, expire } = createGuardedLimiter({
     ...POLICIES,
     shadow: { limits, shadow: true },

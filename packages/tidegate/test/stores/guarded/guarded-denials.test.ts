@@ -213,7 +213,7 @@ test("of several cached denials, the longest wait is returned, and a permanent o
   const never = await limiter.check([hour, { ...minute, cost: 2 }]);
   assert.deepEqual([never.policy, never.source, never.retryAfterMs], ["minute", "cache", null]);
   assert.equal(store.calls.length, asked);
-  // The cache cannot know that "free" never admits this cost. The cached denial of "hour" would hide that.
+  // The cache cannot know that "free" never allows this cost. The cached denial of "hour" would hide that.
   const unknown = await limiter.check([hour, { policy: "free", key: "k", cost: 2 }]);
   assert.deepEqual([unknown.policy, unknown.source, unknown.retryAfterMs], ["free", "store", null]);
 });

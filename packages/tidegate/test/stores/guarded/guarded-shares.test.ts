@@ -1,5 +1,5 @@
-// Nodes that decide by their share while the store is away. For every limit and load, all of them together admit at
-// most the limit, plus one unit for each node. Units that the store admits come on top.
+// Nodes that decide by their share while the store is away. For every limit and load, all of them together allow at
+// most the limit, plus one unit for each node. Units that the store allows come on top.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -20,7 +20,7 @@ import {
 } from "../../support/traffic.ts";
 import { createGuardedLimiter } from "./guarded-limiter.ts";
 
-/** Returns the most units that a limit may admit between two instants, both included. */
+/** Returns the most units that a limit may allow between two instants, both included. */
 function mostOf(limit: Limit, units: number, fromUs: number, toUs: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
@@ -47,21 +47,21 @@ function mostOf(limit: Limit, units: number, fromUs: number, toUs: number): numb
   }
 }
 
-/** Sends a history to the nodes in turn. Returns all admissions together. */
-function admittedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first: number) {
+/** Sends a history to the nodes in turn. Returns all allowed requests together. */
+function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first: number) {
   const clock = createManualClock(START_US);
   const policy = createPolicy("api", { limits: [limit], onStoreFailure: "local" });
   const answers = Array.from({ length: nodes }, () => {
     return new FailureAnswers(memoryStore({ clock }), clock, () => nodes);
   });
-  let admitted = 0;
+  let allowed = 0;
   let asked = first;
   const ask = (cost: number) => {
     asked += 1;
     const own = answers[asked % nodes]!;
     const parts = [{ policy, key: "k", cost }];
     const permit = policy.hasPermits ? { permit: `p${asked}` } : {};
-    if (own.take({ kind: "take", parts, ...permit }, 0).done) admitted += cost;
+    if (own.take({ kind: "take", parts, ...permit }, 0).done) allowed += cost;
   };
   for (const burst of traffic) {
     clock.setUs(instantOf(burst, limit, clock.now()));
@@ -70,7 +70,7 @@ function admittedBy(limit: Limit, nodes: number, traffic: readonly Burst[], firs
     for (let time = 0; time < burst.times * nodes; time += 1) ask(Math.ceil(cost / nodes));
     for (let time = 0; time < Math.min(numbersOf(limit).limit, 12) + nodes; time += 1) ask(1);
   }
-  return { admitted, endUs: clock.now() };
+  return { allowed, endUs: clock.now() };
 }
 
 for (const name of ALGORITHMS) {
@@ -83,11 +83,11 @@ for (const name of ALGORITHMS) {
     );
     fc.assert(
       fc.property(arbitrary, ([limit, nodes, traffic, first]) => {
-        const { admitted, endUs } = admittedBy(limit, nodes, traffic.slice(0, 8), first);
+        const { allowed, endUs } = allowedBy(limit, nodes, traffic.slice(0, 8), first);
         // In each window or refill. If there are more nodes than units, each node has one.
         const units = Math.max(numbersOf(limit).limit, nodes);
         const most = mostOf(limit, units, START_US, endUs) + nodes;
-        assert.ok(admitted <= most, `${admitted} of ${most}`);
+        assert.ok(allowed <= most, `${allowed} of ${most}`);
       }),
       { numRuns: 60 },
     );
@@ -99,7 +99,7 @@ test("limiters use the last count of nodes that the store returned, exactly", as
     const policies = {
       api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "local" },
     } as const;
-    let admitted = 0;
+    let passed = 0;
     for (let node = 0; node < nodes; node += 1) {
       const one = createGuardedLimiter(policies, { nodes });
       await settled();
@@ -107,10 +107,10 @@ test("limiters use the last count of nodes that the store returned, exactly", as
       for (let time = 0; time < 30; time += 1) {
         const { allowed, source } = await one.limiter.check({ policy: "api", key: "k" });
         assert.equal(source, "fallback");
-        if (allowed) admitted += 1;
+        if (allowed) passed += 1;
       }
     }
-    assert.equal(admitted, Math.floor(23 / nodes) * nodes, `${nodes} nodes`);
+    assert.equal(passed, Math.floor(23 / nodes) * nodes, `${nodes} nodes`);
   }
 });
 
@@ -155,14 +155,14 @@ for (const { name, nodes, steps, most } of OUTAGES) {
         return shared.decide(policy, key, cost, consume);
       };
     }
-    let admitted = 0;
+    let allowed = 0;
     const flood = async () => {
       for (let time = 0; time < 70 * nodes; time += 1)
         if ((await all[time % nodes]!.limiter.check({ policy: "api", key: "k" })).allowed)
-          admitted += 1;
+          allowed += 1;
     };
     // Exactly the limit: a node would remember a denial of the store.
-    for (; admitted < 60; admitted += 1) await all[0]!.limiter.check({ policy: "api", key: "k" });
+    for (; allowed < 60; allowed += 1) await all[0]!.limiter.check({ policy: "api", key: "k" });
     const connected = [...all];
     for (const [reported, cut] of steps) {
       for (const one of connected) {
@@ -172,6 +172,6 @@ for (const { name, nodes, steps, most } of OUTAGES) {
       for (const one of connected.splice(0, cut)) await one.goAway("api", "other");
     }
     await flood();
-    assert.equal(admitted, Math.round(60 * most));
+    assert.equal(allowed, Math.round(60 * most));
   });
 }

@@ -286,7 +286,7 @@ test("if a late permit cannot be released, no caller gets an error", async () =>
   assert.deepEqual([late.length, store.calls.at(-1)], [1, "settle"]);
 });
 
-test("a late estimate is given back if the caller was denied, and stays if it was admitted", async () => {
+test("a late estimate is given back if the caller was denied, and stays if it was allowed", async () => {
   const { limiter, store, expire } = createGuardedLimiter(WITH_JOBS);
   await settled();
   const requests = ["deny", "allow"].map((policy) => ({ policy, key: "k", cost: 3 }));

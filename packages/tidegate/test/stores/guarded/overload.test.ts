@@ -119,7 +119,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 
 test("in a Cluster, shed lists take nothing from a common key, and quiet lists pass", async () => {
   const { paced, limiter, advanceMs } = createPaced({}, createPacedStore({ slots: 2 }));
-  let admitted = 0;
+  let passed = 0;
   await assertFloodIsLimited(paced, (keys) =>
     Promise.all(
       keys.map(async (key) => {
@@ -127,14 +127,14 @@ test("in a Cluster, shed lists take nothing from a common key, and quiet lists p
           policy: "api",
           key,
         });
-        if (allowed) admitted += 1;
+        if (allowed) passed += 1;
         return allowed;
       }),
     ),
   );
   const common = limiter.peek({ policy: "all", key: "all" });
   await advanceMs(50);
-  assert.equal((await common).remaining, 1_000_000 - admitted);
+  assert.equal((await common).remaining, 1_000_000 - passed);
 });
 
 test("in a Cluster, the work for a waiting list grows with its keys, not with their square", async () => {
@@ -232,7 +232,7 @@ test("a shed list is denied under the key with the smallest limit", async () => 
   assert.deepEqual([policy, key], ["api", "ann"]);
 });
 
-test("a shadow policy admits the calls that are shed", async () => {
+test("a shadow policy allows the calls that are shed", async () => {
   const { check, advanceMs } = createPaced({ shadow: true });
   const answers = range(2_000).map(() => check("flooder"));
   await advanceMs(50);

@@ -115,9 +115,9 @@ test("after a change of limits, units leased under the old ones are returned", a
   await check("k", 10);
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 30, window: "1h" })] });
   assert.equal((await check("k")).remaining, 19);
-  assert.equal(await nodes.admitted(40), 19);
+  assert.equal(await nodes.allowed(40), 19);
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 60, window: "1h" })] });
-  assert.equal(await nodes.admitted(60), 30);
+  assert.equal(await nodes.allowed(60), 30);
   await nodes.close();
   assert.equal(await nodes.left(), 40);
 });
@@ -166,7 +166,7 @@ test("overrides can start and end, with limits that support leases or not", asyn
     const ended = await nodes.check("vip", 20);
     assert.equal(ended.source, "lease");
     assert.equal(ended.remaining, 40);
-    assert.equal(await nodes.admitted(50, "vip"), 40);
+    assert.equal(await nodes.allowed(50, "vip"), 40);
     nodes.limiter.setPolicy("api", {
       limits: [HOUR],
       overrides: [{ key: "vip", limits: [limit] }],
@@ -202,7 +202,7 @@ test("unlimited and blocked keys send no requests", async () => {
 
 test("a reset drops the leases of this node and its denials", async () => {
   const nodes = createHybridNodes([HOUR]);
-  assert.equal(await nodes.admitted(110), 100);
+  assert.equal(await nodes.allowed(110), 100);
   await nodes.limiter.reset(request);
   assert.equal((await nodes.check("k")).remaining, 99);
   await nodes.limiter.reset(request);
@@ -212,9 +212,9 @@ test("a reset drops the leases of this node and its denials", async () => {
 
 test("after a refund, a settlement or a release, a denied key is requested at once", async () => {
   const nodes = createHybridNodes([HOUR]);
-  assert.equal(await nodes.admitted(101), 100);
+  assert.equal(await nodes.allowed(101), 100);
   await nodes.limiter.refund({ ...request, cost: 3 });
-  assert.equal(await nodes.admitted(5), 3);
+  assert.equal(await nodes.allowed(5), 3);
   await nodes.close();
 });
 
@@ -249,7 +249,7 @@ test("reserve, settle and checks with an id use the store, after leases are retu
 
 test("other calls to the store do not make a node request leases earlier", async () => {
   const nodes = createHybridNodes([HOUR]);
-  assert.equal(await nodes.admitted(101), 100);
+  assert.equal(await nodes.allowed(101), 100);
   const { asked } = nodes;
   for (let time = 0; time < 20; time += 1) {
     await nodes.limiter.reserve(request);
@@ -279,12 +279,12 @@ test("checkEach decides each request from its own lease", async () => {
 
 test("units that return in the store are available after at most a second", async () => {
   const nodes = createHybridNodes([HOUR], {}, { count: 2 });
-  assert.equal(await nodes.admitted(101), 100);
+  assert.equal(await nodes.allowed(101), 100);
   await nodes.limiters[1]!.refund({ ...request, cost: 5 });
   await nodes.timer.advanceMs(900);
   await nodes.check("k");
   await nodes.timer.advanceMs(60);
-  assert.equal(await nodes.admitted(9), 5);
+  assert.equal(await nodes.allowed(9), 5);
   await nodes.close();
 });
 

@@ -1,4 +1,4 @@
-// Hybrid: a store that is away, hangs or responds late, and the units that a node may admit before it responds.
+// Hybrid: a store that is away, hangs or responds late, and the units that a node may allow before it responds.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -136,7 +136,7 @@ test("a grant that arrives after all checks have ended is returned", async () =>
 
 test("a known denial applies while the store is unavailable, without requests", async () => {
   const nodes = createHybridNodes([HOUR]);
-  assert.equal(await nodes.admitted(101), 100);
+  assert.equal(await nodes.allowed(101), 100);
   nodes.store.set("down");
   for (let time = 0; time < 10; time += 1) await nodes.check("x");
   await nodes.timer.advanceMs(950);
@@ -181,7 +181,7 @@ async function checkAtOnce(nodes: HybridNodes, node: number, cost = 1, key = "k"
   ]);
 }
 
-test("maxOvershoot: a cold key is admitted before the store answers, up to each node's share", async () => {
+test("maxOvershoot: a cold key is allowed before the store answers, up to each node's share", async () => {
   const nodes = await createCertainNodes(0.1);
   nodes.store.set("hung");
   for (const node of [0, 1]) {
@@ -202,19 +202,19 @@ test("maxOvershoot: a cold key is admitted before the store answers, up to each 
 test("maxOvershoot: overshoot becomes debt, and nothing more is lent until it is repaid", async () => {
   const limit = fixedWindow({ limit: 100, window: "10s" });
   const nodes = await createCertainNodes(0.1, 2, limit);
-  let admitted = 0;
+  let allowed = 0;
   for (let step = 0; step < 600; step += 1) {
-    for (const node of [0, 1]) if ((await nodes.check("k", 1, node)).allowed) admitted += 1;
+    for (const node of [0, 1]) if ((await nodes.check("k", 1, node)).allowed) allowed += 1;
   }
-  assert.ok(admitted > 100 && admitted <= 110, `${admitted}`);
+  assert.ok(allowed > 100 && allowed <= 110, `${allowed}`);
   await nodes.timer.advanceMs(2_000);
   assert.equal(await nodes.left(), 0, "the store knows of it when the nodes ask next");
   await nodes.timer.advanceMs(8_000);
-  const before = admitted;
+  const before = allowed;
   for (let step = 0; step < 200; step += 1) {
-    for (const node of [0, 1]) if ((await nodes.check("k", 1, node)).allowed) admitted += 1;
+    for (const node of [0, 1]) if ((await nodes.check("k", 1, node)).allowed) allowed += 1;
   }
-  assert.ok(admitted - before <= 110, `${admitted - before}`);
+  assert.ok(allowed - before <= 110, `${allowed - before}`);
   await nodes.close();
 });
 
@@ -226,14 +226,14 @@ test("maxOvershoot: a bucket repays its overshoot", async () => {
   );
   await nodes.timer.advanceMs(3_500);
   const start = nodes.clock.now();
-  let admitted = 0;
+  let allowed = 0;
   for (let step = 0; step < 2_000; step += 1) {
-    if ((await nodes.check("k")).allowed) admitted += 1;
+    if ((await nodes.check("k")).allowed) allowed += 1;
     await nodes.timer.advanceMs(9);
   }
   const seconds = (nodes.clock.now() - start) / 1e6;
-  assert.ok(admitted <= 120 + 10 * seconds, `${admitted} in ${seconds} s`);
-  assert.ok(admitted >= 99 + 10 * (seconds - 0.5), `${admitted} in ${seconds} s`);
+  assert.ok(allowed <= 120 + 10 * seconds, `${allowed} in ${seconds} s`);
+  assert.ok(allowed >= 99 + 10 * (seconds - 0.5), `${allowed} in ${seconds} s`);
   await nodes.close();
 });
 
@@ -290,9 +290,9 @@ test("maxOvershoot: debt survives idle time and changed limits", async () => {
         maxOvershoot: 0.1,
       });
     }
-    let admitted = 0;
-    for (let step = 0; step < 20; step += 1) if ((await nodes.check("k")).allowed) admitted += 1;
-    assert.equal(admitted, 0, `changed: ${change}`);
+    let allowed = 0;
+    for (let step = 0; step < 20; step += 1) if ((await nodes.check("k")).allowed) allowed += 1;
+    assert.equal(allowed, 0, `changed: ${change}`);
     await nodes.close();
   }
 });

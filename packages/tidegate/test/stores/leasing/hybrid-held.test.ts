@@ -13,8 +13,8 @@ async function usageOf({ limiters }: HybridNodes): Promise<number[]> {
   return [used, held];
 }
 
-/** Asks the second node, and waits as told. Returns the milliseconds until it admits. */
-async function msUntilAdmitted(nodes: HybridNodes, cost: number): Promise<number> {
+/** Asks the second node, and waits as told. Returns the milliseconds until it allows. */
+async function msUntilAllowed(nodes: HybridNodes, cost: number): Promise<number> {
   const sinceUs = nodes.clock.now();
   for (let tries = 0; tries < 30; tries += 1) {
     const { allowed, retryAfterMs, onlyHeld } = await nodes.check("k", cost, 1);
@@ -37,10 +37,10 @@ test("usage shows a lease as held until its node returns it", async () => {
 });
 
 for (const cost of [30_000, 35_000]) {
-  test(`a cost of ${cost} that lacks leased units is admitted within the stated time`, async () => {
+  test(`a cost of ${cost} that lacks leased units is allowed within the stated time`, async () => {
     const nodes = open(40_000);
     await nodes.check("k", 5_000);
-    const ms = await msUntilAdmitted(nodes, cost);
+    const ms = await msUntilAllowed(nodes, cost);
     assert.ok(ms > 0 && ms <= 1_000, `${ms} ms`);
     await nodes.close();
   });
@@ -54,7 +54,7 @@ test("a node that stops asking at any time in its lease returns it within the st
       if (ms > 0) await nodes.timer.advanceMs(20);
       await nodes.check("k", 20);
     }
-    const ms = await msUntilAdmitted(nodes, left);
+    const ms = await msUntilAllowed(nodes, left);
     assert.ok(ms <= 1_000, `${ms} ms after a last request at ${lastMs} ms`);
     await nodes.close();
   }
@@ -86,8 +86,8 @@ test("unused units are back in the store 0.75 s after the last request", async (
 
 test("trap 45: the last units of a quota get a hint while they are leased, and an exact wait when spent", async () => {
   const nodes = open(1_000);
-  assert.equal(await nodes.admitted(945), 945);
-  for (let unit = 0; unit < 55; unit += 1) assert.ok((await msUntilAdmitted(nodes, 1)) <= 1_000);
+  assert.equal(await nodes.allowed(945), 945);
+  for (let unit = 0; unit < 55; unit += 1) assert.ok((await msUntilAllowed(nodes, 1)) <= 1_000);
   await nodes.timer.advanceMs(4_000);
   const { allowed, retryAfterMs, onlyHeld } = await nodes.check("k", 1, 1);
   assert.deepEqual([allowed, retryAfterMs! > 3_600_000, onlyHeld], [false, true, undefined]);

@@ -1,4 +1,4 @@
-// Costs above 1 on a key at its limit. Nodes must not each hold a part of a cost that none of them can admit.
+// Costs above 1 on a key at its limit. Nodes must not each hold a part of a cost that none of them can allow.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,7 +7,7 @@ import { createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
 
 const COST = 5;
 
-/** Asks the nodes in turn, every 10 ms. Returns the admitted units. */
+/** Asks the nodes in turn, every 10 ms. Returns the allowed units. */
 async function flood(nodes: HybridNodes, ms: number): Promise<number> {
   const endUs = nodes.clock.now() + 1_000 * ms;
   let units = 0;

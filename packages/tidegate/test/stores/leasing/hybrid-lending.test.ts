@@ -1,4 +1,4 @@
-// The units that a node admits before the store responds, and how they are remembered.
+// The units that a node allows before the store responds, and how they are remembered.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -25,25 +25,25 @@ function failResets(store: FaultyStore): () => void {
 async function createUsedUp(): Promise<HybridNodes> {
   const nodes = createHybridNodes([TEN], LENDS);
   await nodes.timer.advanceMs(60_000);
-  assert.equal(await nodes.admitted(10), 10);
+  assert.equal(await nodes.allowed(10), 10);
   return nodes;
 }
 
-/** Sends checks at once while the store does not respond. Returns the number of admitted ones. */
+/** Sends checks at once while the store does not respond. Returns the number of allowed ones. */
 async function lent(
   { limiters, timer, store }: HybridNodes,
   times: number,
   limiter = limiters[0]!,
 ): Promise<number> {
   store.set("hung");
-  let admitted = 0;
+  let passed = 0;
   for (let time = 0; time < times; time += 1) {
     void limiter.check(request).then(({ allowed }) => {
-      if (allowed) admitted += 1;
+      if (allowed) passed += 1;
     });
   }
   await settled();
-  const fromMemory = admitted;
+  const fromMemory = passed;
   store.set("up");
   store.thaw();
   await timer.advanceMs(100);
@@ -60,32 +60,32 @@ test("a policy that is set again does not lend the same units twice", async () =
   // By then the node is certain of the number of nodes, and that earlier ones left no debt.
   await timer.advanceMs(25_000);
   store.set("hung");
-  let admitted = 0;
+  let passed = 0;
   for (let n = 0; n < 12; n += 1) {
     if (n % 4 === 3) limiter.setPolicy("api", api);
     void limiter.check({ policy: "api", key: "k" }).then(({ allowed }) => {
-      if (allowed) admitted += 1;
+      if (allowed) passed += 1;
     });
   }
   await timer.advanceMs(20);
   // No more until the store has charged them.
-  assert.equal(admitted, 3);
+  assert.equal(passed, 3);
 });
 
 test("a failed reset does not lend again, and drops neither leases nor debts", async () => {
   const nodes = await createUsedUp();
   const { limiter, store, timer } = nodes;
-  let admitted = 0;
+  let allowed = 0;
   for (let round = 0; round < 5; round += 1) {
     await timer.advanceMs(1_500);
-    admitted += await lent(nodes, 5);
+    allowed += await lent(nodes, 5);
     const succeed = failResets(store);
     await assert.rejects(limiter.reset(request), { code: "STORE_UNAVAILABLE" });
     succeed();
   }
-  assert.ok(admitted <= 5, `${admitted} beyond the limit`);
+  assert.ok(allowed <= 5, `${allowed} beyond the limit`);
   await limiter.reset(request);
-  assert.equal(await nodes.admitted(10), 10, "of which none is owed any more");
+  assert.equal(await nodes.allowed(10), 10, "of which none is owed any more");
   await nodes.close();
 });
 
@@ -131,7 +131,7 @@ for (const refill of ["10/s", "100/m"] as const) {
     const nodes = createHybridNodes(before.limits, before, { count: 2 });
     const { limiters, timer } = nodes;
     await timer.advanceMs(120_000);
-    assert.equal(await nodes.admitted(100), 100);
+    assert.equal(await nodes.allowed(100), 100);
     await timer.advanceMs(500);
     assert.ok((await lent(nodes, 50)) >= 49, "what the first of them may owe");
     for (const limiter of limiters) limiter.setPolicy("api", { ...after, coordination: "hybrid" });

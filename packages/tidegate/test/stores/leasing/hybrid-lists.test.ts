@@ -37,15 +37,15 @@ for (const cluster of [false, true]) {
 
   test(`nodes never exceed a limit, and a denied list takes nothing, ${place}`, async () => {
     const nodes = createHybridNodes([HOUR], {}, { count: 3, cluster });
-    let admitted = 0;
+    let allowed = 0;
     for (let turn = 0; turn < 30; turn += 1) {
       const answers = await checkOnAll(nodes, [of("a"), of("b", 5)]);
-      admitted += answers.filter(({ allowed }) => allowed).length;
+      allowed += answers.filter(({ allowed }) => allowed).length;
     }
     await nodes.close();
-    assert.ok(admitted >= 15 && admitted <= 20, `${admitted} were admitted`);
+    assert.ok(allowed >= 15 && allowed <= 20, `${allowed} were allowed`);
     const left = [await nodes.left("a"), await nodes.left("b")];
-    assert.deepEqual(left, [100 - admitted, 100 - 5 * admitted]);
+    assert.deepEqual(left, [100 - allowed, 100 - 5 * allowed]);
   });
 
   test(`the store decides a list whose grants expire on their way, ${place}`, async () => {

@@ -30,8 +30,8 @@ export interface HybridNodes {
   left(key?: string): Promise<number>;
   /** Checks a key of the policy "api" on a node, and advances the time by the longest wait. */
   check(key: string, cost?: number, node?: number): Promise<Decision>;
-  /** Sends checks one after the other. Returns the number of admitted ones. */
-  admitted(times: number, key?: string, node?: number): Promise<number>;
+  /** Sends checks one after the other. Returns the number of allowed ones. */
+  allowed(times: number, key?: string, node?: number): Promise<number>;
   /** Closes the nodes. `left` still works. */
   close(): Promise<void>;
 }
@@ -100,12 +100,12 @@ export function createHybridNodes(
     async left(key = "k") {
       return (await central.peek({ policy: "api", key, cost: 0 })).remaining;
     },
-    async admitted(times, key = "k", node = 0) {
-      let admitted = 0;
+    async allowed(times, key = "k", node = 0) {
+      let allowed = 0;
       for (let time = 0; time < times; time += 1) {
-        if ((await check(key, 1, node)).allowed) admitted += 1;
+        if ((await check(key, 1, node)).allowed) allowed += 1;
       }
-      return admitted;
+      return allowed;
     },
     async close() {
       await Promise.all(limiters.map((one) => one.close()));

@@ -1,4 +1,4 @@
-// Hybrid: decisions from memory, calls to the store, and no unit admitted twice.
+// Hybrid: decisions from memory, calls to the store, and no unit allowed twice.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -89,18 +89,18 @@ for (const limit of [
   calendarWindow({ limit: 100, per: "day" }),
   tokenBucket({ capacity: 100, refill: "1/h" }),
 ]) {
-  test(`nodes together admit exactly the limit: ${limit.algorithm}`, async () => {
+  test(`nodes together allow exactly the limit: ${limit.algorithm}`, async () => {
     const nodes = createHybridNodes([limit], {}, { count: 5 });
-    let admitted = 0;
+    let passed = 0;
     for (let step = 0; step < 400; step += 1) {
       const answers = nodes.limiters.map((limiter) => limiter.check({ policy: "api", key: "k" }));
       await nodes.timer.advanceMs(7);
       for (const { allowed, source } of await Promise.all(answers)) {
         assert.equal(source, "lease");
-        if (allowed) admitted += 1;
+        if (allowed) passed += 1;
       }
     }
-    assert.equal(admitted, 100);
+    assert.equal(passed, 100);
     assert.equal(await nodes.left(), 0);
     await nodes.close();
   });
@@ -209,13 +209,13 @@ test("a cost above the limit is always denied, without repeated requests", async
 });
 
 test("a cost above the leased units takes all of them and requests the rest", async () => {
-  const { check, left, close, admitted } = createHybridNodes([HOUR], { leaseFraction: 0.5 });
+  const { check, left, close, allowed } = createHybridNodes([HOUR], { leaseFraction: 0.5 });
   await check("k", 10);
   const inHand = 90 - (await left());
   assert.equal(inHand, 40);
   const all = await check("k", 90);
   assert.deepEqual([all.allowed, all.remaining], [true, 0]);
-  assert.equal(await admitted(3), 0);
+  assert.equal(await allowed(3), 0);
   await close();
   assert.equal(await left(), 0);
 });
@@ -247,22 +247,22 @@ test("several limits: granted units are in all of them, and the decision names t
     fixedWindow({ limit: 50, window: "1h", name: "hour" }),
     tokenBucket({ capacity: 8, refill: "1/s", name: "burst" }),
   ];
-  const { check, admitted, timer, close } = createHybridNodes(limits);
+  const { check, allowed, timer, close } = createHybridNodes(limits);
   assert.equal((await check("k")).limitName, "burst");
-  assert.equal(await admitted(20), 7);
+  assert.equal(await allowed(20), 7);
   const denied = await check("k");
   assert.deepEqual([denied.limitName, denied.limit, denied.remaining], ["burst", 8, 0]);
   let total = 8;
   for (let second = 0; second < 90; second += 1) {
     await timer.advanceMs(1_000);
-    total += await admitted(3);
+    total += await allowed(3);
   }
   assert.equal(total, 50);
   assert.equal((await check("k")).limitName, "hour");
   await close();
 });
 
-test("a shadow policy admits everything, and reports its denials", async () => {
+test("a shadow policy allows everything, and reports its denials", async () => {
   const { check, close, left } = createHybridNodes([HOUR], { shadow: true });
   let beyond = 0;
   for (let time = 0; time < 130; time += 1) {
@@ -292,17 +292,17 @@ test("a clock that is stepped by an hour causes neither a flood nor a lockout", 
     [3_600_000, true],
     [-3_600_000, true],
   ] as const) {
-    const { check, clock, timer, admitted, close } = createHybridNodes([BUCKET], {}, { asList });
+    const { check, clock, timer, allowed, close } = createHybridNodes([BUCKET], {}, { asList });
     await check("k", 500);
     clock.advanceMs(stepMs);
-    const count = await admitted(1_200);
+    const count = await allowed(1_200);
     // A unit returns every 10 ms meanwhile, and a question takes 5 ms. A bucket frees nothing when it is stepped back.
     if (stepMs > 0) assert.ok(count >= 998 && count <= 1_010, `${count}`);
     else assert.ok(count <= 502, `${count}`);
     const denied = await check("k");
     assert.ok(denied.retryAfterMs! <= 200, `${denied.retryAfterMs}`);
     await timer.advanceMs(1_000);
-    assert.ok((await admitted(100)) >= 90);
+    assert.ok((await allowed(100)) >= 90);
     await close();
     assert.equal(timer.size, 0);
   }
@@ -350,11 +350,11 @@ test("retryAfterMs holds if the caller keeps retrying while its few held units e
   ]);
   await check("k", 2);
   const { retryAfterMs } = await check("k", 2);
-  let isAdmitted = false;
-  for (let ms = 0; ms < retryAfterMs! && !isAdmitted; ms += 1_000) {
+  let isAllowed = false;
+  for (let ms = 0; ms < retryAfterMs! && !isAllowed; ms += 1_000) {
     for (let step = 0; step < 20; step += 1) await timer.advanceMs(50);
-    isAdmitted = (await check("k", 2)).allowed;
+    isAllowed = (await check("k", 2)).allowed;
   }
-  assert.ok(isAdmitted, `still denied after ${retryAfterMs} ms`);
+  assert.ok(isAllowed, `still denied after ${retryAfterMs} ms`);
   await close();
 });

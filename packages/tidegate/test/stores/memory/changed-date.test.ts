@@ -31,7 +31,7 @@ function create(policies: LimiterOptions["policies"]) {
   return { limiter: createLimiter({ policies, clock }), time };
 }
 
-test("trap 15: a date that jumps by 11 s does not change what a bucket admits", async () => {
+test("trap 15: a date that jumps by 11 s does not change what a bucket allows", async () => {
   const policies = {
     token: { limits: [tokenBucket({ capacity: 10, refill: "1/s" })] },
     mixed: {
@@ -44,16 +44,16 @@ test("trap 15: a date that jumps by 11 s does not change what a bucket admits", 
   };
   for (const policy of Object.keys(policies)) {
     const { limiter, time } = create(policies);
-    let admitted = 0;
+    let allowed = 0;
     for (let step = 0; step <= 200; step += 1) {
       time.passedUs = step * 100_000;
       if (step > 0 && step % 15 === 0) time.changedUs = time.changedUs === 0 ? 11 * SECOND_US : 0;
-      if ((await limiter.check({ policy, key: "busy" })).allowed) admitted += 1;
+      if ((await limiter.check({ policy, key: "busy" })).allowed) allowed += 1;
       if (step % 10 !== 0) continue;
       const calm = await limiter.check({ policy, key: "calm" });
       assert.deepEqual([calm.allowed, calm.remaining], [true, 9], `${policy} after ${step / 10} s`);
     }
-    assert.equal(admitted, 30, `${policy}: 10 at once, and 20 in 20 s`);
+    assert.equal(allowed, 30, `${policy}: 10 at once, and 20 in 20 s`);
   }
 });
 
@@ -130,15 +130,15 @@ test("an id and a reservation last for their time after the date was changed", a
   }
 });
 
-test("trap 15: a date that jumps by 11 s does not change what a log admits", async () => {
+test("trap 15: a date that jumps by 11 s does not change what a log allows", async () => {
   const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "10s" })] } });
-  let admitted = 0;
+  let allowed = 0;
   for (let step = 0; step < 200; step += 1) {
     time.passedUs = step * 100_000;
     if (step > 0 && step % 15 === 0) time.changedUs = time.changedUs === 0 ? 11 * SECOND_US : 0;
-    if ((await limiter.check({ policy: "log", key: "a" })).allowed) admitted += 1;
+    if ((await limiter.check({ policy: "log", key: "a" })).allowed) allowed += 1;
   }
-  assert.equal(admitted, 20);
+  assert.equal(allowed, 20);
 });
 
 test("a reservation finds its entry of a log after the date was changed", async () => {

@@ -80,14 +80,11 @@ test("trap 9: new keys have room in shared counts if every other key is being li
     assert.equal(store.decide(bucket, "new", 1, true).allowed, turn <= 10, `request ${turn}`);
   }
   assert.deepEqual([told.evicted, told.overflowed, store.size], [0, 12, 51]);
-  let admitted = 0;
+  let allowed = 0;
   for (let index = 0; index < 200_000; index += 1) {
-    if (store.decide(bucket, `new${index}`, 10, true).allowed) admitted += 1;
+    if (store.decide(bucket, `new${index}`, 10, true).allowed) allowed += 1;
   }
-  assert.ok(
-    admitted > 60_000 && admitted <= 65_536,
-    `${admitted} newcomers had all of their limit`,
-  );
+  assert.ok(allowed > 60_000 && allowed <= 65_536, `${allowed} newcomers had all of their limit`);
   assert.ok(store.size <= 50 + 65_536);
   assert.equal(store.decide(bucket, "k17", 1, false).allowed, false);
   clock.advanceMs(600_000);

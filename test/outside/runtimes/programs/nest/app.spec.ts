@@ -13,7 +13,7 @@ class AppController {
   }
 }
 
-it("denies the second request, and admits again after a minute", async () => {
+it("denies the second request, and allows again after a minute", async () => {
   const clock = manualClock();
   const limiter = createLimiter({
     clock,

@@ -73,7 +73,7 @@ export class KeyPolicies {
     if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
       return key.policy;
     const base = this.#options.policyOf(key.policyName);
-    // A blocked or unlimited key has no limits. The units that were admitted just before still count, and so do resets.
+    // A blocked or unlimited key has no limits. The units that were allowed just before still count, and so do resets.
     const policy = base && (this.#options.policyOf(key.policyName, key.name) ?? key.policy ?? base);
     if (policy !== undefined && policy !== key.policy) this.set(key, policy);
     key.policy = policy;

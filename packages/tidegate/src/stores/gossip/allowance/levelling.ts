@@ -1,9 +1,9 @@
 // Brings the level of a bucket closer to its level on the other nodes of the region. All nodes count the same units,
 // but their levels may differ: a debt has a floor, and units were presumed for unreachable nodes. Without levelling, a
-// node with a deeper debt than the others would admit nothing while they use up the refill. A step towards the mean
+// node with a deeper debt than the others would allow nothing while they use up the refill. A step towards the mean
 // leaves the sum of all levels as it is.
 //
-// Only buckets that are used up are levelled. Published levels also differ by the units admitted between two
+// Only buckets that are used up are levelled. Published levels also differ by the units allowed between two
 // publications, and a step towards their mean would make correct counts wrong until the bucket is full.
 
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";

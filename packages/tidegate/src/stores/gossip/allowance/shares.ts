@@ -10,7 +10,7 @@
 //   separately: otherwise, units that near nodes have already reported would be held back twice.
 // - A node may always spend its share of the refill as it arrives. Otherwise, a bucket that fills faster than counts
 //   travel would never be used up.
-// - Fractions of a unit are granted at random, so a hundred nodes with a share of 0.05 units each admit five units in
+// - Fractions of a unit are granted at random, so a hundred nodes with a share of 0.05 units each allow five units in
 //   total, not none.
 
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";

@@ -1,4 +1,4 @@
-// A memory store that also counts the units that other nodes admitted, and takes over their states. All limits must be
+// A memory store that also counts the units that other nodes allowed, and takes over their states. All limits must be
 // plain.
 
 import { carryOver, sameRules } from "../../../algorithms/changed-limits.ts";

@@ -15,7 +15,7 @@ export class Register {
   readonly id: number;
   readonly key: CountedKey;
   version = 0;
-  /** Units admitted since the register was created, less refunds. */
+  /** Units allowed since the register was created, less refunds. */
   units = 0;
   /** Demand in units per second, encoded by demand.ts. */
   demand = 0;
@@ -84,7 +84,7 @@ export class Register {
   }
 }
 
-/** Units that one node admitted in the present window of a limit, and in the window before. */
+/** Units that one node allowed in the present window of a limit, and in the window before. */
 export interface WindowCount {
   /** Start of the present window by this node's steady clock. Messages contain its age, so clocks need not agree. */
   readonly startedAt: number;
@@ -282,14 +282,14 @@ export class CountedKey {
 }
 
 /**
- * The numbers that a node needs only while it gets requests for a key: the units that it admitted, and those that it
+ * The numbers that a node needs only while it gets requests for a key: the units that it allowed, and those that it
  * may spend. Times are in microseconds of the steady clock unless stated otherwise.
  */
 export class ActiveKey {
   readonly counted: CountedKey;
   /** The register that `units` and `resets` continue. Unlike `counted.own`, it stays here when it is closed. */
   own: Register | undefined;
-  /** Units that this node admitted since its register was created, less refunds. */
+  /** Units that this node allowed since its register was created, less refunds. */
   units = 0;
   /** One entry for each limit that counts in windows. */
   windows: readonly OwnWindow[] = NONE;

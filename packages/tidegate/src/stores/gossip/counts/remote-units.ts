@@ -1,4 +1,4 @@
-// Counts units that other nodes admitted and reported later. They count even if they are not available: in the window
+// Counts units that other nodes allowed and reported later. They count even if they are not available: in the window
 // in which they were taken, or in a bucket down to a debt of its capacity. Callers reuse the objects and arrays that
 // they pass: with new ones, a node with 20,000 keys took a quarter more time.
 
@@ -74,7 +74,7 @@ export function windowStart(limit: CompiledLimit, now: number): number {
     : now - (now % limit.windowUs);
 }
 
-/** Units that other nodes admitted, by limit. */
+/** Units that other nodes allowed, by limit. */
 export interface RemoteUnits {
   /** For a bucket: all of them. For a window: those of the current one. Below 0 if units were given back. */
   readonly present: Float64Array;
@@ -92,7 +92,7 @@ export interface Moment {
   readonly steadyNow: number;
 }
 
-/** Assigns the units by which a register has grown to the windows in which they were admitted. */
+/** Assigns the units by which a register has grown to the windows in which they were allowed. */
 export function assignToWindows(
   limits: readonly CompiledLimit[],
   windows: readonly WindowCount[],
@@ -135,7 +135,7 @@ function windowDistance(
 }
 
 /**
- * Counts units that other nodes admitted.
+ * Counts units that other nodes allowed.
  * @returns how many of them are never repaid.
  */
 export function addRemoteUnits(

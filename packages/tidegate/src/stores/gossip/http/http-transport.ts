@@ -126,7 +126,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     receiver: () => receiver,
     handler: () => handler,
     name: () => name,
-    admits: (sender) =>
+    allows: (sender) =>
       sender === name || known.members().includes(addressOf(sender)) || links.leadTo(sender),
     refused: (...refusal) => telemetry?.refused?.(...refusal),
   });

@@ -75,7 +75,7 @@ export interface PeerServerOptions {
   /** Returns this node's value of NODE_HEADER. */
   readonly name: () => string;
   /** Whether the node with this value of NODE_HEADER belongs to the cluster. */
-  readonly admits: (name: string) => boolean;
+  readonly allows: (name: string) => boolean;
   /** Called for each request that is refused. `bytes` is 0 if its size is not known. */
   readonly refused: (reason: RefusalReason, bytes: number, peer?: string) => void;
 }
@@ -148,7 +148,7 @@ export function addressOf(name: string): string {
 }
 
 function createListener(options: PeerServerOptions) {
-  const { receiver, handler, refused, connections, name, admits } = options;
+  const { receiver, handler, refused, connections, name, allows } = options;
   let unfinishedBytes = 0;
   /** Returns undefined if the message did not arrive as a whole. */
   const read = async (request: IncomingMessage): Promise<Buffer | undefined> => {
@@ -179,7 +179,7 @@ function createListener(options: PeerServerOptions) {
     const sender = headers[NODE_HEADER] as string | undefined;
     response.setHeader(NODE_HEADER, name());
     // Any program can write the header, or leave it out. It keeps clusters apart; a secret or TLS stops attackers.
-    if (sender !== undefined && !admits(sender)) {
+    if (sender !== undefined && !allows(sender)) {
       refused("unlisted", 0, addressOf(sender));
       answer(UNLISTED, "this node is not among the members of the peer");
     } else if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {

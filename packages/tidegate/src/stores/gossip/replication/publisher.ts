@@ -1,4 +1,4 @@
-// Publishes the counts of this node once per round: for each key the units admitted and the demand. It looks only at
+// Publishes the counts of this node once per round: for each key the units allowed and the demand. It looks only at
 // active keys. If more keys changed than one round may publish, those that changed most go first.
 
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";

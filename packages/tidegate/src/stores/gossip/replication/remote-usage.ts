@@ -1,4 +1,4 @@
-// Counts the units that other nodes admitted: the difference between the new and the old total of a register.
+// Counts the units that other nodes allowed: the difference between the new and the old total of a register.
 
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
@@ -104,7 +104,7 @@ export class RemoteUsage {
   }
 
   /**
-   * Units that arrive late may have been admitted over hours. Of a bucket, count those that the writer still has in
+   * Units that arrive late may have been allowed over hours. Of a bucket, count those that the writer still has in
    * use, or that the refill since the last contact cannot have returned. A used-up bucket counts in full, as a debt.
    */
   #leaveOutRefilled(register: Register, { limits }: Policy, isInitial: boolean): void {

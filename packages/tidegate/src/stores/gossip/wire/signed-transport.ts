@@ -15,7 +15,7 @@ const OTHER_VERSION: Warning = {
   code: "TIDEGATE_OTHER_VERSION",
   message:
     "A node sends gossip in the format of another version of Tidegate. Its messages are rejected, so each version " +
-    "admits the whole limit. Run one version on all nodes.",
+    "allows the whole limit. Run one version on all nodes.",
 };
 
 export interface SignedTransport extends Pick<Transport, "send" | "close"> {

@@ -6,7 +6,7 @@
 --   width                                 count of numbers in the state
 --   create(capacity, ...)                 returns a limit, from the `arity` arguments that main.lua documents
 --   advance(limit, s, at)                 brings the state to now
---   wait(limit, s, at, cost)              us until the cost is admitted; NEVER if it is above the capacity
+--   wait(limit, s, at, cost)              us until the cost is allowed; NEVER if it is above the capacity
 --   take(limit, s, at, units, permit)     takes units that are left; returns true if a guarantee paid
 --   charge(limit, s, at, units)           takes units even if none are left; a bucket up to twice its capacity
 --   give(limit, s, at, units, mark)       gives back units; a bucket returns by how many us later units return earlier

@@ -47,13 +47,13 @@ local function repeatAnswer(number, first, last, permit, asked, hash)
       if not own then isOver = true elseif its < ends then units, ends = own, its end
     end
   end
-  local isAdmitted = not isOver and status ~= 'D'
+  local isAllowed = not isOver and status ~= 'D'
   if isOver or ownHash ~= hash then
-    pushLongStatus(isAdmitted and 4 or 3, isAdmitted and at or recordEnds, isAdmitted and units, ends)
+    pushLongStatus(isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends)
     answerStanding(nil, first, last, sub(asked, 1, 1) ~= '-')
     return true
   end
-  pushLongStatus(isAdmitted and 7 or 6, at, units, ends)
+  pushLongStatus(isAllowed and 7 or 6, at, units, ends)
   while from < to do
     local after, _, _, _, _, numbers = readPart(number, from)
     for offset = numbers, after - 8, 8 do push((unpackNumbers('<d', values[number], offset))) end

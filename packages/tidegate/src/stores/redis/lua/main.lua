@@ -51,7 +51,7 @@
 --         limit minus its first number.
 --       Usage: as below, then the number of claims, and the instant and the units of each.
 --       All others: a status, then the answer for each part, see stores/part-answer.ts. Status: 0 denied or not done.
---         1 admitted or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
+--         1 allowed or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
 --         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.
 --         From 3 on, three numbers follow the status: the instant of the answer (for 3 the end of the record), and the
 --         units and the remaining us of the permit, or 0.

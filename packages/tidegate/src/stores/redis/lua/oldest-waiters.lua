@@ -25,15 +25,15 @@ local function yieldFor(waiter, part)
   return min(max(ends - LATE_US - now, 5000), 100000)
 end
 
--- Notes a denied waiter, unless an older one is noted. Removes an admitted one.
-local function noteWaiter(waiter, isAdmitted)
+-- Notes a denied waiter, unless an older one is noted. Removes an allowed one.
+local function noteWaiter(waiter, isAllowed)
   for at = 4, #waiter, 2 do
     local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
     local id, since = readOldest(number)
-    if isAdmitted and id == waiter[1] then
+    if isAllowed and id == waiter[1] then
       values[number] = false
       call('DEL', KEYS[number])
-    elseif not isAdmitted and keepUs > 0 and (not id or id == waiter[1] or own < since) then
+    elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
       values[number] = pack('<ddd', own, waiter[3], now + keepUs + LATE_US) .. waiter[1]
       call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + LATE_US) / 1000 + EXPIRY_SLACK_MS))
     end

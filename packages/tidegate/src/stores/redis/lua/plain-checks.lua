@@ -5,16 +5,16 @@ local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply
   FIRST_POLICY, readLeaseRequest, otherClaims, grantOf, claimOf, readClaims, withClaim, partText, writeRecord, TAKEN,
   CLAIMED = ...
 
--- Brings the limits of the policy at given[from] to now, and takes the cost from each that admits it, if `isTaking`.
+-- Brings the limits of the policy at given[from] to now, and takes the cost from each that allows it, if `isTaking`.
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
--- admit; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
+-- allow; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
 -- a block, another choice or other limits, or if it is malformed. With `isLease`, the reply has the form for leases,
 -- and the new value no history. Also returns the units that were left (for a lease), the position of the old history,
 -- and the start of the newest period (with `isHeld`).
 local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
   -- Each limit has several values, so a single one at the end is "watch".
   local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-  local size, offset, isAdmitted, old, later = value and #value, #new + 1, true, 0, now
+  local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
   local room, since, kept1, kept2
   if isLease then room = NEVER end
   if isHeld then since = 0 end
@@ -40,7 +40,7 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
         if limit.capacity - used < room then room = limit.capacity - used end
       end
       local us = kind.wait(limit, s, 1, cost)
-      if us > 0 then isAdmitted = false elseif isTaking then
+      if us > 0 then isAllowed = false elseif isTaking then
         kind.take(limit, s, 1, cost)
       end
       local ends = kind.unusedFrom(limit, s, 1)
@@ -67,7 +67,7 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
     if new and ends > old then old = ends end
     if new and ends > later then later = ends end
   end
-  return new, isAdmitted, old, later, room, offset, since
+  return new, isAllowed, old, later, room, offset, since
 end
 
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
@@ -78,17 +78,17 @@ local function checkKey(from, position, costs)
   local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
   while true do
     local start = filled
-    local new, isAdmitted, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
+    local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
     -- Claims follow the first 24 bytes of a history.
     if not new or value and #value >= offset + 24
-      and (not isAdmitted or cost < 0 or given[from + given[from] - 1] == 'watch') then
+      and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
       filled, value = begin, nil
       break
-    elseif not isAdmitted and isTaking and new ~= value then
+    elseif not isAllowed and isTaking and new ~= value then
       -- One limit denies, and another one may have given its units: decide again, and take nothing.
       filled, isTaking = start, false
     else
-      if isAdmitted and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
+      if isAllowed and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
       if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
       if costs == true or costs == cost or n == #costs then break end
       cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
@@ -115,8 +115,8 @@ local function leaseKey(from, position, text)
   local granted = grantOf(room, request, demand)
   if granted > 0 then
     filled = start + 2
-    local taken, isAdmitted, _, later = decideKey(from, value, granted, true, false, true, false)
-    if not isAdmitted then filled = start return false end
+    local taken, isAllowed, _, later = decideKey(from, value, granted, true, false, true, false)
+    if not isAllowed then filled = start return false end
     new, unused, reply[start + 1] = taken, later, 2 * granted
   end
   local claim, lasts = claimOf(request, granted)
@@ -130,7 +130,7 @@ local function leaseKey(from, position, text)
   return true
 end
 
--- Takes the costs of the parts from index `first` to `last` of the list, if all are admitted. Returns whether they are.
+-- Takes the costs of the parts from index `first` to `last` of the list, if all are allowed. Returns whether they are.
 -- With the `number` of a new record, they are a reservation: that saves 110,000 of 260,000 instructions.
 local function takeParts(first, last, starts, number)
   local start, writes, parts = filled, { nil, nil, nil, nil, nil, nil }, ''
@@ -140,8 +140,8 @@ local function takeParts(first, last, starts, number)
     filled = filled + 1
     reply[filled] = 1
     local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
-    local new, isAdmitted, old, later, _, offset, since = decideKey(from, value, cost, true, false, false, number)
-    if number and new and isAdmitted then
+    local new, isAllowed, old, later, _, offset, since = decideKey(from, value, cost, true, false, false, number)
+    if number and new and isAllowed then
       local ends, resetAt, begin, finish = readClaims(value, offset)
       if not ends then filled = start break end
       local ttlUs, head = list[last + 7], value and string.sub(new, 1, offset - 1) or new
@@ -154,7 +154,7 @@ local function takeParts(first, last, starts, number)
       local text = partText(KEYS[list[i]], rules, cost, flags)
       parts = parts .. text
     end
-    if not (new and isAdmitted) then filled = start break end
+    if not (new and isAllowed) then filled = start break end
     writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, later, old
   end
   for i = first, filled > start and last or 0, 3 do

@@ -1,6 +1,6 @@
 -- Records: answers stored under request ids. Twin of memory/recorded-answers.ts.
 --
--- Format: a letter: "A" admitted, "D" denied, "S" settled, "U" undone. As doubles: the end of the record, its ttl, the
+-- Format: a letter: "A" allowed, "D" denied, "S" settled, "U" undone. As doubles: the end of the record, its ttl, the
 -- instant of the answer, and the length of the parts. The request, and the hash of its limits. Then for each part: its
 -- Redis key, its rules, its cost, the count of the numbers of its answer, and these numbers.
 

@@ -123,7 +123,7 @@ local function takeShare(i)
   if values[position] ~= value then write(KEYS[position], values[position], s[10] > now and s[10] or now, before) end
 end
 
--- Like take(). If that denies, drops its answer, and charges the costs as a debt. In an admitted take, only a part
+-- Like take(). If that denies, drops its answer, and charges the costs as a debt. In an allowed take, only a part
 -- in shadow mode can have a wait.
 local function takeOrCharge(first, last)
   local start = filled

@@ -27,12 +27,12 @@ async function createCluster(api: PolicyOptions): Promise<Cluster> {
 
 /** Takes all units that a node can get. */
 async function takeAll(cluster: Cluster, node: number, key: string): Promise<number> {
-  let admitted = 0;
+  let allowed = 0;
   for (let round = 0; round < 20; round += 1) {
-    admitted += await cluster.ask(node, "api", key, 100);
+    allowed += await cluster.ask(node, "api", key, 100);
     await cluster.pass(300);
   }
-  return admitted;
+  return allowed;
 }
 
 function assertNear(units: number, expected: number) {

@@ -87,7 +87,7 @@ test("until all peers have answered since the first request, a node has at most 
   assert.equal(rig.key.allowance, 20, "also if this node has not joined");
 });
 
-test("a cold key admits its first request, for any number of nodes and any cost", () => {
+test("a cold key allows its first request, for any number of nodes and any cost", () => {
   const rig = createRig([day]);
   Object.assign(rig.cluster, { reachable: 500, nodes: 500, fresh: 500, reachableAsOf: 0 });
   rig.key.activeSince = 1;
@@ -95,18 +95,18 @@ test("a cold key admits its first request, for any number of nodes and any cost"
   assert.equal(rig.key.allowance, 7);
 });
 
-test("if there are more nodes than units, each admits by chance, and all together the limit", () => {
+test("if there are more nodes than units, each allows by chance, and all together the limit", () => {
   const rig = createRig([fixedWindow({ limit: 20, window: "1d" })]);
   rig.key.demand = 100;
   for (let node = 0; node < 99; node += 1) rig.other(100);
   const shares = sharesOf(rig, () => rig.random.next());
-  let admitted = 0;
+  let allowed = 0;
   for (let time = 0; time < 20_000; time += 1) {
     rig.key.granted = rig.key.allowance;
     shares.setAllowance(rig.key, rig.policy, 1, rig.steady());
-    admitted += Math.floor(rig.key.allowance);
+    allowed += Math.floor(rig.key.allowance);
   }
-  assert.ok(Math.abs((admitted * 100) / 20_000 - 20) < 2, `${(admitted * 100) / 20_000} of 20`);
+  assert.ok(Math.abs((allowed * 100) / 20_000 - 20) < 2, `${(allowed * 100) / 20_000} of 20`);
 });
 
 test('stopped nodes have no demand; unavailable ones have none under "full", and their share under "share"', () => {
@@ -155,7 +155,7 @@ function createFarRig() {
   return { ...rig, setAllowance, spend };
 }
 
-test("admitted units are reserved until distant nodes have received them, and briefly for near ones", () => {
+test("allowed units are reserved until distant nodes have received them, and briefly for near ones", () => {
   const { key, cluster, other, setAllowance, spend } = createFarRig();
   key.demand = decodeDemand(encodeDemand(100));
   key.activeSince = Number.NEGATIVE_INFINITY;

@@ -29,13 +29,13 @@ async function untilJoined(cluster: Cluster): Promise<number> {
   return ms;
 }
 
-test("a node whose state transfer takes long admits no exhausted key once it is ready", async () => {
+test("a node whose state transfer takes long allows no exhausted key once it is ready", async () => {
   const cluster = await startSecond();
   const ms = await untilJoined(cluster);
   assert.ok(ms > 3_000 && ms < 60_000, `${ms} ms`);
-  let admitted = 0;
-  for (let key = 0; key < KEYS; key += 1) admitted += await cluster.ask(1, "day", `k${key}`);
-  assert.equal(admitted, 0);
+  let allowed = 0;
+  for (let key = 0; key < KEYS; key += 1) allowed += await cluster.ask(1, "day", `k${key}`);
+  assert.equal(allowed, 0);
 });
 
 test("a node is ready two seconds after its state transfer has stalled", async () => {

@@ -18,7 +18,7 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   const rig = createRig(limits);
   const own = nodeStateOf("00000000000000aa");
   const publisher = new Publisher(rig.context, own, maxKeys);
-  const admit = (units: number, key = rig.key) => {
+  const allow = (units: number, key = rig.key) => {
     key.activeSince = Math.min(key.activeSince, rig.steady());
     publisher.startWindows(key, key.counted.policy!);
     key.requested += Math.max(units, 0);
@@ -34,25 +34,25 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
     keys.findOrAdd("api", name).policy = rig.policy;
     return keys.activate("api", name);
   };
-  return { ...rig, own, publisher, admit, round, keyOf };
+  return { ...rig, own, publisher, allow, round, keyOf };
 }
 
 test("a key is sent only if its sum has changed", () => {
-  const { own, key, admit, round } = createPublisher();
+  const { own, key, allow, round } = createPublisher();
   round();
   assert.equal(own.version, 1);
-  admit(5);
+  allow(5);
   round();
   assert.deepEqual([own.version, key.own!.units, key.own!.levelOf(0)], [2, 5, 0]);
-  admit(-2);
+  allow(-2);
   round();
   assert.deepEqual([own.version, key.own!.units], [3, 3]);
 });
 
 test("demand is the mean of half a second, decays, and is sent when it grows by half or ends", () => {
-  const { own, key, admit, round } = createPublisher();
+  const { own, key, allow, round } = createPublisher();
   for (let time = 0; time < 30; time += 1) {
-    admit(10);
+    allow(10);
     round();
   }
   const demand = decodeDemand(key.own!.demand);
@@ -73,9 +73,9 @@ test("demand is the mean of half a second, decays, and is sent when it grows by 
 });
 
 test("a demand above the largest that can be sent counts as that, so that busy nodes share equally", () => {
-  const { own, key, admit, round } = createPublisher([fixedWindow({ limit: 1e14, window: "1d" })]);
+  const { own, key, allow, round } = createPublisher([fixedWindow({ limit: 1e14, window: "1d" })]);
   for (let time = 0; time < 9; time += 1) {
-    admit(1e12);
+    allow(1e12);
     round();
   }
   assert.equal(key.demand, decodeDemand(key.own!.demand));
@@ -83,18 +83,18 @@ test("a demand above the largest that can be sent counts as that, so that busy n
 });
 
 test("if more keys changed than fit in a round, the hottest go first, and all are sent eventually", () => {
-  const { own, publisher, admit, round, keyOf } = createPublisher([bucket], 10);
+  const { own, publisher, allow, round, keyOf } = createPublisher([bucket], 10);
   const cold = keyOf("cold");
   const keys = Array.from({ length: 30 }, (_, index) => keyOf(`hot:${index}`));
-  admit(1, cold);
-  for (const [index, key] of keys.entries()) admit(index < 10 ? 64 : 2, key);
+  allow(1, cold);
+  for (const [index, key] of keys.entries()) allow(index < 10 ? 64 : 2, key);
   round();
   assert.equal(publisher.waiting, 21);
   assert.ok(keys.slice(0, 10).every((key) => key.own !== undefined));
   assert.equal(cold.own, undefined);
   let rounds = 0;
   for (; cold.own === undefined && rounds < 200; rounds += 1) {
-    for (const key of keys) admit(16, key);
+    for (const key of keys) allow(16, key);
     round();
   }
   assert.ok(rounds > 0 && rounds < 60, `${rounds} rounds`);
@@ -104,16 +104,16 @@ test("if more keys changed than fit in a round, the hottest go first, and all ar
 });
 
 test("windows roll: units belong to the current window or to the one before", () => {
-  const { key, admit, round, steady, clock } = createPublisher([minute]);
-  admit(7);
+  const { key, allow, round, steady, clock } = createPublisher([minute]);
+  allow(7);
   round();
   assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: ALL, before: 0 }]);
   clock.advanceMs(59_900);
-  admit(4);
+  allow(4);
   round();
   assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: 4, before: 7 }]);
   clock.advanceMs(120_000);
-  admit(1);
+  allow(1);
   round();
   assert.deepEqual(
     key.own!.windows.map(({ present, before }) => [present, before]),
@@ -123,35 +123,35 @@ test("windows roll: units belong to the current window or to the one before", ()
 });
 
 test("after a clock step back, units stay in the current window", () => {
-  const { key, admit, round, clock } = createPublisher([minute]);
-  admit(7);
+  const { key, allow, round, clock } = createPublisher([minute]);
+  allow(7);
   round();
   clock.setUs(clock.now() - 600_000_000);
-  admit(1);
+  allow(1);
   assert.equal(key.windows[0]!.start, clock.now() - (clock.now() % 60_000_000));
   assert.equal(key.units - key.windows[0]!.base, 8);
 });
 
 test("a reset starts a new sum, is sent at once, and counts once", () => {
-  const { own, key, publisher, policy, admit, round, steady } = createPublisher([minute]);
-  admit(7);
+  const { own, key, publisher, policy, allow, round, steady } = createPublisher([minute]);
+  allow(7);
   round();
   publisher.reset(key, policy, steady());
   assert.deepEqual([own.version, key.own!.units, key.own!.resets], [3, 0, 1]);
   assert.equal(key.own!.windows[0]!.present, ALL);
-  admit(2);
+  allow(2);
   round();
   assert.deepEqual([key.own!.units, key.own!.resets], [2, 1]);
 });
 
 test("after a change of the number of limits, unsent units are sent, and the reset is not repeated", () => {
-  const { own, key, publisher, policy, admit, round, steady } = createPublisher([minute]);
+  const { own, key, publisher, policy, allow, round, steady } = createPublisher([minute]);
   publisher.reset(key, policy, steady());
-  admit(7);
+  allow(7);
   round();
   const before = key.own!;
   key.counted.policy = createPolicy("api", { limits: [minute, bucket] });
-  admit(2);
+  allow(2);
   round();
   assert.notEqual(key.own, before);
   assert.deepEqual([key.own!.units, key.own!.resets, key.own!.limits], [2, 0, 2]);
@@ -165,11 +165,11 @@ test("after a change of the number of limits, unsent units are sent, and the res
 });
 
 test("a register is continued until it is closed or has expired, and the next one has the later units", () => {
-  const { own, key, context, admit, round } = createPublisher([
+  const { own, key, context, allow, round } = createPublisher([
     slidingWindow({ limit: 9, window: "1m" }),
   ]);
   const publish = (units: number, afterMs = 100) => {
-    admit(units);
+    allow(units);
     round(afterMs);
     return [key.own!.id, key.own!.units];
   };
@@ -181,14 +181,14 @@ test("a register is continued until it is closed or has expired, and the next on
 });
 
 test("a key that becomes active again continues the windows of its register", () => {
-  const { key, context, admit, round, keyOf } = createPublisher([minute]);
-  admit(7);
+  const { key, context, allow, round, keyOf } = createPublisher([minute]);
+  allow(7);
   round(60_000);
-  admit(4);
+  allow(4);
   round();
   context.keys.filterActive(() => false);
   const again = keyOf("k");
-  admit(1, again);
+  allow(1, again);
   round();
   assert.equal(again.own, key.own);
   assert.deepEqual(
@@ -198,20 +198,20 @@ test("a key that becomes active again continues the windows of its register", ()
 });
 
 test("a sum that exceeds the maximum starts again", () => {
-  const { key, admit, round } = createPublisher();
-  admit(5);
+  const { key, allow, round } = createPublisher();
+  allow(5);
   key.units = MAX_SENT_UNITS / 2 - 3;
   round();
   const before = key.own!;
-  admit(10);
+  allow(10);
   round();
   assert.notEqual(key.own, before);
   assert.equal(key.own!.units, 10);
 });
 
 test("a key that no longer uses gossip is not sent", () => {
-  const { own, key, admit, round } = createPublisher();
-  admit(5);
+  const { own, key, allow, round } = createPublisher();
+  allow(5);
   key.counted.policy = undefined;
   round();
   assert.equal(own.version, 1);

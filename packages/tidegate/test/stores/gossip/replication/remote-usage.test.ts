@@ -1,4 +1,4 @@
-// A node counts the admissions of others once, in the window in which they happened, down to a debt.
+// A node counts the allowed requests of others once, in the window in which they happened, down to a debt.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -29,7 +29,7 @@ function createUsage(...args: Parameters<typeof createRig>) {
 }
 
 /**
- * Returns the window of another node: its start this long ago, and its admitted units in this window and the one
+ * Returns the window of another node: its start this long ago, and its allowed units in this window and the one
  * before.
  */
 const windowOf = (steady: number, agoMs: number, present: number, before = 0) => {
@@ -136,7 +136,7 @@ test("an expired window stays expired", () => {
   assert.equal(remaining(), 100);
 });
 
-test("a reset clears the key, and later admissions count", () => {
+test("a reset clears the key, and later allowed requests count", () => {
   const { add, other, remaining } = createUsage([bucket]);
   const register = other(1, { units: 70 });
   add(register, from(0));
@@ -147,7 +147,7 @@ test("a reset clears the key, and later admissions count", () => {
   assert.equal(remaining(), 96);
 });
 
-test("admissions that were assumed for a silent node are not counted again, whichever peer sends them", () => {
+test("allowed requests that were assumed for a silent node are not counted again, whichever peer sends them", () => {
   const { add, other, remaining, key } = createUsage([bucket]);
   const register: Register = other(1, { units: 30 });
   register.node.isStale = true;
@@ -156,7 +156,7 @@ test("admissions that were assumed for a silent node are not counted again, whic
   assert.deepEqual([remaining(), key.presumed], [95, 0]);
 });
 
-test("if limits are split by weights, a region counts only its own admissions", () => {
+test("if limits are split by weights, a region counts only its own allowed requests", () => {
   const { add, other, remaining } = createUsage([bucket], {
     coordination: "gossip",
     regions: { "": 1 },

@@ -21,7 +21,7 @@ function registersOf(node: NodeState): Register[] {
   return [...registers];
 }
 
-/** A node that reports its admissions, and adds up those of the others. */
+/** A node that reports its allowed requests, and adds up those of the others. */
 class Node {
   readonly keys = new CountedKeys();
   readonly replica: Replica;
@@ -39,7 +39,7 @@ class Node {
     });
   }
 
-  admit(name: string, units: number, isAnew: boolean): void {
+  allow(name: string, units: number, isAnew: boolean): void {
     const { own } = this.replica;
     const key = this.keys.findOrAdd("api", name)!;
     let register = this.#registers.get(name);
@@ -77,7 +77,7 @@ class Node {
 }
 
 type Step =
-  | { readonly kind: "admit"; node: number; key: number; units: number; isAnew: boolean }
+  | { readonly kind: "allow"; node: number; key: number; units: number; isAnew: boolean }
   | { readonly kind: "send"; from: number; to: number; isStale: boolean }
   | { readonly kind: "arrive"; message: number; isKept: boolean }
   | { readonly kind: "restart"; node: number };
@@ -87,7 +87,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 5,
     arbitrary: fc.record({
-      kind: fc.constant("admit" as const),
+      kind: fc.constant("allow" as const),
       node,
       key: fc.nat(2),
       units: fc.integer({ min: -3, max: 9 }),
@@ -142,8 +142,8 @@ test("all nodes converge after any history of late, lost, repeated and truncated
         const under: { readonly to: number; readonly message: Uint8Array }[] = [];
         const versions = nodes.map((one) => one.versions());
         for (const one of steps) {
-          if (one.kind === "admit") {
-            nodes[one.node % count]!.admit(KEYS[one.key]!, one.units, one.isAnew);
+          if (one.kind === "allow") {
+            nodes[one.node % count]!.allow(KEYS[one.key]!, one.units, one.isAnew);
           } else if (one.kind === "restart") {
             nodes[one.node % count] = start();
           } else if (one.kind === "send") {
@@ -191,11 +191,11 @@ const messages = fc
     maxLength: 3,
   })
   .map((histories) => {
-    return histories.flatMap((admissions, index) => {
+    return histories.flatMap((requests, index) => {
       const one = new Node(`${index}`.padStart(16, "e"));
       const whole = [one.writeDeltas(new Map(), 100_000)];
-      for (const [key, units] of admissions) {
-        one.admit(KEYS[key]!, units, false);
+      for (const [key, units] of requests) {
+        one.allow(KEYS[key]!, units, false);
         whole.push(one.writeDeltas(new Map(), 100_000));
       }
       return whole;
@@ -232,9 +232,9 @@ test("merging is commutative, associative and idempotent", () => {
 
 test("the later of two versions is kept, in any order", () => {
   const one = new Node("00000000000000aa");
-  one.admit("a", 5, false);
+  one.allow("a", 5, false);
   const early = one.writeDeltas(new Map(), 1_000);
-  one.admit("a", -2, false);
+  one.allow("a", -2, false);
   const late = one.writeDeltas(new Map(), 1_000);
   assert.equal(readMessage(late).deltas[0]!.registers[0]!.units, 3);
   assert.deepEqual(stateAfter([early, late]), stateAfter([late, early]));

@@ -226,11 +226,11 @@ test("during a flood of keys on all nodes, a used key keeps its whole limit and 
   const cluster = await createCluster({ policies, maxBytes: 300_000, interval: "100ms" });
   await take(cluster, 0, 900);
   await cluster.pass(2 * MINUTE_MS);
-  let admitted = 0;
+  let allowed = 0;
   for (let round = 0; round < 50; round += 1) {
     for (let key = 0; key < 150; key += 1) {
       await cluster.ask(key % 3, "api", `flood-${round}-${key}`);
-      if (key === 100 && round >= 10) admitted += await cluster.ask(round % 3, "api", "k");
+      if (key === 100 && round >= 10) allowed += await cluster.ask(round % 3, "api", "k");
     }
     await cluster.pass(100);
     for (const { status } of cluster.nodes) {
@@ -240,6 +240,6 @@ test("during a flood of keys on all nodes, a used key keeps its whole limit and 
   }
   assert.ok(cluster.nodes.every(({ status }) => status().keysWaiting > 0));
   await cluster.pass(10_000);
-  assert.equal(admitted, 40);
+  assert.equal(allowed, 40);
   assert.deepEqual(await remaining(cluster), [60, 60, 60]);
 });

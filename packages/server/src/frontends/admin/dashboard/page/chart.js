@@ -19,7 +19,7 @@ import { between, withRange } from "./range.js";
 /** @typedef {{ title: string, history: History, lines: Line[], isSmall?: boolean }} Props */
 
 const OUTCOMES = /** @type {const} */ ([
-  ["allowed", "Admitted", "accent"],
+  ["allowed", "Allowed", "accent"],
   ["denied", "Denied", "bad"],
   ["degraded", "Degraded", "warn"],
   ["shadowDenied", "Shadow would deny", "muted"],

@@ -63,9 +63,9 @@ export function KeyPage({ query }) {
 
 /** @param {{ explanation: Explanation }} props */
 function Answer({
-  explanation: { policy, key, allowed, summary, admittedAt, onlyHeld, recent, historyNote, source },
+  explanation: { policy, key, allowed, summary, allowedAt, onlyHeld, recent, historyNote, source },
 }) {
-  // A busy key alternates between admitted and denied, so a single decision can mislead.
+  // A busy key alternates between allowed and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
   const lead = recent?.summary ?? lately;
@@ -75,7 +75,7 @@ function Answer({
     ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
     <p>
       ${lead && html`Now · <span>${summary} </span>`}
-      ${!allowed && admittedAt && !onlyHeld && source !== "fail-closed" && `The wait ends on ${localTime(admittedAt)}.`}
+      ${!allowed && allowedAt && !onlyHeld && source !== "fail-closed" && `The wait ends on ${localTime(allowedAt)}.`}
     </p>
     ${historyNote && html`<p>${historyNote}</p>`}
   </section>`;

@@ -60,7 +60,7 @@ function Result({ target }) {
   const denies = !data?.allowed || data.recent || isLimited;
   const [tone, word] = denies
     ? ["bad", data?.allowed ? "Partly denied" : "Denied"]
-    : ["good", "Admitted"];
+    : ["good", "Allowed"];
   return html`<li>
     <div class="line">
       <a href=${linkTo("key", target)}>${target.policy}</a>

@@ -19,7 +19,7 @@ export interface Refusal {
 }
 
 /** Options for sockets and gRPC. */
-export interface AdmissionOptions<Request, Answer, Result, Name extends string = string>
+export interface CallGuardOptions<Request, Answer, Result, Name extends string = string>
   extends CommonOptions<Request, Name>,
     ProxyOptions {
   /** Called for a denial. Return an answer, or `next()` to proceed. Any other result sends the default answer. */
@@ -44,7 +44,7 @@ export interface Refused<Answer> {
   readonly answer?: Answer | undefined;
 }
 
-export type Admission<Answer> = "proceed" | "gone" | Refused<Answer>;
+export type Verdict<Answer> = "proceed" | "gone" | Refused<Answer>;
 
 /** For `isAnswer`. Throws if the value cannot be serialized, so that the error reaches `onError` and not the server. */
 export function requireJson(value: unknown): true {
@@ -71,12 +71,12 @@ export async function reportError<Request>(
  * as the socket from `socket.disconnect()`.
  * @param own names of further options.
  */
-export function createAdmission<Request extends object, Answer, Result extends RequestOutcome>(
-  options: AdmissionOptions<Request, Answer, Result>,
+export function createCallGuard<Request extends object, Answer, Result extends RequestOutcome>(
+  options: CallGuardOptions<Request, Answer, Result>,
   clientAddress: (request: Request) => string,
   isAnswer: (result: unknown) => boolean,
   own: readonly string[] = [],
-): (request: Request, exchange: ManualExchange<Result>) => Promise<Admission<Answer>> {
+): (request: Request, exchange: ManualExchange<Result>) => Promise<Verdict<Answer>> {
   const guard = new Guard<Request, ManualExchange<Result>>(
     {
       options: ["trustProxy", "onError", ...own],
