@@ -10,13 +10,13 @@ const key = "ada";
 
 test("a misspelt policy name does not compile", async () => {
   const limiter = createLimiter({ policies: { api, login: api } });
-  const permission = { policy: "api", key } as const;
+  const right = { policy: "api", key } as const;
   const wrong = { policy: "apo", key } as const;
-  await limiter.check([permission, { policy: "login", key }]);
+  await limiter.check([right, { policy: "login", key }]);
   // @ts-expect-error
   await assert.rejects(limiter.check({ policy: "apo", key }), unknown);
   // @ts-expect-error
-  await assert.rejects(limiter.check([permission, wrong]), unknown);
+  await assert.rejects(limiter.check([right, wrong]), unknown);
   // @ts-expect-error
   await assert.rejects(limiter.reserve(wrong), unknown);
   // @ts-expect-error

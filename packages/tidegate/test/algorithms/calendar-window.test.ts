@@ -203,7 +203,7 @@ const WINDOWS: [string, Period, string, string, number][] = [
 ];
 
 for (const [timeZone, per, start, end, hours] of WINDOWS) {
-  test(`calendar window: the limit in a ${per} of ${hours} hours in ${timeZone}, and again permission after it`, () => {
+  test(`calendar window: the limit in a ${per} of ${hours} hours in ${timeZone}, and again right after it`, () => {
     const key = createTestKey([calendarWindow({ limit: 5, per, timeZone })]);
     const [startUs, endUs] = [Date.parse(start) * 1_000, Date.parse(end) * 1_000];
     assert.equal((endUs - startUs) / HOUR_US, hours, "the table's row");
@@ -223,7 +223,7 @@ for (const [timeZone, per, start, end, hours] of WINDOWS) {
   });
 }
 
-test("a test's clock may start at 0, where an unused state has the permission start by chance", () => {
+test("a test's clock may start at 0, where an unused state has the right start by chance", () => {
   const key = createOpenKey(calendarWindow({ limit: 1, per: "day" }));
   assert.equal(key.take(0, 1), true);
   assert.equal(key.waitUs(0, 1), 86_400_000_000);

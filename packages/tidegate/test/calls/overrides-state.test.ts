@@ -95,7 +95,7 @@ test("ten thousand overrides with their own limits are correct, without a table 
   assert.equal((await limiter.check({ policy: "api", key: "user:10000" })).limit, 3);
 });
 
-test("a list over limits with different windows takes units from the permission key, swept or not", async () => {
+test("a list over limits with different windows takes units from the right key, swept or not", async () => {
   // The key's state is over when it is found, which is when a sweep for the next key might free its place.
   const clock = createManualClock();
   const store = memoryStore({ clock, sweepSlots: 100 });

@@ -89,7 +89,7 @@ for (const workMs of [10, 11]) {
   });
 }
 
-test("the next job asks permission behind a settlement, without waiting for its answer", async () => {
+test("the next job asks right behind a settlement, without waiting for its answer", async () => {
   const { timer, store, starts, run } = create([slots(1)], 10);
   const send = store.run;
   store.run = (command) => {

@@ -163,13 +163,13 @@ for (const [kind, request] of Object.entries({
 })) {
   test(`a list gets its turn although later requests keep both of its ${kind} busy`, async () => {
     const { timer, log, schedule } = create({ isShared: true, workMs: 300 });
-    const [left, permission] = [request, { ...request, key: "other" }];
+    const [left, right] = [request, { ...request, key: "other" }];
     schedule("a", left);
     await timer.advanceMs(100);
-    schedule("b", permission);
-    schedule("L", [left, permission]);
+    schedule("b", right);
+    schedule("L", [left, right]);
     schedule("x".repeat(30), left);
-    schedule("y".repeat(30), permission);
+    schedule("y".repeat(30), right);
     await timer.advanceMs(20_000);
     const place = log.findIndex((line) => line.startsWith("L"));
     assert.ok(place >= 2 && place <= 5, log.join());

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { parseDuration } from "../../src/options/duration.ts";
-import { assertRefused, nearlyPermission, spelledDuration, UNITS } from "./spellings.ts";
+import { assertRefused, nearlyRight, spelledDuration, UNITS } from "./spellings.ts";
 
 const MAX_MS = 36_500 * 86_400_000;
 const EXPECTED = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';
@@ -16,7 +16,7 @@ const ORDER = "units go from the largest to the smallest, each once";
 const COMMA = 'the decimal mark is a point, thousands are written "1000" or "1_000"';
 const ISO = 'ISO 8601 is not supported: for "PT1H30M" write "1h30m"';
 
-const permission: [value: unknown, milliseconds: number][] = [
+const right: [value: unknown, milliseconds: number][] = [
   ["1ms", 1],
   ["500ms", 500],
   ["10s", 10_000],
@@ -71,7 +71,7 @@ const permission: [value: unknown, milliseconds: number][] = [
   ["1_000_000s", 1_000_000_000],
 ];
 
-for (const [value, milliseconds] of permission) {
+for (const [value, milliseconds] of right) {
   test(`parses ${JSON.stringify(value)}`, () => {
     assert.equal(parseDuration("window", value), milliseconds);
   });
@@ -174,19 +174,16 @@ test("decimals are exact or rejected", () => {
 
 test("every text is a whole number of milliseconds or rejected", () => {
   fc.assert(
-    fc.property(
-      fc.oneof(nearlyPermission, fc.string({ unit: "binary" }), fc.anything()),
-      (value) => {
-        let read: number;
-        try {
-          read = parseDuration("window", value);
-        } catch {
-          assertRefused(() => parseDuration("window", value), "window");
-          return;
-        }
-        assert.ok(Number.isInteger(read) && read >= 1 && read <= MAX_MS);
-      },
-    ),
+    fc.property(fc.oneof(nearlyRight, fc.string({ unit: "binary" }), fc.anything()), (value) => {
+      let read: number;
+      try {
+        read = parseDuration("window", value);
+      } catch {
+        assertRefused(() => parseDuration("window", value), "window");
+        return;
+      }
+      assert.ok(Number.isInteger(read) && read >= 1 && read <= MAX_MS);
+    }),
     { numRuns: sized(3_000) },
   );
 });

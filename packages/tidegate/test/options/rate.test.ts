@@ -6,14 +6,14 @@ import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { BLOCKED_OR_UNLIMITED } from "../../src/options/options.ts";
 import { parseRate } from "../../src/options/rate.ts";
-import { assertRefused, nearlyPermission, spelledDuration } from "./spellings.ts";
+import { assertRefused, nearlyRight, spelledDuration } from "./spellings.ts";
 
 const EXPECTED = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const RANGE =
   'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 const THOUSANDS = 'thousands are written "1000", "1,000" or "1_000"';
 
-const permission: [text: string, units: number, periodMs: number][] = [
+const right: [text: string, units: number, periodMs: number][] = [
   ["10/s", 10, 1_000],
   ["100/15m", 100, 900_000],
   ["100 / 15m", 100, 900_000],
@@ -42,7 +42,7 @@ const permission: [text: string, units: number, periodMs: number][] = [
   ["  10/s\n", 10, 1_000],
 ];
 
-for (const [text, units, periodMs] of permission) {
+for (const [text, units, periodMs] of right) {
   test(`parses ${JSON.stringify(text)}`, () => {
     assert.deepEqual(parseRate("refill", text), { units, periodUs: periodMs * 1_000 });
   });
@@ -167,20 +167,17 @@ test("the suggestion in an error is the same rate", () => {
 
 test("every text is a valid rate or rejected", () => {
   fc.assert(
-    fc.property(
-      fc.oneof(nearlyPermission, fc.string({ unit: "binary" }), fc.anything()),
-      (value) => {
-        let read: { units: number; periodUs: number };
-        try {
-          read = parseRate("refill", value);
-        } catch {
-          assertRefused(() => parseRate("refill", value), "refill");
-          return;
-        }
-        assert.ok(Number.isInteger(read.units) && read.units >= 1);
-        assert.ok(Number.isInteger(read.periodUs) && read.periodUs >= 1_000);
-      },
-    ),
+    fc.property(fc.oneof(nearlyRight, fc.string({ unit: "binary" }), fc.anything()), (value) => {
+      let read: { units: number; periodUs: number };
+      try {
+        read = parseRate("refill", value);
+      } catch {
+        assertRefused(() => parseRate("refill", value), "refill");
+        return;
+      }
+      assert.ok(Number.isInteger(read.units) && read.units >= 1);
+      assert.ok(Number.isInteger(read.periodUs) && read.periodUs >= 1_000);
+    }),
     { numRuns: sized(3_000) },
   );
 });

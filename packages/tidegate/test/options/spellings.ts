@@ -54,7 +54,7 @@ const grouped = lengthMs.map((milliseconds) => ({
 export const spelledDuration = fc.oneof({ arbitrary: compound, weight: 3 }, inSeconds, grouped);
 
 /** Texts made of the pieces of durations and rates. */
-export const nearlyPermission = fc
+export const nearlyRight = fc
   .array(
     fc.oneof(
       fc.constantFrom(..."0 1 10 1.5 1,5 1,000 1_000 . , _ - + / per rps requests".split(" ")),

@@ -256,7 +256,7 @@ for (const [algorithm, mostOf] of FLOODS) {
   });
 }
 
-/** A limit of 10 per minute, the step back permission after all units were taken, and the wait for the next unit. */
+/** A limit of 10 per minute, the step back right after all units were taken, and the wait for the next unit. */
 const WITNESSES: [string, Limit, number, number][] = [
   ["token bucket", tokenBucket({ capacity: 10, refill: "10/m" }), -3_600_000, 6_000],
   ["leaky bucket", leakyBucket({ queue: 9, rate: "10/m" }), -3_600_000, 6_000],
