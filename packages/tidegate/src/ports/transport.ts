@@ -22,6 +22,11 @@ export interface Transport {
   knowsMembers?(): boolean;
   /** Whether a member refuses the messages of this node because it does not list it. A new node then waits. */
   isRefused?(): boolean;
+  /**
+   * Whether a peer seems to be running, even if it has not answered yet: for example, it accepts connections. A new
+   * node waits 30 s for the counts of such a peer, instead of 2 s.
+   */
+  isListening?(address: string): boolean;
   /** Closes the transport within about a second, after the messages in flight have arrived. */
   close(): void | Promise<void>;
 }

@@ -50,6 +50,7 @@ export async function openGossip(
   };
   let endWait = (): void => undefined;
   let hasJoined = false;
+  const logWaiting = createWaitingLog(logger);
   return {
     /** The option of the limiter. */
     gossip: savedIn(saved, gossip({ ...rounds, maxMessageBytes, transport, secret: peers.secret })),
@@ -73,7 +74,8 @@ export async function openGossip(
       return new Promise((resolve) => {
         const check = () => {
           const status = counts.status();
-          if (hasJoined || status?.joined !== true) return;
+          if (hasJoined || status === undefined) return;
+          if (!status.joined) return logWaiting(status);
           hasJoined = true;
           logJoined(logger, readinessOf(status, sinceOf, whyAway), counts);
           endWait();
@@ -144,6 +146,16 @@ async function openTransport(
   }
 }
 
+/** Returns a function that logs once why the node is not ready yet, if slow peers are the reason. */
+function createWaitingLog(logger: Logger): (status: GossipStatus) => void {
+  let hasLogged = false;
+  return ({ slowPeers }) => {
+    if (hasLogged || slowPeers.length === 0) return;
+    hasLogged = true;
+    logger.info({ slowPeers }, "waiting for the counts of slow peers");
+  };
+}
+
 function logJoined(logger: Logger, readiness: GossipReadiness, counts: GossipCounts): void {
   const status = counts.status()!;
   const { address, region, reachable, nodes } = readiness;
@@ -151,9 +163,15 @@ function logJoined(logger: Logger, readiness: GossipReadiness, counts: GossipCou
   // Peers may also be known from the files.
   const hasMet =
     counts.messages.received > 0 && status.peers.some(({ instance }) => instance !== "");
-  if (reachable > 1 && status.lacksCounts)
+  const { slowPeers, joinTimedOut } = status;
+  if (slowPeers.length > 0)
+    logger.warn(
+      { ...fields, slowPeers },
+      "gave up waiting for slow peers: ready without all their counts",
+    );
+  else if (reachable > 1 && status.lacksCounts)
     logger.warn(fields, "joined without all counts: copying the rest when a peer has them");
-  else if (reachable > 1 || nodes === 1)
+  else if (!joinTimedOut || reachable > 1 || nodes === 1)
     logger.info(fields, "joined: received the counts of the other nodes");
   else if (hasMet) logger.warn(fields, "lost the peers before all their counts had arrived");
   else logger.warn(fields, "found no peers: counting alone until one connects");

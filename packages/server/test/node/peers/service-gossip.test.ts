@@ -45,7 +45,7 @@ function isServing(port: number): Promise<boolean> {
   });
 }
 
-test("a service is ready after it has joined or found no peers, over HTTP and gRPC", {
+test("a service waits for a frozen peer, and is then ready over HTTP and gRPC with a warning", {
   skip: onlyLong,
 }, async (context) => {
   const silent = await startNode(context);
@@ -53,9 +53,7 @@ test("a service is ready after it has joined or found no peers, over HTTP and gR
   context.after(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
   const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
-  // A node waits ten intervals for its peers: long enough for the requests below on a busy machine.
-  const gossip = { ...settings.gossip, interval: 1_000 };
-  const { http, service, log } = await startTestService(context, { ...settings, gossip });
+  const { http, service, log } = await startTestService(context, settings);
   const { grpc, peers } = service.addresses;
   const starting = await ready(http);
   assert.deepEqual([starting.status, starting.gossip.joined], [503, false]);
@@ -67,7 +65,13 @@ test("a service is ready after it has joined or found no peers, over HTTP and gR
   assert.deepEqual([joined.status, joined.gossip.reachable, joined.gossip.nodes], [200, 1, 2]);
   assert.equal(await isServing(grpc.port), true);
   const lines = log.lines.map(({ message }) => message);
-  assert.equal(lines.filter((line) => line.startsWith("found no peers: ")).length, 1);
+  assert.deepEqual(
+    lines.filter((line) => /(slow|no) peers/.test(line)),
+    [
+      "waiting for the counts of slow peers",
+      "gave up waiting for slow peers: ready without all their counts",
+    ],
+  );
   await service.drain();
   assert.equal(log.lines.at(-1)!.message, "stopped");
 });

@@ -4,6 +4,7 @@
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { NodeContext } from "./counts/node-context.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
+import type { Joining } from "./membership/joining.ts";
 import type { Peers } from "./membership/peers.ts";
 import type { Publisher } from "./replication/publisher.ts";
 import type { ReceivedMessage, Replica } from "./replication/replica.ts";
@@ -18,6 +19,7 @@ export interface GossiperOptions {
   readonly gossip: CheckedGossip;
   readonly replica: Replica;
   readonly peers: Peers;
+  readonly joining: Joining;
   readonly publisher: Publisher;
   readonly stateTransfer: StateTransfer;
   readonly transport: SignedTransport;
@@ -40,15 +42,6 @@ const MAX_FOLLOW_UPS = 16;
 /** Nodes that are away and that a joining node asks in each round. */
 const MAX_PROBES = 16;
 
-/** Joining ends if no new counts have arrived for ten rounds or this time, whichever is longer. */
-const JOIN_MS = 2_000;
-
-/**
- * Longest wait of a joining node for its members, and for a member that refuses it if it reaches others. DNS caches
- * last up to 30 s.
- */
-const REFUSED_US = 60_000_000;
-
 /** Longest wait for a confirmation when the node leaves. */
 const LEAVE_MS = 500;
 const LEAVE_STEP_MS = 20;
@@ -70,12 +63,6 @@ export class Gossiper {
   #isClosed = false;
   #isLeaving = false;
   #nextFarAt = Number.NEGATIVE_INFINITY;
-  #openedAt = Number.POSITIVE_INFINITY;
-  /** Addresses that have sent all their counts since this node began to join. */
-  readonly #received = new Set<string>();
-  readonly #joining = Promise.withResolvers<void>();
-  /** Resolves when the node has received the existing counts, or their transfer has stalled. */
-  readonly joined = this.#joining.promise;
   /** Resolves when a peer confirms that this node has left. */
   readonly #departure = Promise.withResolvers<void>();
   /** While the node leaves: time of the last request or answer, by address. */
@@ -111,12 +98,11 @@ export class Gossiper {
     try {
       await this.#options.transport.open((message) => this.#receive(message));
     } catch (error) {
-      this.#setJoined();
+      this.#options.joining.end();
       throw error;
     }
     if (this.#isLeaving) return;
     this.#isOpen = true;
-    this.#openedAt = this.#context.steady();
     this.#cancel?.();
     this.#round();
   }
@@ -129,13 +115,14 @@ export class Gossiper {
     this.#isLeaving = true;
     await this.#leave();
     this.#isClosed = true;
-    this.#setJoined();
+    this.#options.joining.end();
     await this.#options.transport.close();
   }
 
   #round(): void {
     const { steady, cluster, random } = this.#context;
-    const { gossip, publisher, peers, eachRound, timer, replica, stateTransfer } = this.#options;
+    const { gossip, publisher, peers, eachRound, timer, replica, stateTransfer, joining } =
+      this.#options;
     if (this.#isLeaving) return;
     const now = steady();
     // Vary the interval, so that nodes that started together do not stay in step.
@@ -154,28 +141,18 @@ export class Gossiper {
       // Also ask nodes that are away, and own addresses that may belong to another node by now.
       const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
       const sources = this.#chooseRandom(stateTransfer.startRound(now), 1);
-      for (const address of new Set([...away, ...sources, ...peers.startOwnAddressChecks(now)]))
+      // A slow peer of another region might not be asked again otherwise.
+      const slow = cluster.hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
+      for (const address of new Set([
+        ...away,
+        ...slow,
+        ...sources,
+        ...peers.startOwnAddressChecks(now),
+      ]))
         this.#request(address);
       this.#requests.start(this.#chooseTargets(now), nextMs);
-      const lacksMembers =
-        gossip.transport.knowsMembers?.() === false && now - this.#startedAt < REFUSED_US;
-      if (!cluster.hasJoined && (lacksMembers || this.#awaitsListing(now))) this.#openedAt = now;
-      const stalledUs = now - Math.max(this.#openedAt, replica.lastProgressAt);
-      const hasStalled = stalledUs > 1_000 * Math.max(JOIN_MS, 10 * gossip.intervalMs);
-      if (hasStalled || (cluster.nodes === 1 && !lacksMembers)) this.#setJoined();
+      joining.update(now);
     }
-  }
-
-  /**
-   * Whether a member may have counts, but does not list this node yet. It may also belong to another cluster. So nodes
-   * that reach each other stop waiting for it, or it would keep them from starting.
-   */
-  #awaitsListing(now: number): boolean {
-    const { gossip, peers } = this.#options;
-    const isAlone = peers.away().length === peers.addresses().length;
-    return (
-      gossip.transport.isRefused?.() === true && (isAlone || now - this.#startedAt < REFUSED_US)
-    );
   }
 
   /** Returns the nodes to ask, in order: some of this region, and every `regionInterval` one of each other region. */
@@ -248,30 +225,18 @@ export class Gossiper {
   /** Pushes the counts that a node lacks according to its answer, and asks again if the answer was incomplete. */
   #receiveAck(received: ReceivedMessage): void {
     const { header, versions, isComplete } = received;
-    const { replica, stateTransfer } = this.#options;
+    const { replica, stateTransfer, joining } = this.#options;
     const { own } = replica;
     // Push before the next request: the node's next digest then includes these counts, and they are not sent twice.
     const isPushed = (!header.declinesPush || this.#isLeaving) && this.#answer("push", received);
     const wantsPage = !this.#isLeaving && stateTransfer.receive(received, this.#context.steady());
     if (wantsPage) this.#ask(header.address);
     else if (!isComplete) this.#followUp(header.address);
-    else if (!replica.lacksCounts || stateTransfer.hasCompleted) this.#recordComplete(header);
+    else if (!replica.lacksCounts || stateTransfer.hasCompleted) joining.recordComplete(header);
     if (!this.#isLeaving) return;
     this.#contactedAt.set(header.askedAddress, this.#context.steady());
     if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
     else if (!isPushed) this.#followUp(header.address);
-  }
-
-  /**
-   * Records that a node has sent all its counts. This node has then joined if the other one is of the same region and
-   * has joined itself, or if all nodes have sent theirs.
-   */
-  #recordComplete({ address, region, hasJoined }: Header): void {
-    if (this.#context.cluster.hasJoined) return;
-    const { peers, replica } = this.#options;
-    this.#received.add(address);
-    const isEnough = hasJoined && region === replica.own.region;
-    if (isEnough || peers.addresses().every((one) => this.#received.has(one))) this.#setJoined();
   }
 
   #followUp(address: string): void {
@@ -350,13 +315,6 @@ export class Gossiper {
     const time = this.#timestampZero + timestamp;
     const isValid = time >= this.#startedAt && time <= this.#context.steady();
     return isValid ? time : Number.NEGATIVE_INFINITY;
-  }
-
-  #setJoined(): void {
-    this.#context.cluster.hasJoined = true;
-    this.#options.replica.start = undefined;
-    this.#received.clear();
-    this.#joining.resolve();
   }
 
   /** Sends all counts and the departure to up to three nodes, and waits until one of them confirms. */

@@ -1,5 +1,5 @@
 // The coordination "gossip": this node decides in its own memory. It sends its counts to the other nodes, and adds
-// theirs. docs/gossip.md describes the protocol and its cost.
+// theirs. README.md in this folder has the model and its invariants.
 
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
@@ -17,6 +17,7 @@ import { createClusterView, type NodeContext } from "./counts/node-context.ts";
 import { type ActiveKey, NodeState } from "./counts/register.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
+import { Joining } from "./membership/joining.ts";
 import { Peers } from "./membership/peers.ts";
 import { Compactor } from "./replication/compactor.ts";
 import { Publisher } from "./replication/publisher.ts";
@@ -41,7 +42,28 @@ const BYTES_OF_KEY = 8;
 /** An idle register is kept for at least this time if there are few. */
 const RETENTION_US = 30_000_000;
 
-/** A node that shares its limits with others by gossip. */
+/**
+ * A node that shares its limits with others by gossip. It decides each check at once, from a memory store that counts
+ * the units of the whole cluster. Its own units also go into a register: a running total for the key, which only this
+ * run of the node writes. Nodes exchange registers in each round, and charge their growth to their stores. Counts
+ * arrive late, so between rounds a node spends only its allowance, a share of the remaining units.
+ *
+ * For example, take the nodes A and B, and a key with a limit of 100 a day:
+ *
+ * 1. A allows 30 units, and B 10. After a round, both have the registers A: 30 and B: 10, and both stores count 40.
+ * 2. A allows 5 more, and sends A: 35. B charges the difference, and counts 45. A repeated message charges nothing.
+ * 3. The key falls idle. Both nodes have both registers, so they compact them. Only the 45 in each store remain, and a
+ *    low watermark for each writer: the version up to which its registers are gone.
+ * 4. B restarts without files, as a new instance with an empty store. It asks A for all writes after version 0. That is
+ *    below the watermarks, so B needs a state transfer: it copies A's store, page by page.
+ * 5. Meanwhile A allows 2 more, in a new register. Its page has "47, including A: 2". If B has received A: 3 by then,
+ *    it stores 48. So a transfer needs no pause, and counts no unit twice.
+ * 6. After the last page B has joined, and `ping()` resolves. If A is down, B joins without the counts after 2 s. If A
+ *    is running but sends nothing, B waits for 30 s.
+ *
+ * With files, B first loads its old store and versions. It then needs only the later writes, unless A has compacted
+ * some of them already.
+ */
 export class GossipingStore implements Store {
   readonly #policies: KeyPolicies;
   readonly #store: CountingStore;
@@ -52,6 +74,7 @@ export class GossipingStore implements Store {
   readonly #shares: Shares;
   readonly #usage: RemoteUsage;
   readonly #peers: Peers;
+  readonly #joining: Joining;
   readonly #gossiper: Gossiper;
   readonly #saved: SavedGossip | undefined;
   readonly #evict: () => void;
@@ -91,22 +114,20 @@ export class GossipingStore implements Store {
     this.#peers = peers;
     const states = new KeyStates(context, replica);
     const warn = (warning: Warning) => telemetry?.onWarning?.(warning);
-    const stateTransfer = new StateTransfer(context, {
-      replica,
-      peers,
-      states,
-      warn,
-    });
+    const stateTransfer = new StateTransfer(context, { replica, peers, states, warn });
     const compactor = new Compactor(context, replica);
     this.#saved =
       options.save && new SavedGossip(context, { replica, states, stateTransfer, clock, warn });
     this.#saved?.load(options.save!(this.#saved));
+    const hasMerged = (address: string) => stateTransfer.hasMerged(address);
+    this.#joining = new Joining(context, { replica, peers, transport, hasMerged });
     this.#gossiper = new Gossiper(context, {
       gossip,
       timer,
       replica,
       peers,
       stateTransfer,
+      joining: this.#joining,
       publisher: this.#publisher,
       transport: withSignatures(gossip, telemetry),
       eachMessage: () => usage.startMessage(),
@@ -180,7 +201,7 @@ export class GossipingStore implements Store {
   /** Resolves once the node has joined. */
   async ping(): Promise<void> {
     await this.#opening;
-    await this.#gossiper.joined;
+    await this.#joining.joined;
   }
 
   attach(telemetry: Telemetry | undefined): void {
@@ -272,6 +293,8 @@ export class GossipingStore implements Store {
       instance,
       region,
       joined: cluster.hasJoined,
+      joinTimedOut: this.#joining.hasTimedOut,
+      slowPeers: this.#joining.slowPeers,
       lacksCounts: this.#replica.lacksCounts,
       peers: this.#peers.all(now),
       rounds: cluster.round,

@@ -97,6 +97,8 @@ export class Cluster {
   members: string[];
   /** Whether the transports report that a member does not list their node. */
   isRefused = false;
+  /** Whether the transports report that a peer accepts connections. */
+  isListening = (_address: string): boolean => false;
   /** Returns the members of one node. */
   membersOf = (_address: string): readonly string[] => this.members;
   bytes = 0;
@@ -148,6 +150,7 @@ export class Cluster {
           },
           send: (to, message) => this.#send(address, to, message),
           isRefused: () => this.isRefused,
+          isListening: (peer) => this.isListening(peer),
           knowsMembers: () => this.membersOf(address).length > 0,
           members: () => this.membersOf(address),
           close: () => {

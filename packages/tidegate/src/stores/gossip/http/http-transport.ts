@@ -164,6 +164,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     members: () => known.members(),
     knowsMembers: () => Array.isArray(members) || known.members().length > 0,
     isRefused: () => known.members().some((member) => links.isUnlistedBy(member)),
+    isListening: (peer) => links.isListening(peer),
     request: (peer, body) => links.request(peer, body),
     serve(given) {
       handler = given;
@@ -251,6 +252,10 @@ class PeerLinks {
   /** Whether the process with this value of NODE_HEADER answers at the end of a link. */
   leadTo(name: string): boolean {
     return [...this.#links.values()].some((link) => link.name === name);
+  }
+
+  isListening(address: string): boolean {
+    return this.#links.get(address)?.isListening === true;
   }
 
   isUnlistedBy(address: string): boolean {

@@ -37,6 +37,11 @@ export class PeerLink {
   name: string | undefined;
   /** Whether the peer refused the last message because this node is not among its members. */
   isUnlisted = false;
+  /**
+   * Whether the peer took the last message, is starting, or keeps a connection open without an answer. The kernel
+   * accepts connections for a process that is busy or paused, but not for one that has ended.
+   */
+  isListening = false;
   readonly #options: PeerLinkOptions;
   readonly #queue: Uint8Array[] = [];
   readonly #inFlight = new Set<Promise<void>>();
@@ -96,6 +101,8 @@ export class PeerLink {
     this.#failures = 0;
     const { statusCode, statusMessage, headers } = answer;
     this.name = headers[NODE_HEADER] as string | undefined;
+    // A 503 without a name comes from a proxy that has no peer behind it.
+    this.isListening = statusCode === 204 || (statusCode === 503 && this.name !== undefined);
     if (statusCode === 204) {
       this.reason = undefined;
       return;
@@ -110,14 +117,17 @@ export class PeerLink {
     return new Promise((resolve) => {
       const request = post();
       let outcome: IncomingMessage | Error = new Error("the connection was closed");
-      const silence = (ms: number) => {
-        const awaited = request.socket?.connecting === false ? "answer" : "connection";
-        return `no ${awaited} within ${ms} ms`;
-      };
+      let hasTimedOut = false;
+      const isConnected = () => request.socket?.connecting === false;
+      const silence = (ms: number) =>
+        `no ${isConnected() ? "answer" : "connection"} within ${ms} ms`;
       const cancelQuiet = timer.after(QUIET_MS, () => {
         this.reason = silence(QUIET_MS);
+        this.isListening = isConnected();
       });
       const cancelTimeout = timer.after(TIMEOUT_MS, () => {
+        hasTimedOut = true;
+        this.isListening = isConnected();
         // If this process was busy, an answer may have arrived and not be read yet.
         systemScheduler.afterTurn(() => request.destroy(new Error(silence(TIMEOUT_MS))));
       });
@@ -127,6 +137,7 @@ export class PeerLink {
       });
       request.on("error", (error) => {
         if (outcome instanceof Error) outcome = error;
+        if (!hasTimedOut) this.isListening = false;
       });
       // Also after an answer: the connection is free for the next request only then.
       request.on("close", () => {

@@ -32,6 +32,8 @@ export type OnUpdate = (register: Register, previous: PreviousCount) => unknown;
 export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "page"> {
   /** Whether it answers a message of this node. Counts in other messages are ignored: they may be recorded ones. */
   readonly isAnswer: boolean;
+  /** Microseconds since this node wrote the message that it answers. */
+  readonly roundTripUs: number;
   /** The sender's version of each instance. */
   readonly versions: ReadonlyMap<string, number>;
   /** Whether the message contained all counts that its sender has, and there was room for them here. */
@@ -118,7 +120,7 @@ export class Replica {
       if (node.version >= node.consistentFrom) this.#keys.compact(node, lowWatermark);
     }
     const versions = new Map(digest.map(({ instance, version }) => [instance, version]));
-    return { header, digest, page, isAnswer, versions, isComplete };
+    return { header, digest, page, isAnswer, roundTripUs: now - writtenAt, versions, isComplete };
   }
 
   /**

@@ -19,7 +19,10 @@ export interface StateTransferOptions {
   readonly warn: (warning: Warning) => void;
 }
 
-/** A request for a page is repeated after a horizon without an answer. The transfer ends after this many horizons. */
+/**
+ * A request for a page is repeated after a horizon without an answer. The transfer ends after this many horizons or
+ * round trips, whichever is longer.
+ */
 const PATIENCE = 4;
 
 /** Most peers that may copy from this node at once. A listing takes 8 bytes for each key. */
@@ -50,7 +53,8 @@ interface Transfer {
   /** Whether all pages so far replaced the states here. */
   replaces: boolean;
   askAt: number;
-  answeredAt: number;
+  /** When the transfer is abandoned, unless the peer answers before. */
+  deadline: number;
 }
 
 export class StateTransfer {
@@ -79,14 +83,18 @@ export class StateTransfer {
     return this.#transfer !== undefined;
   }
 
+  /** Whether the states of a peer that lacks counts too have been merged. */
+  hasMerged(address: string): boolean {
+    return this.#merged.has(address);
+  }
+
   /** Starts a round. Returns the candidates for a state transfer, by address. Ask one of them. */
   startRound(now: number): string[] {
     const { replica, peers } = this.#options;
     const silentSince = now - PATIENCE * this.#context.horizonUs;
     for (const [instance, { usedAt }] of this.#listings)
       if (usedAt < silentSince) this.#listings.delete(instance);
-    if (this.#transfer !== undefined && this.#transfer.answeredAt < silentSince)
-      this.#transfer = undefined;
+    if (this.#transfer !== undefined && this.#transfer.deadline < now) this.#transfer = undefined;
     if (this.#transfer !== undefined) {
       // This keeps the peers from compacting the registers of keys that are newer than the listing.
       replica.lastTruncatedAt = now;
@@ -141,11 +149,11 @@ export class StateTransfer {
     const transfer = this.#transfer;
     if (transfer?.start.header.instance !== header.instance) return this.#start(received, now);
     if (!isComplete) {
-      transfer.answeredAt = now;
+      transfer.deadline = this.#deadlineAfter(received, now);
       transfer.askAt = now;
     }
     if (page?.listing !== transfer.place.listing || page.from !== transfer.place.from) return false;
-    transfer.answeredAt = now;
+    transfer.deadline = this.#deadlineAfter(received, now);
     transfer.askAt = now;
     if (!this.#isKnownTo(received.versions)) return false;
     transfer.replaces &&= header.hasAllCounts;
@@ -158,6 +166,13 @@ export class StateTransfer {
     transfer.place = { listing: page.listing, from: page.next };
     if (page.next === 0) this.#finish(transfer, page);
     return page.next > 0;
+  }
+
+  /** A slow peer gets more time. Otherwise each of its pages would arrive after its transfer was abandoned. */
+  #deadlineAfter({ roundTripUs }: ReceivedMessage, now: number): number {
+    return (
+      now + Math.max(PATIENCE * this.#context.horizonUs, Math.min(PATIENCE * roundTripUs, BUSY_US))
+    );
   }
 
   /** Begins to copy from the sender of an ack, if it is the best peer so far. */
@@ -187,7 +202,8 @@ export class StateTransfer {
     const place = { listing: ++this.#transfers, from: 0 };
     const replaces = header.hasAllCounts;
     const { gaps } = replica;
-    this.#transfer = { start, gaps, unsent, place, replaces, askAt: now, answeredAt: now };
+    const deadline = this.#deadlineAfter(start, now);
+    this.#transfer = { start, gaps, unsent, place, replaces, askAt: now, deadline };
     return true;
   }
 

@@ -204,3 +204,40 @@ test("an answer without an end counts as an answer, and frees its place after th
   await link.idle();
   assert.equal(link.reason, undefined);
 });
+
+test("a frozen peer counts as listening until its port is closed", async (context) => {
+  const timer = manualTimer();
+  const { transport, lost } = await startNode(context, { timer });
+  const frozen = createServer().listen(0, "127.0.0.1");
+  context.after(() => frozen.close());
+  await once(frozen, "listening");
+  const address = `127.0.0.1:${(frozen.address() as AddressInfo).port}`;
+  transport.send(address, bytes("x"));
+  await once(frozen, "request");
+  await timer.advanceMs(QUIET_MS);
+  assert.equal(transport.isListening!(address), true);
+  await timer.advanceMs(TIMEOUT_MS);
+  await eventually(() => assert.equal(lost.length, 1));
+  assert.equal(transport.isListening!(address), true, "also after the timeout");
+  frozen.close();
+  await timer.advanceMs(1_000);
+  transport.send(address, bytes("x"));
+  await eventually(() => assert.equal(lost.length, 2));
+  assert.equal(transport.isListening!(address), false);
+});
+
+test("a peer counts as listening if it is starting or takes messages, but not if it rejects them", async (context) => {
+  const { transport } = await startNode(context);
+  const peer = await startNode(context, { shut: true });
+  const sendAndExpect = async (isListening: boolean) => {
+    transport.send(peer.transport.address, bytes("x"));
+    await eventually(() =>
+      assert.equal(transport.isListening!(peer.transport.address), isListening),
+    );
+  };
+  await sendAndExpect(true);
+  await peer.transport.open(() => false, 1_024);
+  await sendAndExpect(false);
+  peer.open();
+  await sendAndExpect(true);
+});

@@ -101,3 +101,105 @@ test("if many nodes start at once, none is ready without the counts", async () =
     for (const { status } of cluster.nodes) assert.ok(!status().joined || status().keys === 600);
   }
 });
+
+const FEW_KEYS = 50;
+
+/** Returns a cluster of one node whose keys are exhausted and compacted. Its transports can tell which nodes run. */
+async function startFirst(members: number): Promise<Cluster> {
+  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
+  const cluster = new Cluster({
+    policies,
+    nodes: 1,
+    random: createSeededRandom(5),
+    maxMessageBytes: 1_024,
+  });
+  cluster.isListening = (peer) =>
+    cluster.nodes.some(({ address, isDown }) => address === peer && !isDown);
+  for (let key = 0; key < FEW_KEYS; key += 1) await cluster.ask(0, "day", `k${key}`);
+  await cluster.pass(70_000);
+  cluster.members = Array.from({ length: members }, (_, node) => `node-${node}`);
+  return cluster;
+}
+
+function stateOfSecond(cluster: Cluster) {
+  const { joined, joinTimedOut, slowPeers, keys } = cluster.nodes[1]!.status();
+  return { joined, joinTimedOut, slowPeers, keys };
+}
+
+const WAITING = { joined: false, joinTimedOut: false, slowPeers: ["node-0"], keys: 0 };
+const COMPLETE = { joined: true, joinTimedOut: false, slowPeers: [], keys: FEW_KEYS };
+const TIMED_OUT = { joined: true, joinTimedOut: true, slowPeers: [], keys: 0 };
+
+test("a node waits for a paused peer, and is ready with all its counts", async () => {
+  const cluster = await startFirst(2);
+  cluster.nodes[0]!.isAsleep = true;
+  cluster.start(1);
+  await cluster.pass(20_000);
+  assert.deepEqual(stateOfSecond(cluster), WAITING);
+  cluster.wake(cluster.nodes[0]!);
+  await untilJoined(cluster);
+  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+});
+
+test("a node gives up on a paused peer after 30 seconds, and gets the counts later", async () => {
+  const cluster = await startFirst(2);
+  cluster.nodes[0]!.isAsleep = true;
+  cluster.start(1);
+  await cluster.pass(29_500);
+  assert.deepEqual(stateOfSecond(cluster), WAITING);
+  await cluster.pass(1_000);
+  assert.deepEqual(stateOfSecond(cluster), { ...TIMED_OUT, slowPeers: ["node-0"] });
+  cluster.wake(cluster.nodes[0]!);
+  await cluster.pass(2_000);
+  assert.equal(stateOfSecond(cluster).keys, FEW_KEYS);
+});
+
+test("a node stops waiting for a paused peer when that is killed", async () => {
+  const cluster = await startFirst(2);
+  cluster.nodes[0]!.isAsleep = true;
+  cluster.start(1);
+  await cluster.pass(5_000);
+  cluster.kill(0);
+  await cluster.pass(200);
+  assert.deepEqual(stateOfSecond(cluster), TIMED_OUT);
+});
+
+test("a paused peer delays nothing if another peer has the counts", async () => {
+  const cluster = await startFirst(3);
+  cluster.start(2).isAsleep = true;
+  cluster.start(1);
+  await cluster.pass(500);
+  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+});
+
+test("a node gets all counts from a peer whose every answer takes seconds", async () => {
+  const cluster = await startFirst(2);
+  cluster.weather.latencyUs = 2_000_000;
+  cluster.start(1);
+  await untilJoined(cluster);
+  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+});
+
+test("a node that was frozen itself does not take its peers for absent", async () => {
+  const cluster = await startFirst(2);
+  cluster.isListening = () => false;
+  const second = cluster.start(1);
+  second.isAsleep = true;
+  await cluster.pass(5_000);
+  cluster.wake(second);
+  await untilJoined(cluster);
+  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+});
+
+for (const [files, lines] of [
+  ["no files", []],
+  ["damaged files", ["0 first damaged"]],
+] as const) {
+  test(`nodes that start together with ${files} wait only two seconds for an absent member`, async () => {
+    const cluster = await startFirst(3);
+    cluster.kill(0);
+    for (const node of [1, 2]) cluster.start(node, lines);
+    await cluster.pass(2_500);
+    assert.deepEqual(stateOfSecond(cluster), TIMED_OUT);
+  });
+}
