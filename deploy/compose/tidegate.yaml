@@ -6,7 +6,7 @@ policies:
   api:
     limits:
       - { algorithm: token-bucket, capacity: 100, refill: 10/s }
-  # While Valkey is away, nobody can log in. All other policies go on.
+  # While Valkey is down, nobody can log in. All other policies go on.
   login:
     onStoreFailure: deny
     limits:

@@ -56,10 +56,10 @@ export function sayPeriod(label: string, period: Period): string {
 
 /** Returns the worst state, and the number of nodes that have left "closed" unless all have. */
 export function sayCircuits(states: readonly CircuitState[]): string {
-  const away = states.filter((state) => state !== "closed");
-  if (away.length === 0) return "closed";
-  const worst = away.includes("open") ? "open" : "half-open";
-  return away.length === states.length ? worst : `${worst} ${away.length}/${states.length}`;
+  const down = states.filter((state) => state !== "closed");
+  if (down.length === 0) return "closed";
+  const worst = down.includes("open") ? "open" : "half-open";
+  return down.length === states.length ? worst : `${worst} ${down.length}/${states.length}`;
 }
 
 /** Compares the time of all answers with the timeout. It blames the machine only for the stalls that were measured. */

@@ -9,7 +9,7 @@ const limits = [tokenBucket({ capacity: 200, refill: "5/s" })];
 const central: ConfigurationOptions = { limits, coordination: "central" };
 
 const { configurations } = await simulate({
-  name: "a Redis that is away for three seconds, and comes back without its last second",
+  name: "a Redis that is down for three seconds, and comes back without its last second",
   duration: "30s",
   nodes: { count: 4 },
   // Fifty users at 20/s each. They use up their saved units before Redis fails.

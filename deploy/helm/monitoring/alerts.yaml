@@ -34,7 +34,7 @@ groups:
 
       # A node sends no ping while its circuit is open, and its circuit stays closed while it has no requests. So the
       # second part finds both, and the first part finds one lost shard of a Redis Cluster.
-      - alert: TidegateStoreAway
+      - alert: TidegateStoreDown
         expr: |
           count by (namespace, job) (
             max without (node) (rate_limiter_store_circuit_state) > 0
@@ -51,7 +51,7 @@ groups:
           description: >-
             Redis has not answered {{ $value }} of the nodes of {{ $labels.job }} for some minutes. Their policies
             answer requests without it.
-          runbook_url: docs/operations.md#tidegatestoreaway
+          runbook_url: docs/operations.md#tidegatestoredown
           dashboard_url: >-
             /#/?at={{ query "time()" | first | value | printf "%.0f" }}
 

@@ -182,7 +182,7 @@ export const policyEntries = {
   }),
   partition: optional(word(PARTITIONS), {
     description:
-      "with `gossip`: the limit of a node [while other nodes are away](#gossip): `full` or `share`",
+      "with `gossip`: the limit of a node [while other nodes are unreachable](#gossip): `full` or `share`",
     otherwise: "`full`",
   }),
   regions: optional(named(text(), whole(1, 1_000), "{ eu: 3, us: 1 }"), {

@@ -45,10 +45,10 @@ test("the service starts and is ready without its store, and reports the outage"
   };
   const { service, http, log } = await startTestService(context, {}, { store, timers });
   assert.deepEqual([await service.ready(), await service.storeAnswers()], [true, false]);
-  const away = await http("GET", "/readyz");
-  assert.equal(away.status, 200);
+  const down = await http("GET", "/readyz");
+  assert.equal(down.status, 200);
   const body = { ready: true, draining: false, circuits: CIRCUITS };
-  assert.deepEqual(away.json, { ...body, store: "unavailable", reason: "refused" });
+  assert.deepEqual(down.json, { ...body, store: "unavailable", reason: "refused" });
   assert.equal((await http("GET", "/healthz")).status, 200);
   store.pingAnswer = undefined;
   timers.advance(1_000);

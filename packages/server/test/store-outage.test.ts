@@ -88,13 +88,13 @@ describe("store outage", { skip: withoutRedis }, () => {
 
     await redis.stop();
     assert.deepEqual(await eventuallyLike(askAll, DEGRADED), DEGRADED);
-    const away = await eventually(async () => {
+    const down = await eventually(async () => {
       const answer = await readyz();
       assert.notEqual(answer.circuits[0]!.state, "closed");
       return answer;
     });
-    assert.deepEqual([away.status, away.ready, away.store], [200, true, "unavailable"]);
-    assert.equal(away.circuits.length, 1);
+    assert.deepEqual([down.status, down.ready, down.store], [200, true, "unavailable"]);
+    assert.equal(down.circuits.length, 1);
     const settle = { policy: "api", key: "a", id: "i", used: 1 };
     assert.match((await http("POST", "/v1/settle", settle)).text, /"settled":false,"pending":true/);
     assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);

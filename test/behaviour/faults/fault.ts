@@ -22,7 +22,7 @@ export interface Scene {
   /** Traffic to the server so far, if it is counted. */
   heard?(): Heard;
   /** Whether a key is on a failing part of the store. Default: all keys are. */
-  isAway?(policy: string, key: string): boolean;
+  isDown?(policy: string, key: string): boolean;
   stop(): Promise<void>;
 }
 
@@ -33,10 +33,10 @@ export interface Fault {
   /** Title in the table. */
   readonly title: string;
   /**
-   * How much of the store is left: `away` means no decisions; `some`, decisions for some keys or some of the time;
+   * How much of the store is left: `down` means no decisions; `some`, decisions for some keys or some of the time;
    * `all`, all decisions in time, as far as the machine is fast enough.
    */
-  readonly leaves: "away" | "some" | "all";
+  readonly leaves: "down" | "some" | "all";
   /** How often the counters are lost; default 0. */
   readonly losses?: number;
   /** Whether the fault begins before the nodes start. */

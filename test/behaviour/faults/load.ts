@@ -168,12 +168,12 @@ function note(report: ModeReport, phase: Phase, key: string, decision: Decision,
     const taken = `${key} ${phase} ${source}`;
     report.allowed[taken] = (report.allowed[taken] ?? 0) + 1;
   }
-  if (phase === "away" && !isCold) {
+  if (phase === "down" && !isCold) {
     report.outageKeys[key] ??= { all: 0, degraded: 0 };
     report.outageKeys[key].all += 1;
     if (!BY_STORE.has(source)) report.outageKeys[key].degraded += 1;
   }
-  if (phase === "away" && source === "lease" && allowed) report.lastLeaseAtMs = atMs;
+  if (phase === "down" && source === "lease" && allowed) report.lastLeaseAtMs = atMs;
   // HOT_KEY may be denied from the cache, and a lease of SUM_KEY may be older than the fault.
   const isAnswered = source === "store" || (source === "lease" && key !== SUM_KEY);
   if (phase === "after" && isAnswered && !isCold && key !== HOT_KEY) {

@@ -113,7 +113,7 @@ function open(setup: Setup): void {
       circuits.push({ atMs: monotonicMs(), circuit: `${node} ${timeoutMs}`, state });
     },
     storeCalled(operation) {
-      if (opened?.load.phase === "away") calls[operation] = (calls[operation] ?? 0) + 1;
+      if (opened?.load.phase === "down") calls[operation] = (calls[operation] ?? 0) + 1;
     },
     answeredLate({ policy }) {
       const [kind, mode = ""] = policy.split("-");

@@ -30,9 +30,9 @@ export interface Setup {
 
 /**
  * Phase of a run. While the fault begins (`failing`) or is repaired (`healing`), the store may or may not respond;
- * while it is `away`, it must not.
+ * while it is `down`, it must not.
  */
-export type Phase = "before" | "failing" | "away" | "healing" | "after";
+export type Phase = "before" | "failing" | "down" | "healing" | "after";
 
 /** Number of keys that a phase uses in turn, and the limit of each. Every phase has its own. */
 export const POOL_KEYS = 6;
@@ -91,9 +91,9 @@ export interface ModeReport {
   sumRemaining: number;
   /** Units allowed by the store after the timeout, as reported to telemetry. */
   late: number;
-  /** Time of the last check allowed by a lease while the store was away; NaN if there was none. */
+  /** Time of the last check allowed by a lease while the store was down; NaN if there was none. */
   lastLeaseAtMs: number;
-  /** While the store was away, by key: all decisions, and those not made by the store. */
+  /** While the store was down, by key: all decisions, and those not made by the store. */
   outageKeys: Record<string, { all: number; degraded: number }>;
   /** Time of each key's first decision by the store after the fault. */
   recoveredAtMs: Record<string, number>;
@@ -110,7 +110,7 @@ export interface CircuitEvent {
 export interface NodeReport {
   readonly modes: Record<string, ModeReport>;
   readonly circuits: readonly CircuitEvent[];
-  /** Store calls that ended while the store was away, by operation. */
+  /** Store calls that ended while the store was down, by operation. */
   readonly calls: Readonly<Record<string, number>>;
   /** Decisions of the limiters that were created during the fault. */
   readonly newcomers: readonly string[];

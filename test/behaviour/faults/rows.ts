@@ -23,10 +23,10 @@ export interface Row {
   readonly stallMs: number;
   /** By how much 99.9 % of the decisions exceeded the timeout at most; 0 if they did not. */
   readonly beyondMs: number;
-  /** Part of the decisions by source while the store was away. */
+  /** Part of the decisions by source while the store was down. */
   readonly degraded: Readonly<Record<string, number>>;
   readonly wrong: readonly string[];
-  /** Probes per node and second while the store was away. */
+  /** Probes per node and second while the store was down. */
   readonly probesPerSecond: number;
   /** Store calls that ended per node and second meanwhile, including probes and earlier calls. */
   readonly callsPerSecond: number;
@@ -42,8 +42,8 @@ const DEGRADED_SOURCES = ["fail-open", "fail-closed", "fallback"];
 
 /** Measures a run. Returns a row for each failure policy. */
 export function rowsOf(run: Run): Row[] {
-  const { fault, options, awayAtMs, awayMs, endedAtMs, heard } = run;
-  const perSecond = 1_000 / awayMs / run.reports.length;
+  const { fault, options, downAtMs, downMs, endedAtMs, heard } = run;
+  const perSecond = 1_000 / downMs / run.reports.length;
   return options.modes.map((mode) => {
     const reports = run.reports.map(({ modes }) => modes[mode]!);
     const durations = sorted(reports.flatMap(({ durationsMs }) => durationsMs));
@@ -53,7 +53,7 @@ export function rowsOf(run: Run): Row[] {
     const counts = run.reports.flatMap(({ calls }) => Object.values(calls));
     const calls = counts.reduce((sum, count) => sum + count, 0);
     const probes = run.reports.reduce(
-      (sum, report) => sum + probesOf(report, awayAtMs, awayAtMs + awayMs),
+      (sum, report) => sum + probesOf(report, downAtMs, downAtMs + downMs),
       0,
     );
     return {
@@ -85,7 +85,7 @@ function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
   let all = 0;
   for (const [name, { allowed, denied }] of Object.entries(tally)) {
     const [phase, source] = name.split(" ") as [string, string];
-    if (phase !== "away") continue;
+    if (phase !== "down") continue;
     all += allowed + denied;
     shares[source] = (shares[source] ?? 0) + allowed + denied;
   }

@@ -17,7 +17,7 @@ export interface RunOptions {
   readonly outageMs: number;
   /** Minimum duration of the load after the fault. */
   readonly afterMs: number;
-  /** Called 40 times while the store is away. */
+  /** Called 40 times while the store is down. */
   readonly sample?: () => Promise<void>;
 }
 
@@ -27,10 +27,10 @@ export interface Run {
   readonly options: RunOptions;
   readonly reports: readonly NodeReport[];
   /** Whether a key was on a failing part of the store. */
-  readonly isAway: NonNullable<Scene["isAway"]>;
-  /** When the store went away, on the monotonic clock, and for how long. */
-  readonly awayAtMs: number;
-  readonly awayMs: number;
+  readonly isDown: NonNullable<Scene["isDown"]>;
+  /** When the store went down, on the monotonic clock, and for how long. */
+  readonly downAtMs: number;
+  readonly downMs: number;
   /** When the store came back, on the monotonic clock. */
   readonly endedAtMs: number;
   /** Traffic to the store during the second quarter of the outage. */
@@ -59,10 +59,10 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
       await nodes.phase("failing");
       await scene.begin(nodes);
     }
-    await nodes.phase("away");
-    const awayAtMs = monotonicMs();
+    await nodes.phase("down");
+    const downAtMs = monotonicMs();
     const heard = await outage(fault.lastsMs ?? options.outageMs, nodes, scene, options);
-    const awayMs = monotonicMs() - awayAtMs;
+    const downMs = monotonicMs() - downAtMs;
     await nodes.phase("healing");
     await scene.end(nodes);
     const endedAtMs = monotonicMs();
@@ -72,9 +72,9 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
     await nodes.tell({ do: "stop" });
     const reports = await nodes.report();
     const unhandled = nodes.unhandled.slice(unhandledBefore);
-    const { isAway = () => true } = scene;
-    const times = { awayAtMs, awayMs, endedAtMs };
-    return { fault, options, reports, ...times, isAway, heard, unhandled };
+    const { isDown = () => true } = scene;
+    const times = { downAtMs, downMs, endedAtMs };
+    return { fault, options, reports, ...times, isDown, heard, unhandled };
   } finally {
     await scene.stop();
   }

@@ -18,9 +18,9 @@ function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
     waitsMs: [],
     tally: {
       "before store": { allowed: 50, denied: 0 },
-      "away fallback": { allowed: 6, denied: 9 },
+      "down fallback": { allowed: 6, denied: 9 },
     },
-    allowed: { "sum before store": 50, "outage-1 away fallback": 6, "after-1 after store": 20 },
+    allowed: { "sum before store": 50, "outage-1 down fallback": 6, "after-1 after store": 20 },
     sumRemaining: 500_000 - 50,
     late: 0,
     lastLeaseAtMs: Number.NaN,
@@ -35,7 +35,7 @@ interface Changes {
   readonly report?: Partial<ModeReport>;
   readonly node?: Partial<NodeReport>;
   readonly heard?: Heard;
-  readonly isAway?: Run["isAway"];
+  readonly isDown?: Run["isDown"];
   readonly unhandled?: readonly string[];
   readonly coordination?: Run["options"]["coordination"];
 }
@@ -45,7 +45,7 @@ function judged(changes: Changes = {}): string[] {
   const fault: Fault = {
     name: "a-fault",
     title: "A fault",
-    leaves: "away",
+    leaves: "down",
     open: () => Promise.reject(new Error("not opened")),
     ...changes.fault,
   };
@@ -69,9 +69,9 @@ function judged(changes: Changes = {}): string[] {
       afterMs: 0,
     },
     reports: [node],
-    isAway: changes.isAway ?? (() => true),
-    awayAtMs: 0,
-    awayMs: 1_000,
+    isDown: changes.isDown ?? (() => true),
+    downAtMs: 0,
+    downMs: 1_000,
     endedAtMs: 1_000,
     heard: changes.heard,
     unhandled: changes.unhandled ?? [],
@@ -92,12 +92,12 @@ describe("the judge of a fault", () => {
 
   test("accepts a correct run with leases", () => {
     const tally = {
-      "away fallback": { allowed: 1, denied: 1 },
-      "away lease": { allowed: 1, denied: 1 },
+      "down fallback": { allowed: 1, denied: 1 },
+      "down lease": { allowed: 1, denied: 1 },
     };
     const allowed = {
-      "sum away lease": 50,
-      "outage-1 away lease": 12,
+      "sum down lease": 50,
+      "outage-1 down lease": 12,
       "outage-1 failing store": 8,
     };
     const report = { tally, allowed, lastLeaseAtMs: 1_000 };
@@ -106,19 +106,19 @@ describe("the judge of a fault", () => {
     assert.deepEqual(judged({ coordination: "hybrid", report: stranded }), []);
   });
 
-  const away = (name: string, allowed: number, denied: number) => ({
-    tally: { "away fallback": { allowed: 1, denied: 1 }, [`away ${name}`]: { allowed, denied } },
+  const down = (name: string, allowed: number, denied: number) => ({
+    tally: { "down fallback": { allowed: 1, denied: 1 }, [`down ${name}`]: { allowed, denied } },
   });
   const wrong: readonly (readonly [string, Changes, RegExp])[] = [
     ["an unanswered call", { report: { answered: 399 } }, /1 of 400 are not answered/],
     ["a rejection", { report: { rejected: ["TidegateError"] } }, /1 rejected: TidegateError/],
-    ["another policy's answer", { report: away("fail-open", 1, 0) }, /fail-open under local/],
-    ["a decision by a store that is away", { report: away("store", 0, 1) }, /store that is away/],
-    ["an allowed request from memory", { report: away("cache", 1, 0) }, /1 allowed by cache/],
+    ["another policy's answer", { report: down("fail-open", 1, 0) }, /fail-open under local/],
+    ["a decision by a store that is down", { report: down("store", 0, 1) }, /store that is down/],
+    ["an allowed request from memory", { report: down("cache", 1, 0) }, /1 allowed by cache/],
     ["a fault without effect", { report: { tally: {} } }, /the fault was not there/],
     [
       "too large shares",
-      { report: { allowed: { "outage-1 away fallback": 22 } } },
+      { report: { allowed: { "outage-1 down fallback": 22 } } },
       /22 of 21 units/,
     ],
     [
@@ -131,8 +131,8 @@ describe("the judge of a fault", () => {
     ["a lost charge", { report: { sumRemaining: 500_000 - 49 } }, /49 units charged, and 50/],
     ["a lost late charge", { report: { late: 1 } }, /50 units charged, and 51 allowed/],
     ["no recovery", { report: { recoveredAtMs: { sum: 1 } } }, /only 1 of 7 keys recovered/],
-    ["degraded neighbours", { isAway: () => false }, /10 of 10 answers degraded/],
-    ["a lease without leases", { report: away("lease", 0, 1) }, /answers from lease under local/],
+    ["degraded neighbours", { isDown: () => false }, /10 of 10 answers degraded/],
+    ["a lease without leases", { report: down("lease", 0, 1) }, /answers from lease under local/],
     [
       "a lease that lasts too long",
       { coordination: "hybrid", report: { lastLeaseAtMs: 1_003 } },
@@ -143,10 +143,10 @@ describe("the judge of a fault", () => {
       { report: { allowed: { "after-1 after store": 11, "after-1 after lease": 10 } } },
       /21 of 20/,
     ],
-    ["a lease for a used-up key", { report: { allowed: { "hot away lease": 1 } } }, /was used up/],
+    ["a lease for a used-up key", { report: { allowed: { "hot down lease": 1 } } }, /was used up/],
     [
       "an uncharged lease",
-      { coordination: "hybrid", report: { allowed: { "sum away lease": 51 } } },
+      { coordination: "hybrid", report: { allowed: { "sum down lease": 51 } } },
       /50 units charged, and 51/,
     ],
     ["an unhandled rejection", { unhandled: ["Error: x"] }, /not handled: Error: x/],
@@ -157,7 +157,7 @@ describe("the judge of a fault", () => {
       /after 60 ms, and not 98/,
     ],
     [
-      "calls while it is away",
+      "calls while it is down",
       { heard: { connections: 0, probes: 0, checks: 1 } },
       /1 script calls/,
     ],

@@ -31,7 +31,7 @@ export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
   return [
     ...reports.flatMap(wrongBooks),
     ...wrongSources(run, sumOfTallies(reports), mode),
-    ...wrongWhileAway(run, sumOfTallies(reports), mode),
+    ...wrongWhileDown(run, sumOfTallies(reports), mode),
     ...wrongLeases(run, reports),
     ...wronglyAllowed(run, reports),
     ...wrongCharges(run, reports),
@@ -80,23 +80,23 @@ function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): str
   });
 }
 
-function wrongWhileAway({ fault }: Run, tally: Tally, mode: OnStoreFailure): string[] {
-  if (fault.leaves !== "away") return [];
-  const store = tally["away store"];
-  const degraded = tally[`away ${DEGRADED[mode]}`];
+function wrongWhileDown({ fault }: Run, tally: Tally, mode: OnStoreFailure): string[] {
+  if (fault.leaves !== "down") return [];
+  const store = tally["down store"];
+  const degraded = tally[`down ${DEGRADED[mode]}`];
   return [
     ...(store === undefined
       ? []
-      : [`${store.allowed + store.denied} answers of a store that is away`]),
+      : [`${store.allowed + store.denied} answers of a store that is down`]),
     ...(degraded === undefined ? ["no degraded answer: the fault was not there"] : []),
   ];
 }
 
 /** Leases in hand may be spent until they end, and not later. */
-function wrongLeases({ fault, reports: nodes, awayAtMs }: Run, reports: readonly ModeReport[]) {
-  if (fault.leaves !== "away" || fault.fromTheStart === true) return [];
+function wrongLeases({ fault, reports: nodes, downAtMs }: Run, reports: readonly ModeReport[]) {
+  if (fault.leaves !== "down" || fault.fromTheStart === true) return [];
   return reports.flatMap(({ lastLeaseAtMs }, index) => {
-    const spentMs = lastLeaseAtMs - awayAtMs;
+    const spentMs = lastLeaseAtMs - downAtMs;
     // A blocked node records the time late.
     const most = LEASE_MS + nodes[index]!.stallMs + EARLY_MS;
     return spentMs > most ? [`a lease spent ${spentMs.toFixed(0)} ms after the store went`] : [];
@@ -141,7 +141,7 @@ function wrongCharges({ fault, options }: Run, reports: readonly ModeReport[]): 
   const asked = reports.reduce((sum, report) => sum + askedForSum(report), 0);
   const inTime = inTimeOf(reports);
   const late = reports.reduce((sum, report) => sum + report.late, 0);
-  // With leases the charges may exceed the requests: units that were in hand when the store went away are lost.
+  // With leases the charges may exceed the requests: units that were in hand when the store went down are lost.
   if (charged > asked && options.coordination !== "hybrid")
     return [`${charged} units charged for ${asked} asked for`];
   if ((fault.losses ?? 0) === 0 && charged < inTime + late) {
@@ -199,25 +199,25 @@ function wrongProbes(events: readonly CircuitEvent[]): string[] {
   return wrong;
 }
 
-/** While the store is away, open circuits may send it nothing but their probes. */
-function wrongCalls({ fault, heard, reports, awayAtMs, awayMs }: Run): string[] {
-  if (fault.leaves !== "away" || heard === undefined) return [];
+/** While the store is down, open circuits may send it nothing but their probes. */
+function wrongCalls({ fault, heard, reports, downAtMs, downMs }: Run): string[] {
+  if (fault.leaves !== "down" || heard === undefined) return [];
   const probes = reports.reduce((sum, report) => {
-    return sum + probesOf(report, awayAtMs, awayAtMs + awayMs);
+    return sum + probesOf(report, downAtMs, downAtMs + downMs);
   }, 0);
   return [
-    ...(heard.checks > 0 ? [`${heard.checks} script calls to a store that is away`] : []),
+    ...(heard.checks > 0 ? [`${heard.checks} script calls to a store that is down`] : []),
     ...(heard.probes > probes ? [`${heard.probes} pings for ${probes} probes`] : []),
   ];
 }
 
 /** A failing part of the store must not degrade the others. */
-function wrongShards({ isAway }: Run, mode: OnStoreFailure, reports: readonly ModeReport[]) {
+function wrongShards({ isDown }: Run, mode: OnStoreFailure, reports: readonly ModeReport[]) {
   const healthy = { degraded: 0, all: 0 };
   for (const { outageKeys } of reports) {
     for (const [key, { degraded, all }] of Object.entries(outageKeys)) {
       const policy = key === SUM_KEY ? sumPolicyName(mode) : policyName(mode);
-      if (isAway(policy, key)) continue;
+      if (isDown(policy, key)) continue;
       healthy.degraded += degraded;
       healthy.all += all;
     }

@@ -189,11 +189,11 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a serverless limiter reports an outage and recovers, with no timer between its calls", async (t) => {
-    let [isAway, refused] = [false, 0];
+    let [isDown, refused] = [false, 0];
     const client = upstashOver((...call) => {
-      if (!isAway) return send(...call);
+      if (!isDown) return send(...call);
       refused += 1;
-      return Promise.reject("away");
+      return Promise.reject("down");
     });
     const timers = new Set<unknown>();
     const timer: typeof systemTimer = {
@@ -206,15 +206,15 @@ describe("any client", { skip: withoutRedis }, () => {
     const policies = { api: { ...api, onStoreFailure: "local" } } as const;
     const { limiter, warnings, request, check } = open(t, { client }, { timer, policies });
     const reservation = await limiter.reserve(request);
-    isAway = true;
+    isDown = true;
     for (let times = 0; times < 30; times += 1) assert.notEqual((await check()).source, "store");
     await limiter.reserve({ ...request, key: "other" });
     await assert.rejects(limiter.settle(reservation, 0), { code: "STORE_UNAVAILABLE" });
     assert.equal(warnings.length, 1);
-    assert.match(warnings[0]!, /^1 call to the shared store failed \(away\)/);
+    assert.match(warnings[0]!, /^1 call to the shared store failed \(down\)/);
     assert.equal(timers.size, 0);
     assert.ok(refused < 30, "the circuit opens");
-    isAway = false;
+    isDown = false;
     await eventually(async () =>
       assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 }),
     );

@@ -73,7 +73,7 @@ function nodeEvents(services: Services, random: SeededRandom): Record<string, So
     const place = random.below(ELDER);
     await services.end(place, how);
     const ended = { place, atMs: monotonicMs() };
-    // Short enough to go unnoticed, or long enough to count as away.
+    // Short enough to go unnoticed, or long enough to count as down.
     await pass(random.below(2_000));
     await services.start(place);
     return ended;

@@ -17,7 +17,7 @@ const PAUSE_MS = 25;
 const TTL_MS = 2_000;
 /** Far above every timeout, so that only a call that hangs takes this long. */
 const HANG_MS = 30_000;
-/** The errors of calls that need Redis while it is away. */
+/** The errors of calls that need Redis while it is unreachable. */
 const STORE_ERRORS = /STORE_UNAVAILABLE|"status":503|^503 |store could not decide/;
 
 /** The keys of one round, and the calls that they got. */
@@ -45,7 +45,7 @@ type Verdict = { readonly allowed: boolean; readonly source?: Source | undefined
 /** The calls of one caller between two pauses. */
 type Visit = { readonly round: Round; readonly member: Member } & Pick<Booking, "knowsUntilMs">;
 
-/** The lag of the bounds is `lagMs` plus 1.1 intervals. It covers only the peers that are not away. */
+/** The lag of the bounds is `lagMs` plus 1.1 intervals. It covers only the peers that are not unreachable. */
 async function readLag({ process }: Member): Promise<number | undefined> {
   const askedMs = monotonicMs();
   const gossip = await fetch(`http://127.0.0.1:${process.httpPort}/readyz`)

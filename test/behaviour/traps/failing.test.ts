@@ -64,7 +64,7 @@ describe("a store that fails on command", () => {
   });
 
   test("trap 6: a cached denial comes from one decision of the store, and ends when the limit is raised", async () => {
-    const { limiter, timer, goAway } = createGuardedLimiter(POLICIES);
+    const { limiter, timer, goDown } = createGuardedLimiter(POLICIES);
     const request = { policy: "allow", key: "k" };
     await limiter.check({ ...request, cost: 99 });
     const told = await limiter.check({ ...request, cost: 2 });
@@ -76,7 +76,7 @@ describe("a store that fails on command", () => {
       resetAfterMs: HOUR_MS - 500,
       source: "cache",
     });
-    await goAway();
+    await goDown();
     assert.equal((await limiter.check({ ...request, cost: 2 })).source, "cache");
     const raised = [fixedWindow({ limit: 200, window: "1h" })];
     limiter.setPolicy("allow", { limits: raised });
@@ -91,8 +91,8 @@ describe("a store that fails on command", () => {
   test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", {
     skip: onlyLong,
   }, async () => {
-    const { limiter, store, timer, goAway } = createGuardedLimiter(POLICIES);
-    await goAway();
+    const { limiter, store, timer, goDown } = createGuardedLimiter(POLICIES);
+    await goDown();
     // Until the report of the first failures is over.
     await timer.advanceMs(1_500);
     store.calls.length = 0;

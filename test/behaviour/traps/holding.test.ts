@@ -1,4 +1,4 @@
-// Traps of reservations and permits while the store is away: calls that hang, and holders that were disconnected and
+// Traps of reservations and permits while the store is down: calls that hang, and holders that were disconnected and
 // return.
 
 import assert from "node:assert/strict";

@@ -155,12 +155,12 @@ describe("a library without access to Redis", { skip: withoutRedis }, () => {
       for (let time = 0; time < 6; time += 1) {
         assert.equal((await limiter.check(request)).source, "fail-open");
       }
-      const [away] = await eventually(() => {
+      const [down] = await eventually(() => {
         assert.equal(warnings.length, 1);
         return warnings;
       });
-      assert.equal(away!.code, "TIDEGATE_STORE_UNAVAILABLE");
-      assert.match(away!.message, reason);
+      assert.equal(down!.code, "TIDEGATE_STORE_UNAVAILABLE");
+      assert.match(down!.message, reason);
       await repair(server);
       await eventually(async () => {
         assert.equal((await limiter.check(request)).source, "store");

@@ -1,4 +1,4 @@
-// The dashboard with several nodes, and while Redis is away.
+// The dashboard with several nodes, and while Redis is down.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -72,7 +72,7 @@ for (const [name, createFiles] of Object.entries(FILES)) {
   });
 }
 
-test("while Redis is away, a warning is on top and a refused form can be sent again", async (t) => {
+test("while Redis is down, a warning is on top and a refused form can be sent again", async (t) => {
   let redis = await startRedis();
   t.after(() => redis.stop());
   const node = await startNode(t, onRedis(redis.url));

@@ -91,7 +91,7 @@ tests:
               runbook_url: docs/operations.md#tidegateoverloaded
               dashboard_url: /#/?at=900
 
-  - name: TidegateStoreAway counts the nodes without an answer, with and without requests
+  - name: TidegateStoreDown counts the nodes without an answer, with and without requests
     interval: 1m
     input_series:
       # Its circuit opened, so it sends no pings.
@@ -109,8 +109,8 @@ tests:
       - series: 'rate_limiter_redis_operations_total{job="tidegate", instance="well", operation="ping", status="ok"}'
         values: 0+60x25
     alert_rule_test:
-      - { alertname: TidegateStoreAway, eval_time: 7m }
-      - alertname: TidegateStoreAway
+      - { alertname: TidegateStoreDown, eval_time: 7m }
+      - alertname: TidegateStoreDown
         eval_time: 15m
         exp_alerts:
           - exp_labels: { severity: warning, job: tidegate }
@@ -119,10 +119,10 @@ tests:
               description: >-
                 Redis has not answered 2 of the nodes of tidegate for some minutes. Their policies answer requests
                 without it.
-              runbook_url: docs/operations.md#tidegatestoreaway
+              runbook_url: docs/operations.md#tidegatestoredown
               dashboard_url: /#/?at=900
 
-  - name: TidegateStoreAway finds one lost shard of a Redis Cluster, and ignores starts and short outages
+  - name: TidegateStoreDown finds one lost shard of a Redis Cluster, and ignores starts and short outages
     interval: 1m
     input_series:
       - series: 'rate_limiter_store_circuit_state{job="cluster", instance="a", node="10.0.0.1:6379"}'
@@ -140,7 +140,7 @@ tests:
       - series: 'rate_limiter_redis_operations_total{job="start", instance="a", operation="ping", status="ok"}'
         values: _x10 0+60x10
     alert_rule_test:
-      - alertname: TidegateStoreAway
+      - alertname: TidegateStoreDown
         eval_time: 12m
         exp_alerts:
           - exp_labels: { severity: warning, job: cluster }
@@ -149,16 +149,16 @@ tests:
               description: &lost-shard >-
                 Redis has not answered 1 of the nodes of cluster for some minutes. Their policies answer requests
                 without it.
-              runbook_url: docs/operations.md#tidegatestoreaway
+              runbook_url: docs/operations.md#tidegatestoredown
               dashboard_url: /#/?at=720
-      - alertname: TidegateStoreAway
+      - alertname: TidegateStoreDown
         eval_time: 14m
         exp_alerts:
           - exp_labels: { severity: warning, job: cluster }
             exp_annotations:
               summary: Redis does not answer Tidegate
               description: *lost-shard
-              runbook_url: docs/operations.md#tidegatestoreaway
+              runbook_url: docs/operations.md#tidegatestoredown
               dashboard_url: /#/?at=840
 
   - name: TidegateUnusualDenials compares a policy with its own past day

@@ -80,7 +80,7 @@ export async function watchApplication(t: TestContext, application: Application)
       assert.deepEqual(empty, listed);
       const firing: string[] = [];
       for (const { alert, expr } of alerts) if (await hasData(expr)) firing.push(alert!);
-      assert.deepEqual(firing, ["TidegateDegraded", "TidegateStoreAway"]);
+      assert.deepEqual(firing, ["TidegateDegraded", "TidegateStoreDown"]);
     },
     60_000,
     200,

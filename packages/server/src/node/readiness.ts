@@ -28,12 +28,12 @@ export class Readiness {
   check(): ReadinessAnswer {
     const { state, reason } = this.#store;
     // A store may answer pings and still be too slow for checks. Then its circuit is not closed.
-    const isAway = state === "reachable" && this.#circuits.stateOf("") !== "closed";
+    const isDown = state === "reachable" && this.#circuits.stateOf("") !== "closed";
     const gossip = this.#gossip?.readiness();
     const isOpen = this.#isOpen && this.#holds.size === 0;
     return {
       ready: isOpen && state !== "unknown" && gossip?.joined !== false && !this.draining,
-      store: isAway ? "unavailable" : state,
+      store: isDown ? "unavailable" : state,
       reason: this.#circuits.reason ?? reason,
       draining: this.draining,
       circuits: this.#circuits.list(),

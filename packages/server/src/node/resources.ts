@@ -27,10 +27,12 @@ const circuit = v.strictObject({
 const peer = v.strictObject({
   address: text(),
   region: text(),
-  state: v.picklist(["reachable", "away", "left"]),
+  state: v.picklist(["reachable", "unreachable", "left"]),
   since: time("The last change of state"),
   lagMs: v.nullable(count("Age of the data from this peer; null if there is none")),
-  reason: v.optional(text("If the peer is away: why the last message to it failed, if known")),
+  reason: v.optional(
+    text("If the peer is unreachable: why the last message to it failed, if known"),
+  ),
 });
 
 const gossip = v.strictObject({

@@ -133,10 +133,10 @@ export class Checkers {
   /** Whether a node is neither down nor paused at the end of the traffic. */
   #isUp({ index }: SimulatedNode): boolean {
     const { faults, durationUs } = this.#subject.scenario;
-    return !faults.some((fault) => isAway(fault, index, durationUs));
+    return !faults.some((fault) => isDown(fault, index, durationUs));
   }
 }
 
-function isAway({ fault, nodes, untilUs }: CheckedFault, node: number, durationUs: number) {
+function isDown({ fault, nodes, untilUs }: CheckedFault, node: number, durationUs: number) {
   return (fault === "crash" || fault === "pause") && nodes.includes(node) && untilUs > durationUs;
 }

@@ -57,8 +57,8 @@ for (const [name, limit, steps, units] of [
     [a(0, 30), ...["b", "c"].map((node) => ({ ...a(0, 30), node })), a(1_900, 22)],
     1,
   ],
-  ["each side has the limit", WINDOW, [a(0, 30), b(500, 31, { state: "away" })], 1],
-  ["sides count together again", WINDOW, [b(0, 20, { state: "away" }), a(500, 11)], 1],
+  ["each side has the limit", WINDOW, [a(0, 30), b(500, 31, { state: "unreachable" })], 1],
+  ["sides count together again", WINDOW, [b(0, 20, { state: "unreachable" }), a(500, 11)], 1],
   ["a clock puts units into another window", WINDOW, [b(0, 30, { skewMs: -1 }), a(500, 31)], 1],
 ] as const) {
   test(name, () => assert.equal(excess(limit, steps), units));

@@ -1,4 +1,4 @@
-// Virtual time: events in their order, each with all that follows from it, and timers of a process that may be away.
+// Virtual time: events in their order, each with all that follows from it, and timers of a process that may be down.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -46,24 +46,24 @@ test("the consequences of an event run before the next event", async () => {
 test("a timer can be cancelled, even if its process was paused when it was due", async () => {
   const time = new VirtualTime(0);
   const waiting: (() => void)[] = [];
-  let isAway = false;
+  let isDown = false;
   const loop = createLoop(time, (work) => {
-    if (isAway) waiting.push(work);
+    if (isDown) waiting.push(work);
     else work();
   });
   const ran: string[] = [];
   const early = loop.after(1, () => ran.push("cancelled before"));
-  const late = loop.after(2, () => ran.push("cancelled while away"));
-  loop.after(2, () => ran.push("due while away"));
+  const late = loop.after(2, () => ran.push("cancelled while down"));
+  loop.after(2, () => ran.push("due while down"));
   loop.afterTurn(() => ran.push("turn"));
   early();
   await time.runUntil(1_500);
-  isAway = true;
+  isDown = true;
   await time.runUntil(3_000);
   assert.deepEqual(ran, ["turn"]);
   late();
   for (const work of waiting) work();
-  assert.deepEqual(ran, ["turn", "due while away"]);
+  assert.deepEqual(ran, ["turn", "due while down"]);
 });
 
 test("a limiter uses virtual time", async () => {

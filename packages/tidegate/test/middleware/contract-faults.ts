@@ -6,7 +6,7 @@ import { type Store, TidegateError, tokenBucket } from "tidegate";
 import { shareStore } from "tidegate/redis";
 import { byUser, createSetup, fail, type GuardOptions, get, type Serve } from "./contract-setup.ts";
 
-export const AWAY = new TidegateError("STORE_UNAVAILABLE", "the store is away");
+export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");
 
 /** A shared store that rejects everything. */
 export function failingStore(fault: Error): Store {
@@ -136,7 +136,7 @@ export function describeFaults(
   });
 
   it("allows requests if the store fails and the policy fails open", async () => {
-    const { limiter } = createSetup(failingStore(AWAY));
+    const { limiter } = createSetup(failingStore(DOWN));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
     for (let times = 0; times < 10; times += 1) {
       const response = await get(server);
@@ -149,7 +149,7 @@ export function describeFaults(
   it("answers 503 if the store fails and the policy denies", async () => {
     const limits = [tokenBucket({ capacity: 3, refill: "1/10s" })];
     const policies = { strict: { limits, onStoreFailure: "deny" as const } };
-    const { limiter } = createSetup(failingStore(AWAY), policies);
+    const { limiter } = createSetup(failingStore(DOWN), policies);
     const guard = { limiter, policy: "strict", key: byUser };
     const server = await serve({ guards: [guard] });
     const response = await get(server);

@@ -15,7 +15,7 @@ function createTelemetry() {
   return { clock, codes, change };
 }
 
-const AWAY = "TIDEGATE_STORE_UNAVAILABLE";
+const DOWN = "TIDEGATE_STORE_UNAVAILABLE";
 const BACK = "TIDEGATE_STORE_BACK";
 
 test("an outage causes one warning, and its end another, with any number of circuits and probes", () => {
@@ -25,12 +25,12 @@ test("an outage causes one warning, and its end another, with any number of circ
   change("open");
   change("open", "", 100);
   change("open", "other");
-  assert.deepEqual(codes, [AWAY]);
+  assert.deepEqual(codes, [DOWN]);
   change("closed");
   change("closed", "", 100);
-  assert.deepEqual(codes, [AWAY]);
+  assert.deepEqual(codes, [DOWN]);
   change("closed", "other");
-  assert.deepEqual(codes, [AWAY, BACK]);
+  assert.deepEqual(codes, [DOWN, BACK]);
 });
 
 test("a store that fails again and again is reported every ten seconds", () => {
@@ -40,12 +40,12 @@ test("a store that fails again and again is reported every ten seconds", () => {
     change("closed");
     clock.advanceMs(1_000);
   }
-  assert.deepEqual(codes, [AWAY, BACK, AWAY, BACK]);
+  assert.deepEqual(codes, [DOWN, BACK, DOWN, BACK]);
   change("open");
   assert.equal(codes.length, 4);
   clock.advanceMs(1_000);
   change("open");
-  assert.deepEqual(codes.slice(4), [AWAY], "a later probe reports the outage");
+  assert.deepEqual(codes.slice(4), [DOWN], "a later probe reports the outage");
 });
 
 test("a platform without process warnings gets them on its console", (t) => {

@@ -1,4 +1,4 @@
-// Faults of time: a blocked event loop, and a wall clock that is set while the store is away.
+// Faults of time: a blocked event loop, and a wall clock that is set while the store is down.
 
 import { startRedis } from "../../../support/redis-server.ts";
 import type { Fault, Scene } from "../fault.ts";
@@ -38,13 +38,13 @@ export const CLOCK_FAULTS: readonly Fault[] = [
   {
     name: "clock-forward",
     title: "Clock of the nodes set 1 h forward, Redis refused",
-    leaves: "away",
+    leaves: "down",
     open: () => stepped(HOUR_MS),
   },
   {
     name: "clock-back",
     title: "Clock of the nodes set 1 h back, Redis refused",
-    leaves: "away",
+    leaves: "down",
     open: () => stepped(-HOUR_MS),
   },
 ];

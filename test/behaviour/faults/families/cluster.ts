@@ -61,7 +61,7 @@ async function masterLost(): Promise<Scene> {
   });
   return {
     connection: { kind: "url", url: cluster.url },
-    isAway: isOnFirst,
+    isDown: isOnFirst,
     begin: () => cluster.nodes[0]!.stop(),
     async end() {
       await cluster.restart(0);
@@ -97,7 +97,7 @@ async function masterReplaced(): Promise<Scene> {
   });
   return {
     connection: { kind: "url", url: cluster.url },
-    isAway: isOnFirst,
+    isDown: isOnFirst,
     begin: () => first.stop(),
     async end() {
       await hasRole(replica, "master");
@@ -190,7 +190,7 @@ export const CLUSTER_FAULTS: readonly Fault[] = [
   {
     name: "sentinel-failover",
     title: "Master killed, Sentinel promotes its replica",
-    leaves: "away",
+    leaves: "down",
     losses: 1,
     lastsMs: 900,
     open: sentinel,

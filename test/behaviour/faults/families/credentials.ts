@@ -33,14 +33,14 @@ export const CREDENTIAL_FAULTS: readonly Fault[] = [
   {
     name: "wrong-password",
     title: "Wrong password at the start, then the right one",
-    leaves: "away",
+    leaves: "down",
     fromTheStart: true,
     open: () => locked(setPassword("another"), setPassword(PASSWORD)),
   },
   {
     name: "rotated-password",
     title: "Password changed at run time, connections ended, then changed back",
-    leaves: "away",
+    leaves: "down",
     open: () =>
       locked(async (server) => {
         await setPassword("another")(server);

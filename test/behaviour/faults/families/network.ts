@@ -81,13 +81,13 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "slow-200ms",
     title: "200 ms more in each direction",
-    leaves: "away",
+    leaves: "down",
     open: () => weather({ kind: "delay", ms: 200 }),
   },
   {
     name: "slow-2000ms",
     title: "2,000 ms more in each direction",
-    leaves: "away",
+    leaves: "down",
     open: () => weather({ kind: "delay", ms: 2_000 }),
   },
   {
@@ -106,19 +106,19 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "mute",
     title: "Connections accepted and never answered",
-    leaves: "away",
+    leaves: "down",
     open: () => weather({ kind: "mute" }),
   },
   {
     name: "refused",
     title: "Connections cut, and refused",
-    leaves: "away",
+    leaves: "down",
     open: () => weather({ kind: "refuse" }),
   },
   {
     name: "name-lost",
     title: "The name of Redis does not resolve any more",
-    leaves: "away",
+    leaves: "down",
     open: nameless,
   },
 ];

@@ -106,7 +106,7 @@ export const REPLY_FAULTS: readonly Fault[] = [
   {
     name: "read-only",
     title: "Failover, the address still leads to the replica",
-    leaves: "away",
+    leaves: "down",
     open: demoted,
   },
   {
@@ -118,7 +118,7 @@ export const REPLY_FAULTS: readonly Fault[] = [
   {
     name: "busy",
     title: "A script that does not end (BUSY), killed in the end",
-    leaves: "away",
+    leaves: "down",
     open: busy,
   },
 ];

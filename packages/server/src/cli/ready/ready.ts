@@ -17,8 +17,8 @@ export async function ready(url: string | undefined, context: Context): Promise<
     if (answer?.ready !== true) throw refusalError(response);
     const { store, reason } = answer;
     const part = store === "unavailable" ? "the store" : "a node of the store";
-    const away = reason === undefined ? "" : `, but ${part} does not answer: ${reason}`;
-    context.stdout.write(`ready${away}\n`);
+    const down = reason === undefined ? "" : `, but ${part} does not answer: ${reason}`;
+    context.stdout.write(`ready${down}\n`);
     return EXIT.ok;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;

@@ -37,7 +37,7 @@ export function writeBanner(facts: BannerFacts): string {
   const scheme = configuration.tls.cert === undefined ? "http" : "https";
   const flags = flagsOf(configuration, policy);
   const url = `${scheme}://${authority(http)}`;
-  const away = facts.storeAnswers
+  const down = facts.storeAnswers
     ? ""
     : ", not reachable yet (see the log): until then, each policy follows its onStoreFailure";
   const table = writeTable([
@@ -45,7 +45,7 @@ export function writeBanner(facts: BannerFacts): string {
     ["gRPC", [authority(grpc)]],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
-    ["Store", [`${sayStore(configuration, facts.isUnwritable)}${away}`]],
+    ["Store", [`${sayStore(configuration, facts.isUnwritable)}${down}`]],
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
     ...sayRules(configuration, (frontend) => addresses[frontend] && authority(addresses[frontend])),

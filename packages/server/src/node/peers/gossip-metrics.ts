@@ -31,7 +31,10 @@ export async function* gossipMetrics(counts: GossipCounts, timers: Timers): Asyn
   yield metric("bytes_total", by("direction", counts.bytes));
   yield metric("refused_total", by("reason", counts.refused));
   yield metric("lost_total", by("reason", counts.lost));
-  yield metric("peers", by("state", { reachable: inState("reachable"), away: inState("away") }));
+  yield metric(
+    "peers",
+    by("state", { reachable: inState("reachable"), unreachable: inState("unreachable") }),
+  );
   yield metric("joined", joined ? 1 : 0);
   yield metric("rounds_total", rounds);
   yield metric("lag_seconds", lagMs / 1_000);

@@ -21,12 +21,12 @@ export type PeersLog = ReturnType<typeof createPeersLog>;
 
 /**
  * Creates the log.
- * @param whyAway returns why a node is away, if that is known.
+ * @param whyUnreachable returns why a node is unreachable, if that is known.
  */
 export function createPeersLog(
   logger: Logger,
   timers: Timers,
-  whyAway: (address: string) => string | undefined,
+  whyUnreachable: (address: string) => string | undefined,
 ) {
   const refusalLogs = new Map<string, (peer: string | undefined) => void>();
   const createRefusalLog = (reason: string) =>
@@ -39,7 +39,7 @@ export function createPeersLog(
       const fields = { peer: address, region: region || undefined, reachable, nodes };
       if (state === "reachable") logger.info(fields, "peer is reachable");
       else if (state === "left") logger.info(fields, "peer left");
-      else logger.warn({ ...fields, reason: whyAway(address) }, "peer is away");
+      else logger.warn({ ...fields, reason: whyUnreachable(address) }, "peer is unreachable");
     },
     /** A message was refused. */
     refused(reason: string, peer?: string): void {

@@ -36,8 +36,8 @@ export async function openGossip(
   const { timers, logger, metrics } = surroundings;
   const peers = { host: settings.host, ...settings.peers! };
   let transport: HttpTransport | undefined;
-  const whyAway = (address: string) => transport?.whyAway(address);
-  const log = createPeersLog(logger, timers, whyAway);
+  const whyUnreachable = (address: string) => transport?.whyUnreachable(address);
+  const log = createPeersLog(logger, timers, whyUnreachable);
   const counts = new GossipCounts(log.refused);
   transport = await openTransport(settings, surroundings, counts, log);
   metrics.add(() => gossipMetrics(counts, timers));
@@ -77,7 +77,7 @@ export async function openGossip(
           if (hasJoined || status === undefined) return;
           if (!status.joined) return logWaiting(status);
           hasJoined = true;
-          logJoined(logger, readinessOf(status, sinceOf, whyAway), counts);
+          logJoined(logger, readinessOf(status, sinceOf, whyUnreachable), counts);
           endWait();
         };
         const stopChecks = timers.every(CHECK_EVERY_MS, check);
@@ -90,7 +90,7 @@ export async function openGossip(
     },
     readiness(): GossipReadiness {
       const status = counts.status();
-      if (status !== undefined) return readinessOf(status, sinceOf, whyAway);
+      if (status !== undefined) return readinessOf(status, sinceOf, whyUnreachable);
       const { address } = transport;
       return { joined: false, address, region: "", reachable: 1, nodes: 1, lagMs: 0, peers: [] };
     },
@@ -180,11 +180,11 @@ function logJoined(logger: Logger, readiness: GossipReadiness, counts: GossipCou
 function readinessOf(
   { joined, address, region, lagMs, peers }: GossipStatus,
   sinceOf: (peer: Peer) => string,
-  whyAway: HttpTransport["whyAway"],
+  whyUnreachable: HttpTransport["whyUnreachable"],
 ): GossipReadiness {
   const shown = peers.map((peer): PeerReadiness => {
     const { address, region, state, lagMs = null } = peer;
-    const reason = joined && state === "away" ? whyAway(address) : undefined;
+    const reason = joined && state === "unreachable" ? whyUnreachable(address) : undefined;
     return { address, region, state, since: sinceOf(peer), lagMs, reason };
   });
   const reachable = 1 + peers.filter(({ state }) => state === "reachable").length;

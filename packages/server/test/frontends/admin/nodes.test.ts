@@ -134,7 +134,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   );
 }
 
-test("while Redis is away, changes stay and new ones are refused; an empty Redis gets them back", {
+test("while Redis is down, changes stay and new ones are refused; an empty Redis gets them back", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();

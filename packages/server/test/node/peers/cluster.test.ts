@@ -99,10 +99,10 @@ test("a killed node is logged once, and receives the counts after its restart", 
     for (const node of [a, c]) {
       await node.waitForReachable(2);
       const gone = await node.peer(b);
-      assert.equal(gone?.state, "away");
+      assert.equal(gone?.state, "unreachable");
       assert.match(gone!.reason!, /ECONNREFUSED/);
-      assert.equal(node.changesOf(b).at(-1), "away");
-      const line = node.log("peer is away").at(-1)!;
+      assert.equal(node.changesOf(b).at(-1), "unreachable");
+      const line = node.log("peer is unreachable").at(-1)!;
       assert.deepEqual([line.peer, line.reachable, line.nodes], [b.address, 2, 3]);
       assert.equal(line.level, "warn");
     }
@@ -110,9 +110,9 @@ test("a killed node is logged once, and receives the counts after its restart", 
     b.restart();
     for (const node of nodes) await node.waitForReachable(3);
     await allKnow(nodes, "api", 10);
-    assert.deepEqual(a.changesOf(b).slice(-2), ["away", "reachable"]);
+    assert.deepEqual(a.changesOf(b).slice(-2), ["unreachable", "reachable"]);
     await eventually(async () =>
-      assert.equal(await a.metric('rate_limiter_gossip_peers{state="away"}'), 0),
+      assert.equal(await a.metric('rate_limiter_gossip_peers{state="unreachable"}'), 0),
     );
   });
 });
@@ -153,12 +153,16 @@ test("a stopping node sends its remaining counts and leaves", async (context) =>
     await allKnow([a, b], "api", 7);
     for (const node of [a, b]) {
       await eventually(() => assert.equal(node.log("peer left").length, 1));
-      assert.equal(node.changesOf(c).at(-1), "reachable", "it left, and is not reported as away");
+      assert.equal(
+        node.changesOf(c).at(-1),
+        "reachable",
+        "it left, and is not reported as unreachable",
+      );
     }
   });
 });
 
-test("a frozen node is away; each side uses the whole limit or its share, by policy", {
+test("a frozen node is unreachable; each side uses the whole limit or its share, by policy", {
   skip: onlyLong,
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
@@ -199,7 +203,7 @@ test("messages with another secret are rejected, counted and logged", {
     const [a] = nodes;
     for (const node of nodes) {
       const { state, reason } = (await stranger.peer(node))!;
-      assert.equal(state, "away");
+      assert.equal(state, "unreachable");
       assert.match(
         reason!,
         /422: the peer rejects the messages of this node: does it have the same secret/,
@@ -213,7 +217,7 @@ test("messages with another secret are rejected, counted and logged", {
     assert.deepEqual([line!.level, line!.reason], ["warn", "unsigned"]);
     for (const node of nodes) {
       await node.waitForReachable(2);
-      assert.equal((await node.peer(stranger))?.state, "away");
+      assert.equal((await node.peer(stranger))?.state, "unreachable");
       assert.equal(await node.used("api"), 0);
     }
   });

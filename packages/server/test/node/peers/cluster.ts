@@ -73,7 +73,7 @@ export class ClusterNode {
   /** Returns the state of another node after each change, as logged. Throws if a line changes nothing. */
   changesOf(other: ClusterNode): string[] {
     const states = this.#lines().flatMap(({ msg, peer }) => {
-      const state = /^peer is (reachable|away)$/.exec(msg)?.[1];
+      const state = /^peer is (reachable|unreachable)$/.exec(msg)?.[1];
       return state === undefined || peer !== other.address ? [] : [state];
     });
     for (const [index, state] of states.entries()) assert.notEqual(state, states[index - 1]);

@@ -88,7 +88,7 @@ test("a service can stop before it has joined, and a failed start closes everyth
   await assert.rejects(startTestService(context, wrong), { field: "defaultPolicy" });
 });
 
-test("a service joins and is ready even if the store of other policies is away", {
+test("a service joins and is ready even if the store of other policies is unreachable", {
   skip: onlyLong,
 }, async (context) => {
   const store = createManualStore();
@@ -116,11 +116,11 @@ test("the time of a peer's last change stays the same until its next change", as
   const { http } = await start(ports[0]!);
   const peer = async () =>
     (await ready(http)).gossip.peers.find(({ address }) => address === members[1])!;
-  const away = await peer();
-  for (let call = 0; call < 30; call += 1) assert.equal((await peer()).since, away.since);
+  const unreachable = await peer();
+  for (let call = 0; call < 30; call += 1) assert.equal((await peer()).since, unreachable.since);
   await start(ports[1]!);
   await eventually(async () => assert.equal((await peer()).state, "reachable"));
-  assert.ok((await peer()).since > away.since);
+  assert.ok((await peer()).since > unreachable.since);
 });
 
 test("mutual TLS needs no secret and rejects other certificates", async (context) => {
@@ -168,8 +168,8 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
     log.changed({ peer, reachable: 2, nodes: 3 });
   };
   change("a:1", "", "reachable");
-  change("a:1", "", "away");
-  change("b:1", "eu", "away");
+  change("a:1", "", "unreachable");
+  change("b:1", "eu", "unreachable");
   change("b:1", "eu", "left");
   for (let times = 0; times < 5; times += 1) log.refused("unsigned");
   log.refused("version");
@@ -184,8 +184,8 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
     logger.lines.map(({ level, message, fields }) => [level, message, fields]),
     [
       ["info", "peer is reachable", { peer: "a:1", ...counts }],
-      ["warn", "peer is away", { peer: "a:1", ...counts, reason: "refused" }],
-      ["warn", "peer is away", { peer: "b:1", region: "eu", ...counts }],
+      ["warn", "peer is unreachable", { peer: "a:1", ...counts, reason: "refused" }],
+      ["warn", "peer is unreachable", { peer: "b:1", region: "eu", ...counts }],
       ["info", "peer left", { peer: "b:1", region: "eu", ...counts }],
       ["warn", refused, { reason: "unsigned", from, leftOut: 0 }],
       [

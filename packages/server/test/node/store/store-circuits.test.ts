@@ -99,13 +99,13 @@ test("the reason is that of the last circuit that opened, until all are closed",
 
 test("the number of nodes is bounded, and open circuits are kept", () => {
   const { circuits, change } = circuitsOf();
-  change("away", 50, "open");
+  change("down", 50, "open");
   for (let index = 0; index < 2 * MAX_NODES; index += 1) {
     change(`well-${index}`, 50, "open");
     change(`well-${index}`, 50, "closed");
   }
   assert.equal(circuits.list().length, MAX_NODES);
-  assert.equal(circuits.stateOf("away"), "open");
+  assert.equal(circuits.stateOf("down"), "open");
   for (let index = 0; index < 2 * MAX_NODES; index += 1) change(`ill-${index}`, 50, "open");
   assert.equal(circuits.list().length, MAX_NODES);
   assert.equal(circuits.stateOf(`ill-${2 * MAX_NODES - 1}`), "open");

@@ -83,7 +83,7 @@ function sendEvents(telemetry: Telemetry): void {
     lacksCounts: false,
     forgivenUnits: 0,
     lagMs: 250,
-    peers: ["reachable", "reachable", "away", "left"].map((state) => ({ state })),
+    peers: ["reachable", "reachable", "unreachable", "left"].map((state) => ({ state })),
     debts: () => [1, 6].map((units) => ({ keys: 1, units })),
   };
   telemetry.gossipWatched!(() => status as unknown as GossipStatus);
@@ -130,7 +130,7 @@ test("policies and nodes beyond the first hundred share a label", async () => {
   assert.equal(series.get('rate_limiter_store_circuit_state{node="(other)"}'), 2);
 });
 
-test("a single ping starts no count, which the alert TidegateStoreAway would see stand still", async () => {
+test("a single ping starts no count, which the alert TidegateStoreDown would see stand still", async () => {
   const { telemetry, scrape } = watch();
   telemetry.storeCalled("ping", "ok");
   assert.doesNotMatch(await scrape(), /ping/);

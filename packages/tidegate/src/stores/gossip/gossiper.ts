@@ -39,7 +39,7 @@ const MAX_TIMEOUT_ROUNDS = 2;
 /** Follow-up requests to one node in a round, if its counts do not fit one message. */
 const MAX_FOLLOW_UPS = 16;
 
-/** Nodes that are away and that a joining node asks in each round. */
+/** Nodes that are unreachable and that a joining node asks in each round. */
 const MAX_PROBES = 16;
 
 /** Longest wait for a confirmation when the node leaves. */
@@ -138,13 +138,16 @@ export class Gossiper {
     peers.refresh(now);
     this.#followUps.clear();
     if (this.#isOpen) {
-      // Also ask nodes that are away, and own addresses that may belong to another node by now.
-      const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
+      // Also ask nodes that are unreachable, and own addresses that may belong to another node by now.
+      const unreachable = this.#chooseRandom(
+        peers.unreachable(),
+        cluster.hasJoined ? 1 : MAX_PROBES,
+      );
       const sources = this.#chooseRandom(stateTransfer.startRound(now), 1);
       // A slow peer of another region might not be asked again otherwise.
       const slow = cluster.hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
       for (const address of new Set([
-        ...away,
+        ...unreachable,
         ...slow,
         ...sources,
         ...peers.startOwnAddressChecks(now),
@@ -209,15 +212,15 @@ export class Gossiper {
     if (header.kind !== "syn" && !received.isAnswer) return;
     peers.addAlias(header.askedAddress, header.address);
     const node = replica.find(header.instance);
-    const wasAway = node?.isAway !== false;
+    const wasUnreachable = node?.isUnreachable !== false;
     if (header.kind === "syn") {
       // Ask a node that has just appeared at once. Its answer contains all counts, so the ack may decline a push.
-      if (wasAway) this.#followUp(header.address);
+      if (wasUnreachable) this.#followUp(header.address);
       this.#answer("ack", received);
       return;
     }
     this.#requests.recordAnswer(header.askedAddress, bytes.length);
-    if (wasAway && node !== undefined && !peers.isAway(node, now)) peers.refresh(now);
+    if (wasUnreachable && node !== undefined && !peers.isUnreachable(node, now)) peers.refresh(now);
     if (header.kind === "ack") this.#receiveAck(received);
     if (!this.#isLeaving) this.#requests.sendNext();
   }
@@ -259,7 +262,7 @@ export class Gossiper {
     const emptyLength = writer.bytes.length + 1;
     const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
       // A region has the latest counts of its running nodes, and needs none for limits that are split by region.
-      const isTheirs = node.region === header.region && !node.isAway && !node.isObsolete;
+      const isTheirs = node.region === header.region && !node.isUnreachable && !node.isObsolete;
       return !isFar || !(isTheirs || register?.key.policy?.isRegional);
     });
     if (kind === "ack" && isComplete)
@@ -309,7 +312,7 @@ export class Gossiper {
   /**
    * Returns when this node wrote the message with a given timestamp; -Infinity if it wrote none. The answer to it was
    * written later, so the ages in the answer are counted from this time. Counted from its arrival, slow messages would
-   * look too recent, and a node that has stopped would never be away.
+   * look too recent, and a node that has stopped would never be unreachable.
    */
   #timeOf(timestamp: number): number {
     const time = this.#timestampZero + timestamp;

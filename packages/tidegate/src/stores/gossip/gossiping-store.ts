@@ -106,8 +106,8 @@ export class GossipingStore implements Store {
         cluster: context.cluster,
         members: () => transport.members(),
         changed: (change) => telemetry?.peerChanged?.(change),
-        awayAfterUs: awayAfter(context.intervalUs),
-        farAwayAfterUs: awayAfter(1_000 * gossip.regionIntervalMs),
+        unreachableAfterUs: unreachableAfter(context.intervalUs),
+        farUnreachableAfterUs: unreachableAfter(1_000 * gossip.regionIntervalMs),
       },
       context.steady(),
     );
@@ -340,7 +340,7 @@ function createContext(options: GossipingOptions, policyOf: NodeContext["policyO
   };
 }
 
-function awayAfter(intervalUs: number): number {
+function unreachableAfter(intervalUs: number): number {
   return Math.max(8 * intervalUs, 1_000_000);
 }
 

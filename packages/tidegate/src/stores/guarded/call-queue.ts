@@ -1,4 +1,4 @@
-// Keeps a store from getting more calls than it can answer in time: it would then seem to be away, and its limits would
+// Keeps a store from getting more calls than it can answer in time: it would then seem to be down, and its limits would
 // be off. Further calls wait, those of quiet keys first. A call that finds no turn within its timeout is shed.
 
 import { OVERLOADED } from "../../errors.ts";

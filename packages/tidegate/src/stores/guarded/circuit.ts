@@ -138,7 +138,7 @@ export class Circuit implements ResultCounter {
   }
 
   /** Creates the error for a call that is not sent, because the node is unavailable. */
-  awayError(): TidegateError {
+  openError(): TidegateError {
     const where = this.node === "" ? "the store" : `the store's node ${this.node}`;
     const next =
       this.state === "open" ? `next probe in at most ${this.untilProbeMs} ms` : "probe in flight";
@@ -317,7 +317,7 @@ export class Circuits {
   }
 
   /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
-  get away(): Circuit | undefined {
+  get down(): Circuit | undefined {
     if (this.#options.store.isServerless) for (const one of this.#all) one.beginTrialIfDue();
     return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
   }

@@ -79,7 +79,7 @@ export class DenialCache {
 
   /**
    * Returns the cached denial of a cost, with its times reduced by its age.
-   * @param away whether the store is unavailable. Nobody can then change the key, so a denial holds until its time to
+   * @param down whether the store is unavailable. Nobody can then change the key, so a denial holds until its time to
    * retry.
    */
   find(
@@ -87,7 +87,7 @@ export class DenialCache {
     key: string,
     cost: number,
     now: number,
-    away: boolean,
+    down: boolean,
   ): Decision | undefined {
     const denial = this.#get(policy.name, key);
     if (denial === undefined || denial.policy !== policy) return undefined;
@@ -95,10 +95,10 @@ export class DenialCache {
     // A smaller cost may be allowed, unless the key is blocked. The limit of a blocked key is reported as 0.
     if (cost < denial.cost && decision.limit > 0) return undefined;
     // A look changes no answer: the limits may have a longer wait than the block that it found.
-    if (denial.cost === 0 && cost > 0 && !away) return undefined;
+    if (denial.cost === 0 && cost > 0 && !down) return undefined;
     // `now` is before `askedAt` if the clock was stepped back.
     if (now < askedAt || now >= until) return undefined;
-    if (!away && now >= askedAt + FRESH_US) return undefined;
+    if (!down && now >= askedAt + FRESH_US) return undefined;
     const { limit, retryAfterMs } = decision;
     const never = retryAfterMs === null || (limit > 0 && cost > limit);
     // Another limit can never allow this cost, and its numbers are not cached.

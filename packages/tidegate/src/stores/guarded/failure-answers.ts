@@ -76,7 +76,7 @@ export class FailureAnswers {
       const isOwn = command.receipt !== undefined && this.#receipts.has(command.receipt);
       return isOwn ? this.#inMemory(command) : undefined;
     }
-    // Before the store is asked, so that the block holds here even if the store is away.
+    // Before the store is asked, so that the block holds here even if the store is down.
     if (command.kind === "block") this.#inMemory(command);
     if (!("parts" in command)) return undefined;
     const others = command.parts.map(({ policy, key }) =>

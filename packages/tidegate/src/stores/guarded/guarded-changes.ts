@@ -51,7 +51,7 @@ export class GuardedChanges {
 
   readonly #changes: QueuedKind<Routed<ChangeCommand | LeaseCommand>, Outcome> = {
     send: ({ command, circuit }) => {
-      if (circuit.state !== "closed") throw circuit.awayError();
+      if (circuit.state !== "closed") throw circuit.openError();
       return this.#options.store.run(command);
     },
     namesOf: ({ command }) => partsOf(command).map(nameOfPart),
@@ -99,7 +99,7 @@ export class GuardedChanges {
   async #send(command: ChangeCommand): Promise<Outcome> {
     const parts = partsOf(command);
     const circuit = this.#options.circuits.ofParts(parts);
-    if (circuit.state !== "closed") throw circuit.awayError();
+    if (circuit.state !== "closed") throw circuit.openError();
     return circuit.queue.add(
       circuit.timeout,
       this.#changes,
@@ -113,7 +113,7 @@ export class GuardedChanges {
     const parts = partsOf(command);
     const circuit = this.#options.circuits.ofParts(parts);
     // The cached denials stay: they are all that this node has.
-    if (circuit.state !== "closed") throw circuit.awayError();
+    if (circuit.state !== "closed") throw circuit.openError();
     try {
       const outcome = await this.#send(command);
       // Only after the store: if it fails, the caller gets the error and nothing is cleared.

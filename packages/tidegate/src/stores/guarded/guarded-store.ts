@@ -80,7 +80,7 @@ export class GuardedStore implements Store {
     this.#nodes = new LiveNodes({
       ...options,
       clock: { now: clock.steady.bind(clock) },
-      isAway: () => this.#circuits.away !== undefined,
+      isDown: () => this.#circuits.down !== undefined,
     });
     this.#answers = new FailureAnswers(memory, clock, () => this.#nodes.count);
     this.#changes = new GuardedChanges({
@@ -120,14 +120,14 @@ export class GuardedStore implements Store {
     return this.#decideKnown(check, circuit.state !== "closed");
   }
 
-  /** Decides without the store: by a recent denial, or by the policy's `onStoreFailure` while the store is away. */
-  #decideKnown({ policy, key, cost, consume, circuit }: GuardedCheck, away: boolean) {
-    // While the store is away, a peek must return the same as a check, so it uses the cache too.
-    if ((consume || away) && !this.#denials.isEmpty) {
-      const denial = this.#denials.find(policy, key, cost, this.#clock.now(), away);
+  /** Decides without the store: by a recent denial, or by the policy's `onStoreFailure` while the store is down. */
+  #decideKnown({ policy, key, cost, consume, circuit }: GuardedCheck, down: boolean) {
+    // While the store is down, a peek must return the same as a check, so it uses the cache too.
+    if ((consume || down) && !this.#denials.isEmpty) {
+      const denial = this.#denials.find(policy, key, cost, this.#clock.now(), down);
       if (denial !== undefined) return denial;
     }
-    if (!away) return undefined;
+    if (!down) return undefined;
     return this.#answers.decide({ policy, key, cost }, consume, circuit.untilProbeMs);
   }
 
@@ -171,7 +171,7 @@ export class GuardedStore implements Store {
   }
 
   /** Whether the server of a key is known to be unavailable, so that it gets no requests. */
-  isAway(policy: Policy, key: string): boolean {
+  isDown(policy: Policy, key: string): boolean {
     return this.#circuits.of(policy, key).state !== "closed";
   }
 
@@ -202,10 +202,10 @@ export class GuardedStore implements Store {
     return this.#store.split(parts);
   }
 
-  /** Resolves if the store answers within a second. Rejects at once if the whole store is known to be away. */
+  /** Resolves if the store answers within a second. Rejects at once if the whole store is known to be down. */
   async ping(): Promise<void> {
-    const { away } = this.#circuits;
-    if (away !== undefined) throw away.awayError();
+    const { down } = this.#circuits;
+    if (down !== undefined) throw down.openError();
     const ping = this.#ping ?? withinTimeout(PING_MS, this.#options, () => this.#store.ping());
     if (!this.#store.isServerless) this.#ping = ping;
     try {
@@ -241,8 +241,8 @@ export class GuardedStore implements Store {
   takeNow(parts: readonly Part[]): Outcome | undefined {
     const command = { kind: "take", parts } as const;
     // In a Cluster, the servers of other parts may still answer.
-    const isAway = parts.every(({ policy, key }) => this.isAway(policy, key));
-    return this.#takeKnown({ command, circuit: this.#circuits.ofParts(parts) }, isAway);
+    const isDown = parts.every(({ policy, key }) => this.isDown(policy, key));
+    return this.#takeKnown({ command, circuit: this.#circuits.ofParts(parts) }, isDown);
   }
 
   #take(take: TakeCommand): Outcome | Promise<Outcome> {
@@ -254,9 +254,9 @@ export class GuardedStore implements Store {
   }
 
   /** Like #decideKnown(), for a take. */
-  #takeKnown({ command, circuit }: RoutedTake, away: boolean): Outcome | undefined {
-    const denial = this.#denialOf(command, away);
-    return denial ?? (away ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
+  #takeKnown({ command, circuit }: RoutedTake, down: boolean): Outcome | undefined {
+    const denial = this.#denialOf(command, down);
+    return denial ?? (down ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
   }
 
   readonly #takes: QueuedKind<RoutedTake, Outcome> = {
@@ -295,12 +295,12 @@ export class GuardedStore implements Store {
   };
 
   /** Returns a cached denial of any part. Undefined if the store may have a record, or must charge or note a waiter. */
-  #denialOf(take: TakeCommand, away: boolean): Outcome | undefined {
+  #denialOf(take: TakeCommand, down: boolean): Outcome | undefined {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
-    if ((take.chargeDenied || take.parts.some(({ keepUs }) => keepUs)) && !away) return undefined;
+    if ((take.chargeDenied || take.parts.some(({ keepUs }) => keepUs)) && !down) return undefined;
     const now = this.#clock.now();
     const denials = take.parts.map(({ policy, key, cost }) =>
-      this.#denials.find(policy, key, cost, now, away),
+      this.#denials.find(policy, key, cost, now, down),
     );
     // A part that can never be allowed decides the answer. If its numbers are not cached, ask the store.
     const isKnown = take.parts.every(

@@ -29,7 +29,7 @@ export interface LiveNodesOptions extends Timing {
   readonly expectedNodes: number;
   readonly random: Random;
   /** Whether the store is unavailable. Announcements are then skipped. */
-  readonly isAway: () => boolean;
+  readonly isDown: () => boolean;
 }
 
 export interface CertainNodes {
@@ -84,15 +84,15 @@ export class LiveNodes {
     this.#stopped = true;
     this.#cancelNext?.();
     this.#announcement?.end(new Error("the limiter was closed"));
-    if (!this.#started || this.#options.isAway()) return;
+    if (!this.#started || this.#options.isDown()) return;
     const { store, id } = this.#options;
     // If this fails, the other nodes stop counting this one after GONE_MS.
     store.announce!(id, 0).catch(() => undefined);
   }
 
   async #announce(): Promise<void> {
-    const { store, id, timer, random, clock, isAway } = this.#options;
-    if (!isAway()) {
+    const { store, id, timer, random, clock, isDown } = this.#options;
+    if (!isDown()) {
       const askedAt = clock.now();
       try {
         const announce = () => store.announce!(id, GONE_MS);

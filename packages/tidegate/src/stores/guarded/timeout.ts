@@ -24,7 +24,7 @@ export interface Timing {
 
 /**
  * Counts the results of calls, as a circuit does. The calls of a turn are sent together, so only the first result
- * counts: a store that answers some of them in time is not away, but has more to do than it can.
+ * counts: a store that answers some of them in time is not down, but has more to do than it can.
  */
 export interface ResultCounter {
   /** Passed back with the results of the calls that begin now. */
@@ -242,7 +242,7 @@ export class PendingCall<Request, Answer> {
 
   /**
    * Answers with the fallback, unless the call is over. If the store has answered other calls at full load meanwhile,
-   * it is not away: the call is shed, and does not count as a failure.
+   * it is not down: the call is shed, and does not count as a failure.
    */
   giveUp(error: Error, isShed = this.#load?.busyAnswers !== this.#busyAnswers): void {
     if (this.isOver) return;

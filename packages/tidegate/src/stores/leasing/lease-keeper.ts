@@ -88,9 +88,9 @@ export class LeaseKeeper {
     return lease;
   }
 
-  /** Queues a request that no check waits for, unless the lease is backing off or the store is away. */
+  /** Queues a request that no check waits for, unless the lease is backing off or the store is down. */
   renew(lease: Lease, now: number): void {
-    if (!lease.isRequested && !lease.isBackingOff(now) && !this.#isAway(lease)) this.#queue(lease);
+    if (!lease.isRequested && !lease.isBackingOff(now) && !this.#isDown(lease)) this.#queue(lease);
   }
 
   /** Whether further lease requests may have to wait for their turn at the store. */
@@ -113,7 +113,7 @@ export class LeaseKeeper {
   /** Returns the held units to the store, before any later call reaches it. */
   giveBack(lease: Lease, now: number): void {
     lease.held.setAside();
-    if (!lease.hasReport(now) || this.#isAway(lease)) return;
+    if (!lease.hasReport(now) || this.#isDown(lease)) return;
     lease.isYielding = true;
     this.#queue(lease);
     this.#requests.flush();
@@ -158,7 +158,7 @@ export class LeaseKeeper {
     for (const lease of this.#leases.all()) {
       this.#drop(lease);
       lease.held.setAside();
-      if (lease.hasReport(now) && !this.#isAway(lease)) this.#queue(lease);
+      if (lease.hasReport(now) && !this.#isDown(lease)) this.#queue(lease);
       else lease.held.forfeit();
       this.#reportLost(lease, now);
     }
@@ -173,8 +173,8 @@ export class LeaseKeeper {
     } while (this.#inFlight.size > 0 || this.#requests.size > 0);
   }
 
-  #isAway({ policy, key }: Lease): boolean {
-    return this.#options.store.isAway(policy, key);
+  #isDown({ policy, key }: Lease): boolean {
+    return this.#options.store.isDown(policy, key);
   }
 
   #drop(lease: Lease): void {
@@ -271,7 +271,7 @@ export class LeaseKeeper {
     if (isIdle || now >= lease.quietAt) lease.held.setAside();
     const needsStore = lease.hasReport(now) || lease.isDebtUnknown;
     this.#reportLost(lease, now);
-    if (needsStore && !this.#isAway(lease)) {
+    if (needsStore && !this.#isDown(lease)) {
       // Only a check renews a lease. The demand of an idle key fades slowly, and would keep its units from others.
       lease.isYielding ||= !lease.isRequested;
       this.#queue(lease);

@@ -124,7 +124,7 @@ export class LeaseLists {
     if (!Array.isArray(lacking)) return lacking;
     const now = this.#options.clock.now();
     for (const [index, lease] of list.leases.entries()) lease.demand.add(parts[index]!.cost, now);
-    const first = lacking.find(({ policy, key }) => !store.isAway(policy, key));
+    const first = lacking.find(({ policy, key }) => !store.isDown(policy, key));
     if (first === undefined) return this.#decideAlone(list);
     const timeoutMs = Math.min(...parts.map(({ policy }) => policy.timeoutMs));
     const call = this.#options.waits.begin(this.#lists, list, first, timeoutMs);
@@ -153,7 +153,7 @@ export class LeaseLists {
     let isSent = false;
     const proceed = (result: Outcome | Part[]) => {
       if (!Array.isArray(result)) return call.resolve(result);
-      const open = result.filter(({ policy, key }) => !store.isAway(policy, key));
+      const open = result.filter(({ policy, key }) => !store.isDown(policy, key));
       if (open.length === 0) return call.resolve(this.#decideAlone(list));
       const added = open.filter((part) => !queued.has(part));
       // Grants expire before they arrive, or other requests spend them first.

@@ -29,7 +29,7 @@ export class LeaseWaits {
   wait(lease: Lease, cost: number): Decision | Promise<Decision> {
     const { policy, key } = lease;
     const check = { policy, key, cost, requests: 0 };
-    if (this.#options.store.isAway(policy, key))
+    if (this.#options.store.isDown(policy, key))
       return this.#options.store.takeAlone([check]).decision;
     const call = this.begin(this.#checks, check, check, policy.timeoutMs);
     if (!call.isOver) this.#keeper.enqueue(lease, call, policy.timeoutMs);

@@ -39,7 +39,7 @@ export class Lending {
     if (nodes === undefined || lease.debtEndsAt > 0) return false;
     const mostOwed = Math.floor((policy.maxOvershoot * policy.maxCost) / nodes.count);
     if (lease.debt.units + cost > mostOwed || !this.#isPaid(lease, nodes.since, now)) return false;
-    return !this.#store.isAway(policy, key);
+    return !this.#store.isDown(policy, key);
   }
 
   /** Whether all debt from before the last change of nodes is paid. */

@@ -65,13 +65,13 @@ test("the same holds with a third of all messages lost and a third of the rest d
   const { units } = await ask(cluster, load, 10_000);
   assert.ok(Math.abs(units / (5 * 10 * RATE) - 1) <= 0.03, `${units}`);
   assert.equal(
-    cluster.nodes[0]!.changes.filter(({ peer }) => peer.state === "away").length,
+    cluster.nodes[0]!.changes.filter(({ peer }) => peer.state === "unreachable").length,
     0,
-    "no node is away for the others",
+    "no node is unreachable for the others",
   );
 });
 
-test("a stopped node is considered away after a second, even with slow messages", async () => {
+test("a stopped node is considered unreachable after a second, even with slow messages", async () => {
   for (const latencyUs of [500, 45_000]) {
     const cluster = await createCluster();
     cluster.weather.latencyUs = latencyUs;
@@ -82,7 +82,7 @@ test("a stopped node is considered away after a second, even with slow messages"
       const [last] = changes.slice(-1);
       assert.deepEqual(
         [last?.peer.address, last?.peer.state],
-        ["node-4", "away"],
+        ["node-4", "unreachable"],
         `${latencyUs} us`,
       );
     }
@@ -185,7 +185,7 @@ test("a node that slept for 30 s continues, without wrong denials or excess", {
   cluster.wake(sleeper);
   const first = await ask(cluster, load, 2_000);
   assert.ok(first.units <= 2 * RATE + 2 * CAPACITY, `${first.units}`);
-  assert.equal(sleeper.changes.filter(({ peer }) => peer.state === "away").length, 0);
+  assert.equal(sleeper.changes.filter(({ peer }) => peer.state === "unreachable").length, 0);
   const then = await ask(cluster, load, 5_000);
   assert.ok(Math.abs(then.units / (5 * RATE) - 1) <= 0.03, `${then.units}`);
 });
@@ -226,7 +226,7 @@ test("gossip continues after the only clock is stepped back an hour", async () =
   await cluster.pass(500);
   cluster.kill(2);
   await cluster.pass(2_000);
-  assert.equal(cluster.nodes[0]!.changes.at(-1)!.peer.state, "away");
+  assert.equal(cluster.nodes[0]!.changes.at(-1)!.peer.state, "unreachable");
   await take(cluster, 0, 10, "day");
   await cluster.pass(500);
   assert.equal(await remainingAt(cluster, 1, "day"), 90);

@@ -101,7 +101,7 @@ test("split by demand: all regions together allow the limit, and a single active
   assert.ok(Math.abs(one.units / (10 * RATE) - 1) <= 0.05, `${one.units} of one`);
 });
 
-test("partitioned regions continue with their parts until each considers the other away", {
+test("partitioned regions continue with their parts until each considers the other unreachable", {
   skip: onlyLong,
 }, async () => {
   for (const seed of [5, 6, 7]) {

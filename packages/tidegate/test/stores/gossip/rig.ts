@@ -59,7 +59,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     other(demand: number, fields: RegisterFields = {}): Register {
       others += 1;
       const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
-      node.isAway = false;
+      node.isUnreachable = false;
       node.isStale = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
       setFields(register, { demand: encodeDemand(demand), ...fields });

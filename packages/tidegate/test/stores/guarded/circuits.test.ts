@@ -63,18 +63,18 @@ test("an unavailable node leaves the circuits of the others closed", () => {
 
 test("all circuits are open only if there is at least one and none is closed", async () => {
   const { circuits, open, timer, store } = createTestCircuits({ cluster: true });
-  assert.equal(circuits.away !== undefined, false, "there are none");
+  assert.equal(circuits.down !== undefined, false, "there are none");
   circuits.of(policy, "b");
   open("a");
-  assert.equal(circuits.away !== undefined, false);
+  assert.equal(circuits.down !== undefined, false);
   open("b");
-  assert.equal(circuits.away !== undefined, true);
+  assert.equal(circuits.down !== undefined, true);
   store.set("hung");
   await timer.advanceMs(50);
-  assert.equal(circuits.away !== undefined, true, "half-open is not closed");
+  assert.equal(circuits.down !== undefined, true, "half-open is not closed");
   store.thaw();
   await settled();
-  assert.equal(circuits.away !== undefined, false);
+  assert.equal(circuits.down !== undefined, false);
 });
 
 test("a probe is sent to the node itself, and fails at its timeout", async () => {
@@ -131,7 +131,7 @@ test("the error names the unavailable node and the time of the next probe", () =
   const cluster = createTestCircuits({ cluster: true });
   cluster.open("a");
   assert.deepEqual(
-    { ...cluster.circuits.of(policy, "a").awayError() },
+    { ...cluster.circuits.of(policy, "a").openError() },
     {
       name: "TidegateError",
       code: "STORE_UNAVAILABLE",
@@ -141,13 +141,13 @@ test("the error names the unavailable node and the time of the next probe", () =
     },
   );
   assert.equal(
-    cluster.circuits.of(policy, "a").awayError().message,
+    cluster.circuits.of(policy, "a").openError().message,
     "the store's node a is unavailable (gone); next probe in at most 50 ms",
   );
   const single = createTestCircuits();
   single.open("a");
   assert.equal(
-    single.circuits.of(policy, "a").awayError().message,
+    single.circuits.of(policy, "a").openError().message,
     "the store is unavailable (gone); next probe in at most 50 ms",
   );
 });
@@ -158,7 +158,7 @@ test("the error reports a probe in flight", async () => {
   open("a");
   await timer.advanceMs(50);
   assert.equal(
-    circuits.away?.awayError().message,
+    circuits.down?.openError().message,
     "the store is unavailable (gone); probe in flight",
   );
 });

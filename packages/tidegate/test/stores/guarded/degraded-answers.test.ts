@@ -20,8 +20,8 @@ for (const [policy, source, allowed] of [
   ["shadow", "fail-open", true],
 ] as const) {
   test(`a request with a part in memory and a part "${policy}" on a dead store is ${source}`, async () => {
-    const { limiter, goAway } = createGuardedLimiter(policies);
-    await goAway();
+    const { limiter, goDown } = createGuardedLimiter(policies);
+    await goDown();
     const ways = {
       together: (key: string) =>
         limiter.check([policy, "own"].map((one) => ({ policy: one, key }))),
@@ -77,8 +77,8 @@ test("failures are reported every ten seconds at most, and the last ones on clos
 });
 
 test("failures that open the circuit are reported by the circuit alone", async () => {
-  const { limiter, timer, warnings, goAway, comeBack } = createGuardedLimiter(policies);
-  await goAway();
+  const { limiter, timer, warnings, goDown, comeBack } = createGuardedLimiter(policies);
+  await goDown();
   await comeBack();
   await timer.advanceMs(20_000);
   await limiter.close();

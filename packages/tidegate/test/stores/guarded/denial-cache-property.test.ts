@@ -27,7 +27,7 @@ interface Step {
   /** Time between the request of an added denial and now. */
   readonly flightMs: number;
   readonly passMs: number;
-  readonly away: boolean;
+  readonly down: boolean;
 }
 
 const stepArbitrary: fc.Arbitrary<Step> = fc.record({
@@ -38,7 +38,7 @@ const stepArbitrary: fc.Arbitrary<Step> = fc.record({
   retryMs: fc.oneof(fc.constantFrom(null, 1, 900), fc.integer({ min: 1, max: 5_000 })),
   flightMs: fc.integer({ min: 0, max: 1_000 }),
   passMs: fc.oneof(fc.constantFrom(0, 900), fc.integer({ min: 0, max: 3_000 })),
-  away: fc.boolean(),
+  down: fc.boolean(),
 });
 
 interface Known extends Step {
@@ -64,7 +64,7 @@ function retryOf(history: readonly Known[], step: Step, now: number): number | n
   if (last?.kind !== "add" || last.policy !== step.policy || last.cost > step.cost)
     return undefined;
   const ageMs = (now - last.askedAt) / 1_000;
-  if (!step.away && ageMs >= 900) return undefined;
+  if (!step.down && ageMs >= 900) return undefined;
   if (last.retryMs !== null && ageMs >= last.retryMs) return undefined;
   return last.retryMs === null || step.cost > LIMIT ? null : Math.ceil(last.retryMs - ageMs);
 }
@@ -80,7 +80,7 @@ test("gives the same answers as a model without a size limit", () => {
         now += step.passMs * 1_000;
         const askedAt = step.kind === "add" ? now - step.flightMs * 1_000 : now;
         if (step.kind === "find") {
-          const found = cache.find(policy, step.key, step.cost, now, step.away);
+          const found = cache.find(policy, step.key, step.cost, now, step.down);
           assert.equal(found?.retryAfterMs, retryOf(history, step, now));
           assert.ok(found === undefined || (found.key === step.key && !found.allowed));
           continue;
@@ -110,7 +110,7 @@ test("a small cache drops denials, and never contradicts the model", () => {
           const policy = POLICIES[step.policy]!;
           now += step.passMs * 1_000;
           if (step.kind === "find") {
-            const found = cache.find(policy, step.key, step.cost, now, step.away);
+            const found = cache.find(policy, step.key, step.cost, now, step.down);
             if (found !== undefined) assert.equal(found.retryAfterMs, retryOf(history, step, now));
           } else {
             // Nothing is in flight, so a dropped entry can be forgotten completely.

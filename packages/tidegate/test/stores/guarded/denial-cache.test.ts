@@ -42,8 +42,8 @@ test("returns the same decision with the remaining times, rounded so that none e
 
 test("a denial is valid for 0.9 s while the store answers, and for its whole time otherwise", () => {
   const cache = createKnowing();
-  const isKnown = (ms: number, away: boolean) => {
-    return cache.find(policy, "k", 3, NOW + ms * MS, away) !== undefined;
+  const isKnown = (ms: number, down: boolean) => {
+    return cache.find(policy, "k", 3, NOW + ms * MS, down) !== undefined;
   };
   assert.deepEqual([isKnown(899.999, false), isKnown(900, false)], [true, false]);
   assert.deepEqual([isKnown(900, true), isKnown(59_999.999, true)], [true, true]);

@@ -1,4 +1,4 @@
-// Checks and peeks through a limiter whose store hangs, fails, stays away, and comes back.
+// Checks and peeks through a limiter whose store hangs, fails, stays down, and comes back.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -67,7 +67,7 @@ for (const policy of ANSWERS) {
   test(`${policy}: an unavailable store is not called until a probe succeeds`, async () => {
     const one = createGuardedLimiter();
     await settled();
-    await one.goAway();
+    await one.goDown();
     const asked = one.store.calls.length;
     const expected = policy === "deny" ? [false, 0, 50, "fail-closed"] : [...EXPECTED[policy]];
     assert.deepEqual(brief(await one.limiter.check(request)), expected);
@@ -122,8 +122,8 @@ for (const policy of ANSWERS) {
 }
 
 test("deny returns the time of the next probe, for each step of the back-off", async () => {
-  const { limiter, timer, goAway } = createGuardedLimiter();
-  await goAway();
+  const { limiter, timer, goDown } = createGuardedLimiter();
+  await goDown();
   for (const wait of [50, 100, 200, 250, 250]) {
     const { retryAfterMs } = await limiter.check({ policy: "deny", key: "k" });
     assert.equal(retryAfterMs, wait);
@@ -132,8 +132,8 @@ test("deny returns the time of the next probe, for each step of the back-off", a
 });
 
 test("allowed requests by the failure policy are not counted in the store afterwards", async () => {
-  const { limiter, goAway, comeBack } = createGuardedLimiter();
-  await goAway();
+  const { limiter, goDown, comeBack } = createGuardedLimiter();
+  await goDown();
   for (let time = 0; time < 20; time += 1) await limiter.check({ policy: "allow", key: "k" });
   await comeBack();
   const { remaining } = await limiter.check({ policy: "allow", key: "k" });
@@ -141,25 +141,25 @@ test("allowed requests by the failure policy are not counted in the store afterw
 });
 
 test("in an outage, memory still counts allowed requests of the previous one, within the window", async () => {
-  const { limiter, timer, goAway, comeBack } = createGuardedLimiter();
+  const { limiter, timer, goDown, comeBack } = createGuardedLimiter();
   await settled();
   const allow = async () => {
     let allowed = 0;
     while ((await limiter.check({ policy: "local", key: "k" })).allowed) allowed += 1;
     return allowed;
   };
-  await goAway();
+  await goDown();
   assert.equal(await allow(), 5);
   await comeBack();
-  await goAway();
+  await goDown();
   assert.equal(await allow(), 0);
   await timer.advanceMs(3_600_000);
   assert.equal(await allow(), 5);
 });
 
 test("the circuit reports each change with node, timeout, state and reason", async () => {
-  const { changes, goAway, timer, comeBack } = createGuardedLimiter();
-  await goAway();
+  const { changes, goDown, timer, comeBack } = createGuardedLimiter();
+  await goDown();
   await timer.advanceMs(50);
   await comeBack();
   const reason = "Redis gave no answer: test";
@@ -224,9 +224,9 @@ test("an id that the failure policy answered is charged once when the request is
 });
 
 test("a policy that changes during an outage uses its new settings", async () => {
-  const { limiter, goAway } = createGuardedLimiter();
+  const { limiter, goDown } = createGuardedLimiter();
   await settled();
-  await goAway();
+  await goDown();
   const check = async () => brief(await limiter.check({ policy: "allow", key: "k" }));
   assert.deepEqual(await check(), [true, 10, 0, "fail-open"]);
   limiter.setPolicy("allow", { limits, onStoreFailure: "deny" });

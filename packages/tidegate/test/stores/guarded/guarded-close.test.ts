@@ -79,7 +79,7 @@ test("close() ends an open circuit, and a probe in flight", async () => {
   for (const waitMs of [0, 50, 60]) {
     const one = createGuardedLimiter(policies);
     await settled();
-    await one.goAway();
+    await one.goDown();
     one.store.set("hung");
     await one.timer.advanceMs(waitMs);
     await one.limiter.close();
@@ -138,7 +138,7 @@ test("a list that refunds after close() settles, and leaves nothing behind", asy
 
 test("after close() every call is rejected, in any state of the circuit", async () => {
   const one = createGuardedLimiter(policies);
-  await one.goAway();
+  await one.goDown();
   await one.limiter.close();
   const closed = { code: "LIMITER_CLOSED" };
   await assert.rejects(one.limiter.check({ policy: "allow", key: "k" }), closed);
@@ -151,7 +151,7 @@ test("an outage of an hour under load has a bounded number of timers, and one pr
 }, async () => {
   const one = createGuardedLimiter(policies);
   await settled();
-  await one.goAway();
+  await one.goDown();
   one.store.calls.length = 0;
   const minutes = 60;
   for (let minute = 0; minute < minutes; minute += 1) {

@@ -1,4 +1,4 @@
-// A store of several nodes, one of which is away. Calls to the others continue, and calls that span them are one.
+// A store of several nodes, one of which is down. Calls to the others continue, and calls that span them are one.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -8,10 +8,10 @@ import { brief, createGuardedLimiter } from "./guarded-limiter.ts";
 const part = (policy: string, key: string, cost = 1) => ({ policy, key, cost });
 
 test("keys of available nodes are decided there, and only the unavailable node is probed", async () => {
-  const { limiter, store, timer, goAway, changes } = createGuardedLimiter(undefined, {
+  const { limiter, store, timer, goDown, changes } = createGuardedLimiter(undefined, {
     cluster: true,
   });
-  await goAway("opener", "a");
+  await goDown("opener", "a");
   assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), [true, 10, 0, "fail-open"]);
   assert.deepEqual(brief(await limiter.check(part("allow", "b1"))), [true, 9, 0, "store"]);
   store.calls.length = 0;
@@ -26,9 +26,9 @@ test("keys of available nodes are decided there, and only the unavailable node i
 });
 
 test("each request of a batch is answered by its node or the failure policy, in order", async () => {
-  const { limiter, goAway } = createGuardedLimiter(undefined, { cluster: true });
+  const { limiter, goDown } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
-  await goAway("opener", "a");
+  await goDown("opener", "a");
   const decisions = await limiter.checkEach([
     part("allow", "a"),
     part("allow", "b"),
@@ -43,9 +43,9 @@ test("each request of a batch is answered by its node or the failure policy, in 
 });
 
 test("several keys on several nodes: units of one are refunded if another one denies", async () => {
-  const { limiter, goAway } = createGuardedLimiter(undefined, { cluster: true });
+  const { limiter, goDown } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
-  await goAway("opener", "a");
+  await goDown("opener", "a");
   const left = async (policy: string, key: string) => {
     return (await limiter.peek(part(policy, key, 0))).remaining;
   };

@@ -36,8 +36,8 @@ test("a denial is requested once, and then answered from memory for 0.9 s", asyn
   assert.equal(asked(), announced + 1);
 });
 
-test("a block is answered from memory, and all the time while the store is away", async () => {
-  const { limiter, store, timer, goAway } = createGuardedLimiter({
+test("a block is answered from memory, and all the time while the store is down", async () => {
+  const { limiter, store, timer, goDown } = createGuardedLimiter({
     ...POLICIES,
     login: { limits, blockFor: "2h", onStoreFailure: "local" },
   });
@@ -51,7 +51,7 @@ test("a block is answered from memory, and all the time while the store is away"
     assert.deepEqual([decision.limitName, decision.source], ["blocked", "cache"]);
   }
   assert.equal(store.calls.length, asked);
-  await goAway();
+  await goDown();
   await timer.advanceMs(600_000);
   for (const cost of [0, 1]) {
     const decision = await limiter.check({ ...login, cost });
@@ -143,7 +143,7 @@ test("while the store is unavailable, a denial applies for its whole time to ret
     await settled();
     await one.limiter.check({ policy, key: "k", cost: 10 });
     await one.limiter.check({ policy, key: "k", cost: 2 });
-    await one.goAway();
+    await one.goDown();
     await one.timer.advanceMs(HOUR_MS - 1);
     const denied = await one.limiter.check({ policy, key: "k", cost: 2 });
     assert.deepEqual(brief(denied), [false, 0, 1, "cache"], policy);
@@ -172,12 +172,12 @@ test("before a circuit opens, a cached denial applies if the store does not answ
 });
 
 test("a refund that fails because the store is unavailable keeps the cached denial", async () => {
-  const { limiter, goAway } = await createDenied();
-  await goAway();
-  const away = { code: "STORE_UNAVAILABLE" };
-  await assert.rejects(limiter.refund(request), away);
+  const { limiter, goDown } = await createDenied();
+  await goDown();
+  const down = { code: "STORE_UNAVAILABLE" };
+  await assert.rejects(limiter.refund(request), down);
   assert.equal((await limiter.settle({ ...request, id: "r" }, 1)).pending, true);
-  await assert.rejects(limiter.reset(request), away);
+  await assert.rejects(limiter.reset(request), down);
   assert.equal((await limiter.check(request)).source, "cache");
 });
 

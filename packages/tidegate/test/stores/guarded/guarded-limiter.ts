@@ -25,8 +25,8 @@ export interface GuardedLimiter {
   readonly warnings: Warning[];
   /** Lets the timeout of the calls in flight pass. */
   expire(): Promise<void>;
-  /** Takes the store away, and opens the circuit by checks of a policy and a key. */
-  goAway(policy?: string, key?: string): Promise<void>;
+  /** Takes the store down, and opens the circuit by checks of a policy and a key. */
+  goDown(policy?: string, key?: string): Promise<void>;
   /** Brings the store back, and lets a probe detect it. */
   comeBack(): Promise<void>;
 }
@@ -94,7 +94,7 @@ export function createGuardedLimiter(
     late,
     warnings,
     expire: () => timer.advanceMs(50),
-    async goAway(policy = "opener", key = "opener") {
+    async goDown(policy = "opener", key = "opener") {
       // A failure in the turn of a success does not count.
       await settled();
       store.set("down", cluster ? key[0] : undefined);

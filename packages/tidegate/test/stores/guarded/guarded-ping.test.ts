@@ -5,15 +5,15 @@ import { test } from "node:test";
 import { settled } from "../../support/manual-timer.ts";
 import { createGuardedLimiter } from "./guarded-limiter.ts";
 
-const AWAY = { code: "STORE_UNAVAILABLE", transient: true };
+const DOWN = { code: "STORE_UNAVAILABLE", transient: true };
 
 test("ping() does not call an unavailable store: it rejects with the reason from the circuit", async () => {
-  const { limiter, store, goAway, comeBack } = createGuardedLimiter();
+  const { limiter, store, goDown, comeBack } = createGuardedLimiter();
   await settled();
-  await goAway();
+  await goDown();
   const calls = store.calls.length;
   await assert.rejects(limiter.ping(), {
-    ...AWAY,
+    ...DOWN,
     message: "the store is unavailable (Redis gave no answer: test); next probe in at most 50 ms",
   });
   assert.equal(store.calls.length, calls);
@@ -23,9 +23,9 @@ test("ping() does not call an unavailable store: it rejects with the reason from
 });
 
 test("if a part of the store is unavailable, ping() calls the rest", async () => {
-  const { limiter, store, goAway } = createGuardedLimiter(undefined, { cluster: true });
+  const { limiter, store, goDown } = createGuardedLimiter(undefined, { cluster: true });
   await limiter.check({ policy: "allow", key: "b" });
-  await goAway("allow", "a");
+  await goDown("allow", "a");
   await limiter.ping();
   assert.equal(store.calls.at(-1), "ping:");
 });
@@ -37,7 +37,7 @@ test("a hanging store has a second to answer, and concurrent pings share one cal
   store.set("hung");
   const asked = [limiter.ping(), limiter.ping()].map((ping) => {
     return assert.rejects(ping, {
-      ...AWAY,
+      ...DOWN,
       message: "the store gave no answer within the timeout of 1000 ms",
     });
   });
@@ -73,7 +73,7 @@ test("close() ends a pending ping", async () => {
   const { limiter, store, timer } = createGuardedLimiter();
   await settled();
   store.set("hung");
-  const asked = assert.rejects(limiter.ping(), AWAY);
+  const asked = assert.rejects(limiter.ping(), DOWN);
   await limiter.close();
   await asked;
   assert.equal(timer.size, 0);

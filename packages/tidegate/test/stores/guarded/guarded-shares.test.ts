@@ -1,4 +1,4 @@
-// Nodes that decide by their share while the store is away. For every limit and load, all of them together allow at
+// Nodes that decide by their share while the store is down. For every limit and load, all of them together allow at
 // most the limit, plus one unit for each node. Units that the store allows come on top.
 
 import assert from "node:assert/strict";
@@ -103,7 +103,7 @@ test("limiters use the last count of nodes that the store returned, exactly", as
     for (let node = 0; node < nodes; node += 1) {
       const one = createGuardedLimiter(policies, { nodes });
       await settled();
-      await one.goAway("api", "other");
+      await one.goDown("api", "other");
       for (let time = 0; time < 30; time += 1) {
         const { allowed, source } = await one.limiter.check({ policy: "api", key: "k" });
         assert.equal(source, "fallback");
@@ -169,7 +169,7 @@ for (const { name, nodes, steps, most } of OUTAGES) {
         one.store.nodes = reported;
         for (let second = 0; second < 10; second += 1) await one.timer.advanceMs(1_000);
       }
-      for (const one of connected.splice(0, cut)) await one.goAway("api", "other");
+      for (const one of connected.splice(0, cut)) await one.goDown("api", "other");
     }
     await flood();
     assert.equal(allowed, Math.round(60 * most));

@@ -7,7 +7,7 @@ import type { Reservations } from "../../../src/calls/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
-const AWAY = { name: "TidegateError", code: "STORE_UNAVAILABLE", transient: true };
+const DOWN = { name: "TidegateError", code: "STORE_UNAVAILABLE", transient: true };
 const permits = [concurrency({ limit: 4, ttl: "1m" })];
 const WITH_JOBS = {
   ...POLICIES,
@@ -27,7 +27,7 @@ const CHANGES: Record<string, (limiter: Limiter, answer: string) => Promise<unkn
 for (const [name, change] of Object.entries(CHANGES)) {
   test(`${name} rejects at the timeout, and at once if the store is known to be unavailable`, async () => {
     for (const answer of ANSWERS) {
-      const { limiter, store, timer, expire, goAway } = createGuardedLimiter(WITH_JOBS);
+      const { limiter, store, timer, expire, goDown } = createGuardedLimiter(WITH_JOBS);
       await settled();
       store.set("hung");
       let rejected = false;
@@ -36,7 +36,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
         throw error;
       });
       const outcome = assert.rejects(asked, {
-        ...AWAY,
+        ...DOWN,
         message:
           "the store gave no answer within the timeout of 50 ms; it may still process the request",
       });
@@ -45,10 +45,10 @@ for (const [name, change] of Object.entries(CHANGES)) {
       await expire();
       await outcome;
       store.thaw();
-      await goAway();
+      await goDown();
       const calls = store.calls.length;
       await assert.rejects(change(limiter, answer), {
-        ...AWAY,
+        ...DOWN,
         message:
           "the store is unavailable (Redis gave no answer: test); next probe in at most 50 ms",
       });
@@ -62,14 +62,14 @@ test("an error that reports an unavailable store is passed on with its message",
   await settled();
   store.set("down");
   const message = "Redis gave no answer: test";
-  await assert.rejects(limiter.refund({ policy: "local", key: "k" }), { ...AWAY, message });
-  await assert.rejects(limiter.ping(), { ...AWAY, message });
+  await assert.rejects(limiter.refund({ policy: "local", key: "k" }), { ...DOWN, message });
+  await assert.rejects(limiter.ping(), { ...DOWN, message });
 });
 
 test("local: a reservation made in memory is settled there, during and after the outage", async () => {
-  const { limiter, store, goAway, comeBack } = createGuardedLimiter();
+  const { limiter, store, goDown, comeBack } = createGuardedLimiter();
   await settled();
-  await goAway();
+  await goDown();
   const during = await limiter.reserve({ policy: "local", key: "k", cost: 3 });
   const after = await limiter.reserve({ policy: "local", key: "k", cost: 2 });
   assert.deepEqual([during.source, after.remaining], ["fallback", 0]);
@@ -87,10 +87,10 @@ test("local: a reservation made in memory is settled there, during and after the
 });
 
 test("local: a reservation in the store is settled there, after the outage", async () => {
-  const { limiter, timer, goAway, comeBack } = createGuardedLimiter();
+  const { limiter, timer, goDown, comeBack } = createGuardedLimiter();
   await settled();
   const reservation = await limiter.reserve({ policy: "local", key: "k", cost: 8 });
-  await goAway();
+  await goDown();
   assert.equal((await limiter.settle(reservation, 2)).pending, true);
   await comeBack();
   await timer.advanceMs(500);
@@ -98,32 +98,32 @@ test("local: a reservation in the store is settled there, after the outage", asy
 });
 
 test("local: a failed reset keeps the counts in memory, and a successful one drops them", async () => {
-  const { limiter, store, expire, goAway, comeBack } = createGuardedLimiter();
+  const { limiter, store, expire, goDown, comeBack } = createGuardedLimiter();
   await settled();
   const request = { policy: "local", key: "k" };
   const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
-  await goAway();
+  await goDown();
   assert.deepEqual(brief(await limiter.check({ ...request, cost: 5 })), [true, 0, 0, "fallback"]);
-  await assert.rejects(limiter.reset(request), AWAY);
-  assert.equal(await left(), 0, "the store was known to be away");
+  await assert.rejects(limiter.reset(request), DOWN);
+  assert.equal(await left(), 0, "the store was known to be down");
   await comeBack();
   store.set("hung");
-  const asked = assert.rejects(limiter.reset(request), AWAY);
+  const asked = assert.rejects(limiter.reset(request), DOWN);
   await expire();
   await asked;
   store.lose();
-  await goAway();
+  await goDown();
   assert.equal(await left(), 0, "the store did not answer");
   await comeBack();
   await limiter.reset(request);
-  await goAway();
+  await goDown();
   assert.equal(await left(), 5);
 });
 
 test("local: permits are this node's share in memory, and are extended and released there", async () => {
-  const { limiter, goAway, comeBack } = createGuardedLimiter(WITH_JOBS);
+  const { limiter, goDown, comeBack } = createGuardedLimiter(WITH_JOBS);
   await settled();
-  await goAway();
+  await goDown();
   const request = { policy: "job-local", key: "k" };
   const [first, second, third] = await Promise.all([
     limiter.reserve(request),
@@ -141,8 +141,8 @@ test("local: permits are this node's share in memory, and are extended and relea
 });
 
 test("allow and deny: an uncounted permit has no ttl, and a denial grants none", async () => {
-  const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
-  await goAway();
+  const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
+  await goDown();
   const open = await limiter.reserve({ policy: "job-allow", key: "k" });
   assert.deepEqual([open.allowed, open.ttlMs, open.source], [true, 0, "fail-open"]);
   const closed = await limiter.reserve({ policy: "job-deny", key: "k" });
@@ -152,8 +152,8 @@ test("allow and deny: an uncounted permit has no ttl, and a denial grants none",
 });
 
 test("a callback with an uncounted permit is not aborted for a lost permit", async () => {
-  const { limiter, goAway, timer } = createGuardedLimiter(WITH_JOBS);
-  await goAway();
+  const { limiter, goDown, timer } = createGuardedLimiter(WITH_JOBS);
+  await goDown();
   const { promise, resolve } = Promise.withResolvers<void>();
   let lost: AbortSignal | undefined;
   const working = limiter.schedule({ policy: "job-allow", key: "k" }, (_permit, signal) => {
@@ -167,9 +167,9 @@ test("a callback with an uncounted permit is not aborted for a lost permit", asy
 });
 
 test("several policies together: each uses its own failure policy, and one denial takes nothing", async () => {
-  const { limiter, goAway } = createGuardedLimiter();
+  const { limiter, goDown } = createGuardedLimiter();
   await settled();
-  await goAway();
+  await goDown();
   const part = (policy: string, cost = 1) => ({ policy, key: "k", cost });
   const every = async (...parts: ReturnType<typeof part>[]) => brief(await limiter.check(parts));
   assert.deepEqual(await every(part("allow"), part("local", 2)), [true, 3, 0, "fallback"]);
@@ -181,12 +181,12 @@ test("several policies together: each uses its own failure policy, and one denia
 });
 
 test("units of a local policy are refunded if another policy denies", async () => {
-  const { limiter, goAway, comeBack } = createGuardedLimiter({
+  const { limiter, goDown, comeBack } = createGuardedLimiter({
     ...POLICIES,
     own: { limits, coordination: "local" },
   });
   await settled();
-  await goAway();
+  await goDown();
   const part = (policy: string) => ({ policy, key: "k" });
   const left = async () => (await limiter.peek({ ...part("own"), cost: 0 })).remaining;
   assert.equal((await limiter.check([part("own"), part("allow")])).allowed, true);
@@ -203,9 +203,9 @@ test("units of a local policy are refunded if another policy denies", async () =
 });
 
 test("a permit in memory is released if its caller has aborted", async () => {
-  const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
+  const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
   await settled();
-  await goAway();
+  await goDown();
   const gone = new AbortController();
   const asked = limiter.reserve({ policy: "job-local", key: "k" }, { signal: gone.signal });
   gone.abort(new Error("gone"));
@@ -305,8 +305,8 @@ test("a late estimate is given back if the caller was denied, and stays if it wa
 });
 
 test("a list of local and other policies is settled in the fallback memory", async () => {
-  const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
-  await goAway();
+  const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
+  await goDown();
   const requests = ["allow", "local", "job-local"].map((policy) => ({ policy, key: "m", cost: 2 }));
   const reservation = await limiter.reserve(requests);
   assert.equal(await limiter.extend(reservation), true);

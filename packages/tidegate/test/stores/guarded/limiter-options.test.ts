@@ -100,7 +100,7 @@ test("expectedNodes divides the limits until the store has reported the number o
     );
     // A lower count is accepted only after missing nodes had time to return.
     await counted.timer.advanceMs(10_000);
-    await counted.goAway("api", "other");
+    await counted.goDown("api", "other");
     const decision = await counted.limiter.check({ policy: "api", key: "k" });
     assert.equal(decision.remaining, remaining, `${nodes} nodes`);
   }

@@ -13,7 +13,7 @@ const timer = createManualTimer(clock);
 
 /** Creates a node that announces itself once a second. The test sets the store's response, if any. */
 function start(expected: number) {
-  const world = { answer: 0 as number | Error, isAway: false };
+  const world = { answer: 0 as number | Error, isDown: false };
   const announce = async () => {
     if (world.answer instanceof Error) throw world.answer;
     return world.answer;
@@ -26,7 +26,7 @@ function start(expected: number) {
     timer,
     scheduler: { afterTurn: setImmediate },
     random: { next: () => 1 },
-    isAway: () => world.isAway,
+    isDown: () => world.isDown,
   });
   return { world, nodes };
 }
@@ -58,14 +58,14 @@ test("the first node to reach a recovered store does not assume that it is alone
   world.answer = 5;
   nodes.start();
   await timer.advanceMs(0);
-  world.isAway = true;
+  world.isDown = true;
   await timer.advanceMs(60_000);
-  world.isAway = false;
+  world.isDown = false;
   await hear(world, [1, 2, 2]);
   assert.equal(nodes.count, 5);
   // The store flaps: counts from before the gap say nothing about nodes that are still to return.
   for (let round = 0; round < 5; round += 1) {
-    await hear(world, [new Error("away"), 1, 1, 2]);
+    await hear(world, [new Error("down"), 1, 1, 2]);
     assert.equal(nodes.count, 5);
   }
   await hear(world, [5, 1, 1]);

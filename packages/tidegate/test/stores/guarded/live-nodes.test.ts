@@ -12,7 +12,7 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock);
-  const state = { away: false };
+  const state = { down: false };
   const nodes = new LiveNodes({
     store,
     clock,
@@ -21,7 +21,7 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     expectedNodes: expected,
     id: "me",
     random: { next: () => random },
-    isAway: () => state.away,
+    isDown: () => state.down,
   });
   return { nodes, timer, store, state };
 }
@@ -87,11 +87,11 @@ test("keeps the last count while the store is unavailable, and does not call it"
   store.nodes = 7;
   nodes.start();
   await settled();
-  state.away = true;
+  state.down = true;
   store.nodes = 2;
   await timer.advanceMs(60_000);
   assert.deepEqual([nodes.count, store.calls.length, timer.size], [7, 1, 1]);
-  state.away = false;
+  state.down = false;
   await timer.advanceMs(4_500);
   assert.equal(nodes.count, 7, "they may have been cut off, and not gone");
   await timer.advanceMs(750);
@@ -176,13 +176,13 @@ test("stop() during a call leaves no timer and no unhandled error, however the c
 test("stop() does not call an unavailable store, or any store if it never started", async () => {
   const one = createTestNodes();
   one.nodes.stop();
-  const away = createTestNodes();
-  away.nodes.start();
+  const down = createTestNodes();
+  down.nodes.start();
   await settled();
-  away.state.away = true;
-  away.nodes.stop();
+  down.state.down = true;
+  down.nodes.stop();
   await settled();
-  assert.deepEqual([one.store.announced.length, away.store.announced.length], [0, 1]);
+  assert.deepEqual([one.store.announced.length, down.store.announced.length], [0, 1]);
 });
 
 test("a store without registrations keeps the expected count, without a timer", async () => {
@@ -198,7 +198,7 @@ test("a store without registrations keeps the expected count, without a timer", 
     expectedNodes: 3,
     id: "me",
     random: { next: () => 0 },
-    isAway: () => false,
+    isDown: () => false,
   });
   nodes.start();
   nodes.stop();

@@ -1,4 +1,4 @@
-// A store that answers after the timeout looks as if it were away. The warning names the cause and the remedy.
+// A store that answers after the timeout looks as if it were down. The warning names the cause and the remedy.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -50,9 +50,9 @@ test("calls that a client has queued during an outage cause no warning", async (
 });
 
 test("trap 24: a probe that ends after its timeout names the reason", async () => {
-  const { store, timer, changes, goAway, limiter } = createGuardedLimiter(POLICIES);
+  const { store, timer, changes, goDown, limiter } = createGuardedLimiter(POLICIES);
   const lastReason = () => changes.findLast(({ state }) => state === "open")!.reason;
-  await goAway();
+  await goDown();
   store.set("hung");
   await timer.advanceMs(110);
   store.thaw();
@@ -68,7 +68,7 @@ test("trap 24: a probe that ends after its timeout names the reason", async () =
 for (const [name, answersInTime, codes] of [
   ["single late answers cause no warning", 19, []],
   [
-    "a third of late answers causes one warning, though the store is not away",
+    "a third of late answers causes one warning, though the store is not down",
     2,
     ["TIDEGATE_STORE_SLOW"],
   ],

@@ -162,7 +162,7 @@ test("trap 25: an answer that arrived within the timeout counts, even if the pro
   assert.deepEqual([await first.answer, first.told], ["ok", ["arrived ok"]]);
   assert.equal(await second.answer, "instead");
   assert.deepEqual([timer.size, scheduler.size], [0, 0]);
-  assert.deepEqual(votes, ["succeeded 7"], "a store that answered is not away");
+  assert.deepEqual(votes, ["succeeded 7"], "a store that answered is not down");
 });
 
 test("if the store reports a failure, the replacement answer is given at once", async () => {

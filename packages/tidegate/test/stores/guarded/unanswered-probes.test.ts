@@ -25,7 +25,7 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
     random: { next: () => 1 },
   });
   const circuit = circuits.of(policy, "a");
-  for (let call = 0; call < 5; call += 1) circuit.failed(circuit.generation, "away");
+  for (let call = 0; call < 5; call += 1) circuit.failed(circuit.generation, "down");
   return { circuits, circuit, timer };
 }
 

@@ -102,7 +102,7 @@ test("units are low if few of the last grant remain, or it ends soon", () => {
 
 test("every unit is used, held, returned or expired, for random histories", () => {
   const step = fc.record({
-    what: fc.constantFrom("add", "spend", "spend", "spend", "expire", "room", "away", "backs"),
+    what: fc.constantFrom("add", "spend", "spend", "spend", "expire", "room", "aside", "backs"),
     units: fc.integer({ min: 1, max: 30 }),
     gap: fc.integer({ min: -300, max: 900 }),
   });
@@ -123,7 +123,7 @@ test("every unit is used, held, returned or expired, for random histories", () =
           if (isSpent) spent += units;
         } else if (what === "expire") held.expire(now);
         else if (what === "room") held.makeRoom();
-        else if (what === "away") held.setAside();
+        else if (what === "aside") held.setAside();
         else given += held.takeReturns(now).reduce((sum, back) => sum + back.units, 0);
         for (const lost of held.takeLost(now)) expired += lost.units;
       }

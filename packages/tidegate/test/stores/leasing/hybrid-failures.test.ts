@@ -1,4 +1,4 @@
-// Hybrid: a store that is away, hangs or responds late, and the units that a node may allow before it responds.
+// Hybrid: a store that is down, hangs or responds late, and the units that a node may allow before it responds.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -30,7 +30,7 @@ for (const [onStoreFailure, source, allowed] of [
     for (let time = 0; time < 10; time += 1) await check("k");
     const asked = store.calls.length;
     assert.equal((await check("k")).source, source);
-    assert.equal(store.calls.length, asked, "it is known to be away");
+    assert.equal(store.calls.length, asked, "it is known to be down");
     store.set("up");
     await timer.advanceMs(2_000);
     assert.equal((await check("k")).source, "lease");
@@ -248,7 +248,7 @@ test("maxOvershoot: nothing is lent while the number of nodes is uncertain", asy
   assert.equal((await checkAtOnce(nodes, 0, 1, "cold"))?.allowed, true);
   nodes.store.set("down");
   await nodes.timer.advanceMs(2_000);
-  assert.equal((await nodes.check("colder")).source, "fail-open", "nor where it is away");
+  assert.equal((await nodes.check("colder")).source, "fail-open", "nor where it is down");
   await nodes.close();
 });
 

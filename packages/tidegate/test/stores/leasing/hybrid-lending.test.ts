@@ -14,8 +14,8 @@ const request = { policy: "api", key: "k" };
 /** Makes resets fail until the returned function is called. */
 function failResets(store: FaultyStore): () => void {
   const { run } = store;
-  const away = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "test"));
-  store.run = (command) => (command.kind === "reset" ? away() : run(command));
+  const down = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "test"));
+  store.run = (command) => (command.kind === "reset" ? down() : run(command));
   return () => {
     store.run = run;
   };

@@ -135,7 +135,7 @@ export class Shares {
     for (const { node, demand: code, updatedAt } of key.counted.registers) {
       if (node.isObsolete || (policy.isRegional && node.region !== region)) continue;
       const demand = decodeDemand(code, (node.asOf - updatedAt) / horizonUs);
-      if (keepsShares ? node.isStale : node.isAway) unreachable += demand;
+      if (keepsShares ? node.isStale : node.isUnreachable) unreachable += demand;
       else if (node.isStale || node.region !== region) late += demand;
       else near += demand;
     }

@@ -32,7 +32,7 @@ export interface NodeContext {
 export interface GroupView {
   /** Number of reachable nodes, including this one. */
   reachable: number;
-  /** Number of all nodes, including this one and those that are away. */
+  /** Number of all nodes, including this one and those that are unreachable. */
   nodes: number;
   /** Number of nodes with recent counts, including this one. */
   fresh: number;

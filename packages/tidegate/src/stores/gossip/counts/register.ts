@@ -126,8 +126,8 @@ export class NodeState {
   /** The registers were complete at this time: later writes may be missing. */
   asOf = Number.NEGATIVE_INFINITY;
   /** Whether its counts are too old for it to be reachable. Set by `Peers`, like the next two. */
-  isAway = true;
-  /** Whether its counts are older than usual; always true if it is away. */
+  isUnreachable = true;
+  /** Whether its counts are older than usual; always true if it is unreachable. */
   isStale = true;
   /** Whether the node has left, or has restarted as another instance. */
   isObsolete = false;

@@ -89,8 +89,8 @@ export interface HttpTransport extends Transport {
    */
   setTls(tls: Omit<PeerTls, "name">): void;
   readonly port: number;
-  /** Returns why nothing comes from a peer that is away; undefined if nothing was sent to it yet. */
-  whyAway(address: string): string | undefined;
+  /** Returns why nothing comes from a peer that is unreachable; undefined if nothing was sent to it yet. */
+  whyUnreachable(address: string): string | undefined;
   /**
    * Sends a request of the application to the `serve` handler of a peer, and returns the response; 16 MiB each at most.
    * Rejects after 2 s. The secret of gossip does not sign these requests: without TLS, sign them yourself.
@@ -169,7 +169,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     serve(given) {
       handler = given;
     },
-    whyAway: (peer) => links.whyAway(peer),
+    whyUnreachable: (peer) => links.whyUnreachable(peer),
     close() {
       closing ??= close();
       return closing;
@@ -244,7 +244,7 @@ class PeerLinks {
     throw new Error(`the peer refused the request with HTTP status ${response.statusCode}`);
   }
 
-  whyAway(address: string): string | undefined {
+  whyUnreachable(address: string): string | undefined {
     const link = this.#links.get(address);
     return link && (link.reason ?? "the peer has sent no counts lately");
   }

@@ -11,7 +11,7 @@ export const MAX_QUEUE = 8;
 export const MAX_IN_FLIGHT = 4;
 /** The timeout of a request, with the time to connect. */
 export const TIMEOUT_MS = 2_000;
-/** Time without an answer after which `reason` is set. A peer may count as away before the timeout passes. */
+/** Time without an answer after which `reason` is set. A peer may count as unreachable before the timeout passes. */
 export const QUIET_MS = 500;
 const BACK_OFF_MS_MIN = 100;
 const BACK_OFF_MS_MAX = 1_000;

@@ -101,7 +101,7 @@ export class Joining {
    */
   #waitsToBeListed(now: number): boolean {
     const { transport, peers } = this.#options;
-    const isAlone = peers.away().length === peers.addresses().length;
+    const isAlone = peers.unreachable().length === peers.addresses().length;
     return transport.isRefused?.() === true && (isAlone || now - this.#startedAt < MEMBERS_US);
   }
 }

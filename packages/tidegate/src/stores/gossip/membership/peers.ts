@@ -1,5 +1,5 @@
 // The other nodes of the cluster, by address, and their state. Addresses come from the transport and from messages. A
-// node is away if all its counts here are old, so no clocks are compared.
+// node is unreachable if all its counts here are old, so no clocks are compared.
 
 import type { Peer, PeerChange, PeerState } from "../../../ports/telemetry.ts";
 import type { ClusterView, GroupView } from "../counts/node-context.ts";
@@ -13,10 +13,10 @@ export interface PeersOptions {
   readonly members: () => readonly string[];
   /** Called when a node changes its state. */
   readonly changed: (change: PeerChange) => void;
-  /** A node of this region is away if its counts are older than this, in microseconds. */
-  readonly awayAfterUs: number;
+  /** A node of this region is unreachable if its counts are older than this, in microseconds. */
+  readonly unreachableAfterUs: number;
   /** The same for other regions. */
-  readonly farAwayAfterUs: number;
+  readonly farUnreachableAfterUs: number;
 }
 
 /** An address of this node is checked again after this time, in microseconds: it may belong to another node by then. */
@@ -83,14 +83,14 @@ export class Peers {
 
   /** Updates the state of all nodes, and reports changes. */
   refresh(now: number): void {
-    const { replica, awayAfterUs, cluster, changed } = this.#options;
-    if (now - this.#refreshedAt > awayAfterUs / 2) this.#listeningSince = now;
+    const { replica, unreachableAfterUs, cluster, changed } = this.#options;
+    if (now - this.#refreshedAt > unreachableAfterUs / 2) this.#listeningSince = now;
     this.#refreshedAt = now;
     const latest = this.#updateNodes(now);
     const addresses = this.#memberAddresses(latest);
     for (const [address, node] of latest) {
       if (node.hasLeft) addresses.delete(address);
-      else if (!node.isAway) addresses.add(address);
+      else if (!node.isUnreachable) addresses.add(address);
     }
     const changes: PeerRecord[] = [];
     for (const [address, peer] of this.#peers) {
@@ -142,10 +142,10 @@ export class Peers {
     return regions;
   }
 
-  /** Addresses of the nodes that are away. */
-  away(): string[] {
-    const away = [...this.#peers.values()].filter((peer) => !isReachable(peer));
-    return away.map(({ address }) => address);
+  /** Addresses of the nodes that are unreachable. */
+  unreachable(): string[] {
+    const unreachable = [...this.#peers.values()].filter((peer) => !isReachable(peer));
+    return unreachable.map(({ address }) => address);
   }
 
   all(now: number): Peer[] {
@@ -159,17 +159,17 @@ export class Peers {
   }
 
   /** Whether the counts of a node are too old for it to be reachable. */
-  isAway(node: NodeState, now: number): boolean {
-    const silentSince = node.isAway ? node.asOf : Math.max(node.asOf, this.#listeningSince);
-    return now - silentSince > this.#awayAfterUs(node);
+  isUnreachable(node: NodeState, now: number): boolean {
+    const silentSince = node.isUnreachable ? node.asOf : Math.max(node.asOf, this.#listeningSince);
+    return now - silentSince > this.#unreachableAfterUs(node);
   }
 
-  #awayAfterUs({ region }: NodeState): number {
-    const { replica, awayAfterUs, farAwayAfterUs } = this.#options;
-    return region === replica.own.region ? awayAfterUs : farAwayAfterUs;
+  #unreachableAfterUs({ region }: NodeState): number {
+    const { replica, unreachableAfterUs, farUnreachableAfterUs } = this.#options;
+    return region === replica.own.region ? unreachableAfterUs : farUnreachableAfterUs;
   }
 
-  /** Whether there is a node that calls itself by this address, reachable or away. */
+  /** Whether there is a node that calls itself by this address, reachable or unreachable. */
   #wasSeen(address: string): boolean {
     return (this.#peers.get(address)?.instance ?? "") !== "";
   }
@@ -184,7 +184,7 @@ export class Peers {
     const members = this.#options.members();
     for (const [alias, address] of this.#aliases) {
       // After that node has gone, another one may answer at the alias.
-      const isCurrent = latest.get(address)?.isAway === false && members.includes(alias);
+      const isCurrent = latest.get(address)?.isUnreachable === false && members.includes(alias);
       if (!isCurrent) this.#aliases.delete(alias);
     }
     const addresses = new Set<string>();
@@ -202,10 +202,10 @@ export class Peers {
     const latest = new Map<string, NodeState>();
     for (const node of replica.nodes()) {
       if (node === replica.own) continue;
-      node.isAway = this.isAway(node, now);
+      node.isUnreachable = this.isUnreachable(node, now);
       // Counts are stale at twice the usual age, and after four rounds at least.
-      const staleAfterUs = Math.max(this.#awayAfterUs(node) / 2, 2 * cluster.lagUs);
-      node.isStale = node.isAway || now - node.asOf > staleAfterUs;
+      const staleAfterUs = Math.max(this.#unreachableAfterUs(node) / 2, 2 * cluster.lagUs);
+      node.isStale = node.isUnreachable || now - node.asOf > staleAfterUs;
       // An earlier run of this node.
       const isOwn = this.#ownAddresses.has(node.address);
       const other = latest.get(node.address);
@@ -225,9 +225,13 @@ export class Peers {
     now: number,
     changes: PeerRecord[],
   ): PeerRecord {
-    const state: PeerState = node?.isAway === false ? "reachable" : "away";
+    const state: PeerState = node?.isUnreachable === false ? "reachable" : "unreachable";
     const existing = this.#peers.get(address);
-    const { since, region, state: before } = existing ?? { since: now, region: "", state: "away" };
+    const {
+      since,
+      region,
+      state: before,
+    } = existing ?? { since: now, region: "", state: "unreachable" };
     // While this node starts, it does not report nodes that are not reachable yet.
     const isStarting = this.#isFirst || !this.#options.cluster.hasJoined;
     const isChanged = before !== state || (existing === undefined && !isStarting);
@@ -247,14 +251,15 @@ export class Peers {
 
   /** Updates the time up to which this node has all counts, and that up to which all peers have them. */
   #updateStability(peers: readonly PeerRecord[], now: number): void {
-    const { replica, cluster, awayAfterUs, farAwayAfterUs } = this.#options;
+    const { replica, cluster, unreachableAfterUs, farUnreachableAfterUs } = this.#options;
     const { own } = replica;
-    if (now - replica.lastTruncatedAt > awayAfterUs)
+    if (now - replica.lastTruncatedAt > unreachableAfterUs)
       own.knownAsOf = Math.max(own.knownAsOf, Math.min(cluster.allAsOf, now));
     cluster.stableAsOf = own.knownAsOf;
     for (const { knownAsOf, since, region } of peers) {
       // Soon after a peer has appeared, its report may be from before it had met this node.
-      const isValid = knownAsOf > since + (region === own.region ? awayAfterUs : farAwayAfterUs);
+      const isValid =
+        knownAsOf > since + (region === own.region ? unreachableAfterUs : farUnreachableAfterUs);
       cluster.stableAsOf = Math.min(
         cluster.stableAsOf,
         isValid ? knownAsOf : Number.NEGATIVE_INFINITY,
@@ -310,7 +315,7 @@ function oldest(peers: readonly PeerRecord[]): number {
 function isLater(node: NodeState, other: NodeState): boolean {
   if (node.hasLeft !== other.hasLeft) {
     const running = node.hasLeft ? other : node;
-    if (!running.isAway) return running === node;
+    if (!running.isUnreachable) return running === node;
   }
   return node.asOf > other.asOf;
 }

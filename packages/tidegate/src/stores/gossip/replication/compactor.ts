@@ -29,7 +29,7 @@ interface NextWatermark {
   readonly at: number;
 }
 
-/** Most watermarks that wait for their time. Nothing is compacted while a peer is away. */
+/** Most watermarks that wait for their time. Nothing is compacted while a peer is unreachable. */
 const MAX_WATERMARKS = 64;
 
 export class Compactor {
@@ -54,10 +54,11 @@ export class Compactor {
     // Writers that have more memory than this node would keep their registers.
     const isOverfull = keys.fill >= 1;
     for (const node of this.#replica.nodes()) {
-      const isStranger = node !== this.#replica.own && node.isAway && !peers.includes(node.address);
+      const isStranger =
+        node !== this.#replica.own && node.isUnreachable && !peers.includes(node.address);
       const isSilent = isStranger && (isForced || now - node.asOf > KEEP_SILENT_US);
       // Of two running nodes with the same address, one counts as obsolete.
-      const hasEnded = (node.isObsolete && node.isAway) || isSilent;
+      const hasEnded = (node.isObsolete && node.isUnreachable) || isSilent;
       if (isOverfull) keys.compact(node, node.version);
       else if (hasEnded || node === this.#replica.own) this.#compact(node, until, now);
       if (hasEnded && node.lowWatermark === node.version) this.#forget(node, now);
@@ -81,7 +82,7 @@ export class Compactor {
   }
 
   /**
-   * While a peer is away, nothing is compacted. But it will not need the registers whose units have expired.
+   * While a peer is unreachable, nothing is compacted. But it will not need the registers whose units have expired.
    * @param asOf the registers have no later writes up to this time.
    * @param unusedAsOf the same for the registers of policies that this node does not have.
    */

@@ -80,7 +80,7 @@ export class RemoteUsage {
     }
     if (units === 0) return;
     assignToWindows(policy.limits, register.windows, units, this.#moment, this.#units);
-    const isLate = node.isAway && this.#moment.steadyNow - node.asOf > retentionUs;
+    const isLate = node.isUnreachable && this.#moment.steadyNow - node.asOf > retentionUs;
     if (units > 0 && (isInitial || isLate)) this.#leaveOutRefilled(register, policy, isInitial);
     const before = policy.thresholds && this.#levelsOf(policy, key.name);
     const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);

@@ -245,7 +245,8 @@ export class Replica {
     node.recordWrite(register, version);
     if (!isNewer) return;
     // A late reset does not show which units of other nodes came before it.
-    if ((node.isAway || this.start === "loaded") && received.resets > resets) this.recordGap();
+    if ((node.isUnreachable || this.start === "loaded") && received.resets > resets)
+      this.recordGap();
     register.version = names?.version ?? version;
     register.life = names?.life ?? register.life;
     register.updatedAt = now - received.ageUs;

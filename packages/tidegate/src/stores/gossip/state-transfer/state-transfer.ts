@@ -185,8 +185,8 @@ export class StateTransfer {
     const present = this.#transfer;
     const isGone =
       present &&
-      replica.find(present.start.header.instance)?.isAway &&
-      !replica.find(header.instance)?.isAway;
+      replica.find(present.start.header.instance)?.isUnreachable &&
+      !replica.find(header.instance)?.isUnreachable;
     if (present && !isGone && (present.replaces || !header.hasAllCounts)) return false;
     // Another region lacks the counts that each region has for itself.
     const isFar = header.region !== this.#context.region;

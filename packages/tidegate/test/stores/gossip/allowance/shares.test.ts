@@ -114,9 +114,9 @@ test('stopped nodes have no demand; unavailable ones have none under "full", and
     const rig = createRig([day], { partition });
     rig.key.demand = 100;
     rig.other(1_000).node.isObsolete = true;
-    const away = rig.other(300).node;
-    away.isAway = true;
-    away.isStale = true;
+    const unreachable = rig.other(300).node;
+    unreachable.isUnreachable = true;
+    unreachable.isStale = true;
     Object.assign(rig.cluster, { nodes: 2, reachable: 1, fresh: 1, freshChangedAt: 5 });
     Object.assign(rig.cluster, { allAsOf: Number.POSITIVE_INFINITY });
     const shares = sharesOf(rig);

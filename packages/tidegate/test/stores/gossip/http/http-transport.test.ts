@@ -58,7 +58,10 @@ test("a message that is too large is not sent, or refused by the receiver, and c
   assert.deepEqual(b.lost, ["too-large"]);
   a.transport.send(b.transport.address, new Uint8Array(5_000_000));
   await eventually(() => assert.deepEqual([b.refused, a.lost], [["too-large"], ["refused"]]));
-  assert.match(a.transport.whyAway(b.transport.address)!, /HTTP status 413: at most 1000 bytes$/);
+  assert.match(
+    a.transport.whyUnreachable(b.transport.address)!,
+    /HTTP status 413: at most 1000 bytes$/,
+  );
   a.transport.send(b.transport.address, new Uint8Array(1_000));
   await eventually(() => assert.equal(b.received.length, 1));
 });
@@ -186,7 +189,10 @@ test("before gossip opens it, a transport answers that the node is starting", as
   const b = await startNode(context, { shut: true });
   a.transport.send(b.transport.address, bytes("early"));
   await eventually(() => assert.deepEqual(a.lost, ["refused"]));
-  assert.match(a.transport.whyAway(b.transport.address)!, /status 503: the node is starting/);
+  assert.match(
+    a.transport.whyUnreachable(b.transport.address)!,
+    /status 503: the node is starting/,
+  );
   b.open();
   a.transport.send(b.transport.address, bytes("again"));
   await eventually(() => assert.deepEqual(b.received, ["again"]));
@@ -207,7 +213,7 @@ test("with mutual TLS, only nodes of the same authority exchange messages", asyn
     const stranger = await startNode(context, options);
     stranger.transport.send(a.transport.address, bytes(name));
     await eventually(() => assert.deepEqual(stranger.lost, ["unreachable"], name));
-    assert.match(stranger.transport.whyAway(a.transport.address)!, reason, name);
+    assert.match(stranger.transport.whyUnreachable(a.transport.address)!, reason, name);
   }
   a.transport.send(b.transport.address, bytes("still"));
   await eventually(() => assert.deepEqual(b.received, ["from a", "still"]));

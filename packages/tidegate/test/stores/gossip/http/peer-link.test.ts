@@ -36,7 +36,7 @@ test("an unavailable peer is retried with growing pauses until it answers", asyn
   };
   for (const pauseMs of [100, 200, 400, 800, 1_000, 1_000]) {
     await fails();
-    assert.match(a.transport.whyAway(address)!, /ECONNREFUSED/);
+    assert.match(a.transport.whyUnreachable(address)!, /ECONNREFUSED/);
     await timer.advanceMs(pauseMs - 1);
     a.transport.send(address, bytes("too early"));
     lost += 1;
@@ -50,7 +50,7 @@ test("an unavailable peer is retried with growing pauses until it answers", asyn
   await eventually(async () => {
     await timer.advanceMs(1_000);
     await fails();
-    assert.match(a.transport.whyAway(address)!, /ECONNREFUSED/);
+    assert.match(a.transport.whyUnreachable(address)!, /ECONNREFUSED/);
   });
   const again = await startNode(context, { listen: address });
   await timer.advanceMs(1_000);
@@ -71,10 +71,10 @@ test("the newest messages to a frozen peer are kept, and the link reconnects aft
   assert.deepEqual(a.lost, new Array(12).fill("queue"));
   await eventually(() => assert.equal(proxy.accepted, MAX_IN_FLIGHT));
   await timer.advanceMs(QUIET_MS);
-  assert.equal(a.transport.whyAway(address), `no answer within ${QUIET_MS} ms`);
+  assert.equal(a.transport.whyUnreachable(address), `no answer within ${QUIET_MS} ms`);
   await timer.advanceMs(TIMEOUT_MS - QUIET_MS);
   await eventually(() => assert.equal(a.lost.length, most + 12));
-  assert.equal(a.transport.whyAway(address), `no answer within ${TIMEOUT_MS} ms`);
+  assert.equal(a.transport.whyUnreachable(address), `no answer within ${TIMEOUT_MS} ms`);
   await timer.advanceMs(100);
   for (let sent = 1; sent <= MAX_QUEUE; sent += 1) a.transport.send(address, bytes(`${sent}`));
   await eventually(() => assert.equal(proxy.accepted, MAX_IN_FLIGHT + 1, "one request tries it"));
@@ -100,7 +100,7 @@ test("after a partition a peer gets messages over a new connection", async (cont
   a.transport.send(address, bytes("2"));
   await timer.advanceMs(TIMEOUT_MS);
   await eventually(() => assert.deepEqual(a.lost, ["unreachable"]));
-  assert.equal(a.transport.whyAway(address), `no answer within ${TIMEOUT_MS} ms`);
+  assert.equal(a.transport.whyUnreachable(address), `no answer within ${TIMEOUT_MS} ms`);
   await proxy.turn({ kind: "pass" });
   await timer.advanceMs(100);
   a.transport.send(address, bytes("3"));

@@ -1,4 +1,4 @@
-// The list of peers: away and back, restarted, left, or under other names. Each change is reported once.
+// The list of peers: unreachable and back, restarted, left, or under other names. Each change is reported once.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -27,8 +27,8 @@ function createPeers(members: string[]) {
     {
       replica,
       cluster,
-      awayAfterUs: SECOND,
-      farAwayAfterUs: 8 * SECOND,
+      unreachableAfterUs: SECOND,
+      farUnreachableAfterUs: 8 * SECOND,
       members: () => members,
       changed: (change) => {
         reports.push(change);
@@ -68,7 +68,7 @@ test("an unavailable node is not reported at the start, and later changes are re
   assert.deepEqual(changes, ["b:1 reachable"]);
   assert.deepEqual([reports[0]!.reachable, reports[0]!.nodes], [2, 3]);
   for (let now = 100_000; now <= 1_100_000; now += 100_000) peers.refresh(now);
-  assert.deepEqual(changes, ["b:1 reachable", "b:1 away"]);
+  assert.deepEqual(changes, ["b:1 reachable", "b:1 unreachable"]);
   assert.deepEqual([reports[1]!.reachable, reports[1]!.nodes], [1, 3]);
   receiveFrom("b:1", 1_200_000, b);
   peers.refresh(1_200_000);
@@ -111,12 +111,12 @@ test("a node that leaves is gone until it restarts, even if it is still a member
   assert.deepEqual([changes.at(-1), cluster.nodes], ["b:1 reachable", 2]);
 });
 
-test("a node that was killed, returned and then left is gone, not away", () => {
+test("a node that was killed, returned and then left is gone, not unreachable", () => {
   const { peers, changes, receiveFrom, cluster } = createPeers(["b:1"]);
   peers.refresh(0);
   receiveFrom("b:1", 1_000);
   for (let now = 1_000; now <= 1_300_000; now += 100_000) peers.refresh(now);
-  assert.deepEqual(changes, ["b:1 reachable", "b:1 away"]);
+  assert.deepEqual(changes, ["b:1 reachable", "b:1 unreachable"]);
   const second = receiveFrom("b:1", 1_400_000);
   peers.refresh(1_400_000);
   second.hasLeft = true;
@@ -138,7 +138,7 @@ test("a node that is no longer a member has left after its timeout", () => {
   assert.deepEqual([changes.at(-1), cluster.nodes], ["b:1 left", 1]);
 });
 
-test("after a sleep, a node gives all peers the full timeout before it reports them as away", () => {
+test("after a sleep, a node gives all peers the full timeout before it reports them as unreachable", () => {
   const { peers, changes, receiveFrom, cluster } = createPeers(["b:1"]);
   peers.refresh(0);
   const b = receiveFrom("b:1", 1_000);
@@ -206,7 +206,11 @@ test("a node with another address than in the member list is one node, until ano
   peers.refresh(1_000);
   assert.deepEqual(states(1_000), ["b:1 reachable"]);
   for (let now = 100_000; now <= 1_300_000; now += 100_000) peers.refresh(now);
-  assert.deepEqual(states(1_300_000), ["10.0.0.2:1 away"], "the member's address is probed again");
+  assert.deepEqual(
+    states(1_300_000),
+    ["10.0.0.2:1 unreachable"],
+    "the member's address is probed again",
+  );
   receiveFrom("c:1", 1_400_000);
   peers.addAlias("10.0.0.2:1", "c:1");
   peers.refresh(1_400_000);
@@ -215,7 +219,7 @@ test("a node with another address than in the member list is one node, until ano
     "10.0.0.2:1 left",
     "b:1 reachable",
     "b:1 left",
-    "10.0.0.2:1 away",
+    "10.0.0.2:1 unreachable",
     "10.0.0.2:1 left",
     "c:1 reachable",
   ]);
@@ -245,7 +249,7 @@ test("replayed messages, here or to other nodes, remove no active node from the 
   peers.addOwnAddress("b:1", 1_200_000);
   peers.addAlias("b:1", "c:1");
   peers.refresh(1_200_000);
-  assert.deepEqual(states(1_200_000), ["b:1 away", "c:1 reachable"]);
+  assert.deepEqual(states(1_200_000), ["b:1 unreachable", "c:1 reachable"]);
 });
 
 test("an answer from an unexpected address identifies no member", () => {
@@ -255,11 +259,11 @@ test("an answer from an unexpected address identifies no member", () => {
   peers.addAlias("x:1", "evil:1");
   peers.addAlias("own:1", "evil:1");
   peers.refresh(1_000);
-  assert.deepEqual(states(1_000), ["b:1 away", "evil:1 reachable"]);
+  assert.deepEqual(states(1_000), ["b:1 unreachable", "evil:1 reachable"]);
 });
 
 test("the age of the state is that of the oldest active peer", () => {
-  const { peers, receiveFrom, cluster } = createPeers(["away:1"]);
+  const { peers, receiveFrom, cluster } = createPeers(["unreachable:1"]);
   receiveFrom("b:1", 100_000);
   receiveFrom("c:1", 300_000);
   peers.refresh(400_000);

@@ -115,15 +115,15 @@ test("before a state transfer, the total of a new register counts in a bucket on
 
 test("late units count in a bucket as far as they cannot have returned, and in full if it is used up", () => {
   const cases = [
-    { level: 5, awayMs: 3_600_000, left: 95 },
-    { level: 5, awayMs: 6_000, left: 20 },
-    { level: 5, awayMs: 36_000, left: 80 },
-    { level: 100, awayMs: 3_600_000, left: 20 },
+    { level: 5, unreachableMs: 3_600_000, left: 95 },
+    { level: 5, unreachableMs: 6_000, left: 20 },
+    { level: 5, unreachableMs: 36_000, left: 80 },
+    { level: 100, unreachableMs: 3_600_000, left: 20 },
   ];
-  for (const { level, awayMs, left } of cases) {
+  for (const { level, unreachableMs, left } of cases) {
     const { add, other, remaining, steady } = createUsage([bucket]);
     const register = other(1, { units: 80, levels: new Uint8Array([level]) });
-    Object.assign(register.node, { isAway: true, asOf: steady() - 1_000 * awayMs });
+    Object.assign(register.node, { isUnreachable: true, asOf: steady() - 1_000 * unreachableMs });
     add(register, from(0));
     assert.equal(remaining(), left);
   }
@@ -188,7 +188,7 @@ test("keys of several policies have expectations within their own limits", () =>
     other(1, { units: 2 ** 50 }),
     nodeStateOf("00000000000000ff").addRegister(1, tiny.counted, 1),
   ];
-  registers[1]!.node.isAway = false;
+  registers[1]!.node.isUnreachable = false;
   setFields(registers[1]!, { units: 2 ** 50 });
   for (const register of registers) usage.add(register, from(0));
   assert.deepEqual(

@@ -132,7 +132,7 @@ const DURING_PARTITION: Record<string, (cluster: Cluster) => unknown> = {
 };
 
 for (const [name, act] of Object.entries(DURING_PARTITION)) {
-  test(`a quota beside a burst limit gets back the share of a node that was away, after ${name}`, async () => {
+  test(`a quota beside a burst limit gets back the share of a node that was unreachable, after ${name}`, async () => {
     const api = { limits: [...API.limits, BURST], partition: "share" as const };
     const cluster = await createCluster({ policies: { api } });
     cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];

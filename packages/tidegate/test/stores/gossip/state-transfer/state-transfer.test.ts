@@ -134,7 +134,7 @@ test("a file that is cut at any line, or lacks one, gives no unit twice", async 
   }
 });
 
-for (const [name, end, awayMs] of [
+for (const [name, end, unreachableMs] of [
   ["stopped", stop, 30 * MINUTE_MS],
   ["was killed", async (cluster: Cluster, node: number) => cluster.kill(node), MINUTE_MS],
 ] as const) {
@@ -151,7 +151,7 @@ for (const [name, end, awayMs] of [
     await limiter.refund({ policy: "api", key: "refunded", cost: 40 });
     await cluster.pass(5_000);
     await take(cluster, 1, 7, "again");
-    await cluster.pass(awayMs);
+    await cluster.pass(unreachableMs);
     cluster.start(2, file);
     await cluster.pass(10_000);
     for (const [key, left] of Object.entries({ reset: 1_000, again: 993, refunded: 940, k: 900 }))
@@ -175,7 +175,7 @@ test("a node that was cut off and no member for a while adds its units to those 
   );
 });
 
-test("a member that was away until the memory of the others was full gets the exact counts", async () => {
+test("a member that was unreachable until the memory of the others was full gets the exact counts", async () => {
   const cluster = await createCluster({ maxBytes: 100_000 });
   cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
   await take(cluster, 2, 5, "k0");
