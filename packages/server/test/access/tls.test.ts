@@ -99,7 +99,7 @@ test("the Redis protocol uses TLS, and identifies a client by its certificate", 
   await assert.rejects(check({}), /NOAUTH.*client certificate/);
 });
 
-test("a connection with TLS moves from the lane to node:http", async (context) => {
+test("a connection with TLS moves from the fast path to node:http", async (context) => {
   const { http } = await start(context, mutual() + ACCESS);
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const paths: unknown[] = [];
@@ -141,7 +141,7 @@ for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
       const status = statuses[index]!;
       // The second connection of an agent resumes the TLS session of the first.
       const options = { ...own, headers, agent: new Agent() };
-      // Its requests stay in the lane, but not those with "Connection: close".
+      // Its requests stay on the fast path, but not those with "Connection: close".
       const kept = { ...options, agent: new Agent({ keepAlive: true }) };
       const call = connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK, headers);
       const code = await call.then(

@@ -4,7 +4,7 @@ import type { Server as HttpListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
 import { type Timers, within } from "../../base/timers.ts";
-import { KEEP_ALIVE_MS } from "../../net/http/lane.ts";
+import { KEEP_ALIVE_MS } from "../../net/http/fast-path.ts";
 import type { Router } from "../../net/http/router.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
@@ -45,16 +45,16 @@ export async function startHttpServer(
   };
 }
 
-/** Returns a server that does not listen yet. Without `answer`, it has no lane. */
+/** Returns a server that does not listen yet. Without `answer`, it has no fast path. */
 export function createServer(
   context: FrontendContext,
   { listener, answer }: Pick<Router, "listener"> & Partial<Router>,
 ) {
   const { readiness, timers } = context;
-  const lane = answer && { answer, readiness, timers };
+  const fastPath = answer && { answer, readiness, timers };
   const server = createWebServer(context, listener, {
     keepAliveTimeout: KEEP_ALIVE_MS,
-    lane,
+    fastPath,
   });
   server.on("clientError", answerClientError);
   let closed: Promise<void> | undefined;

@@ -28,7 +28,7 @@ const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
 const SLICE_BYTES = 1_024;
 
-/** A connection of node:http, or of the lane. */
+/** A connection of node:http, or of the fast path. */
 export interface HttpTenant extends Tenant {
   /** Whether a whole request has arrived and waits for its response. */
   readonly isAnswering: boolean;

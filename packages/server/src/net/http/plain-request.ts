@@ -1,4 +1,4 @@
-// Reads the plainest requests of HTTP/1.1, for the lane. It rejects nothing: node:http judges all other input.
+// Reads the plainest requests of HTTP/1.1, for the fast path. It rejects nothing: node:http judges all other input.
 
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";

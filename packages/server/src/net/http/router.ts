@@ -9,7 +9,7 @@ import type { PlainRequest } from "./plain-request.ts";
 /** If it throws or rejects, the caller gets the error as a problem. */
 export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => NowOrLater<void>;
 
-/** A route that returns its answer. So it serves both the lane and node:http. */
+/** A route that returns its answer. So it serves both the fast path and node:http. */
 export interface AnsweringRoute {
   readonly method: "GET" | "POST";
   answer(request: PlainRequest | IncomingMessage): NowOrLater<HttpAnswer>;
@@ -20,7 +20,7 @@ export type HttpRoutes = Record<string, HttpHandler | AnsweringRoute>;
 
 export interface Router {
   readonly listener: RequestListener;
-  /** For the lane. Returns undefined, and does nothing, if no AnsweringRoute fits. Never throws or rejects. */
+  /** For the fast path. Returns undefined, and does nothing, if no AnsweringRoute fits. Never throws or rejects. */
   readonly answer: (request: PlainRequest) => NowOrLater<HttpAnswer> | undefined;
 }
 

@@ -5,7 +5,7 @@ import { createServer as createSecureServer } from "node:https";
 import { type Account, ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
 import { http, watchHttp } from "./http-connection.ts";
-import { Lane, type LaneOptions } from "./lane.ts";
+import { FastPath, type FastPathOptions } from "./fast-path.ts";
 
 /**
  * Forward auth gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB.
@@ -24,7 +24,7 @@ const LIMITS = {
 export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
-  { lane, ...own }: ServerOptions & { readonly lane?: LaneOptions | undefined } = {},
+  { fastPath, ...own }: ServerOptions & { readonly fastPath?: FastPathOptions | undefined } = {},
 ) {
   const settings = { ...LIMITS, ...own };
   const server =
@@ -34,14 +34,14 @@ export function createWebServer(
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
-  const front = lane && ((account: Account, toHttp: () => void) => new Lane(account, lane, toHttp));
+  const front = fastPath && ((account: Account, toHttp: () => void) => new FastPath(account, fastPath, toHttp));
   const connections = watchHttp(server, budget, access, front);
   return Object.assign(server, {
     /** Spares connections whose whole request has arrived and waits for its response. */
     closeUnlessAnswering() {
       for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
     },
-    // That of node:http would miss the connections in the lane.
+    // That of node:http would miss the connections on the fast path.
     closeAllConnections() {
       for (const socket of connections.keys()) socket.destroy();
     },

@@ -56,7 +56,7 @@ export function drawConversation(random: SeededRandom): Conversation {
   const requests = random.between(1, 6);
   const pieces: string[] = [];
   for (let index = 0; index < requests; index += 1) {
-    // The lane ends at the first odd request, so most of those come last.
+    // The fast path ends at the first odd request, so most of those come last.
     const isOdd = !isHasty && random.below(index === requests - 1 ? 1 : 6) === 0;
     const isDamaged = isOdd && random.below(2) === 0;
     let text = drawRequest(random, isOdd && !isDamaged);

@@ -1,5 +1,5 @@
-// Holds the lane to node:http: the routes see the same requests, and the client gets the same bytes.
-// For a million requests: TIDEGATE_LANE_REQUESTS=1000000 npm run test:long -- THIS_FILE
+// Holds the fast path to node:http: the routes see the same requests, and the client gets the same bytes.
+// For a million requests: TIDEGATE_FAST_PATH_REQUESTS=1000000 npm run test:long -- THIS_FILE
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,7 +10,7 @@ import { sized } from "../../../../../test/support/size.ts";
 import { type Conversation, drawConversation } from "./conversations.ts";
 import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
 
-const REQUESTS = Number(process.env.TIDEGATE_LANE_REQUESTS ?? sized(30_000, 4_000));
+const REQUESTS = Number(process.env.TIDEGATE_FAST_PATH_REQUESTS ?? sized(30_000, 4_000));
 const AT_ONCE = 50;
 const DATE = /Date: \w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT\r\n/g;
 
@@ -44,27 +44,27 @@ async function play(port: ReturnType<typeof openMemoryPort>, all: readonly Conve
   return clients.map(({ socket }, index) => {
     const states = [before[index], stateOf(socket)];
     socket.destroy();
-    return { states, inLane: socket.inLane };
+    return { states, onFastPath: socket.onFastPath };
   });
 }
 
-test("the lane and node:http see the same requests and give the same answers", async (context) => {
-  const [lane, alone] = [openMemoryPort(context, true), openMemoryPort(context, false)];
-  const count = { requests: 0, inLane: 0 };
+test("the fast path and node:http see the same requests and give the same answers", async (context) => {
+  const [fastPath, alone] = [openMemoryPort(context, true), openMemoryPort(context, false)];
+  const count = { requests: 0, onFastPath: 0 };
   for (let seed = SEED; count.requests < REQUESTS; seed += 1) {
     const random = createSeededRandom(seed);
     const all = Array.from({ length: AT_ONCE }, () => drawConversation(random));
-    const [ours, theirs] = await Promise.all([play(lane, all), play(alone, all)]);
+    const [ours, theirs] = await Promise.all([play(fastPath, all), play(alone, all)]);
     for (const [index, conversation] of all.entries()) {
-      const { states, inLane } = ours[index]!;
+      const { states, onFastPath } = ours[index]!;
       count.requests += conversation.requests;
-      count.inLane += inLane;
+      count.onFastPath += onFastPath;
       if (isDeepStrictEqual(states, theirs[index]!.states)) continue;
       context.diagnostic(`Seed ${seed}: ${JSON.stringify(conversation)}`);
       assert.deepEqual(states, theirs[index]!.states);
     }
   }
-  context.diagnostic(`The lane answered ${count.inLane} of ${count.requests} requests.`);
-  assert.ok(count.inLane > count.requests / 3);
-  assert.deepEqual([lane.unexpected, alone.unexpected], [[], []]);
+  context.diagnostic(`The fast path answered ${count.onFastPath} of ${count.requests} requests.`);
+  assert.ok(count.onFastPath > count.requests / 3);
+  assert.deepEqual([fastPath.unexpected, alone.unexpected], [[], []]);
 });

@@ -1,4 +1,4 @@
-// The HTTP port without a network: sockets in memory, over a fake limiter, with or without the lane.
+// The HTTP port without a network: sockets in memory, over a fake limiter, with or without the fast path.
 
 import type { IncomingMessage } from "node:http";
 import { Duplex } from "node:stream";
@@ -23,8 +23,8 @@ export class MemorySocket extends Duplex {
   /** All bytes that the client has received, in latin1. */
   output = "";
   readonly seen: SeenRequest[] = [];
-  /** The number of requests that the lane answered. */
-  inLane = 0;
+  /** The number of requests that the fast path answered. */
+  onFastPath = 0;
   isReading = true;
 
   constructor() {
@@ -80,7 +80,7 @@ function createLimiter(): Limiter {
 /** Anonymous callers may check. The token "shop" may also reset. */
 export function openMemoryPort(
   context: TestContext,
-  hasLane: boolean,
+  hasFastPath: boolean,
   overrides: Partial<FrontendContext> = {},
 ) {
   const timers = createManualTimers();
@@ -95,7 +95,7 @@ export function openMemoryPort(
     ENDPOINTS.get(name),
   );
   const { listener, answer } = recording(createHttpRouter(options));
-  const { server, drain } = createServer(options, hasLane ? { listener, answer } : { listener });
+  const { server, drain } = createServer(options, hasFastPath ? { listener, answer } : { listener });
   const connect = () => {
     const socket = new MemorySocket();
     server.emit("connection", socket);
@@ -123,7 +123,7 @@ function recording({ listener, answer }: Router): Router {
       const answered = answer(request);
       if (answered === undefined) return undefined;
       record(request, request.body.toString("latin1"));
-      (request.socket as Duplex as MemorySocket).inLane += 1;
+      (request.socket as Duplex as MemorySocket).onFastPath += 1;
       return answered;
     },
   };

@@ -1,6 +1,6 @@
-// The lane in front of node:http. It answers plain requests one at a time, with the routes that node:http has too. At
+// The fast path in front of node:http. It answers plain requests one at a time, with the routes that node:http has too. At
 // anything else, it hands the connection to node:http for good, with all input that it has not answered. Its gain is in
-// docs/decisions/0054-a-lane-in-front-of-node-http.md.
+// docs/decisions/0054-a-fast-path-in-front-of-node-http.md.
 
 import type { Socket } from "node:net";
 import { httpDate } from "../../base/dates.ts";
@@ -11,7 +11,7 @@ import { type HttpTenant, http, REQUEST_BYTES } from "./http-connection.ts";
 import { readPlainRequest } from "./plain-request.ts";
 import type { Router } from "./router.ts";
 
-export interface LaneOptions extends Pick<Router, "answer"> {
+export interface FastPathOptions extends Pick<Router, "answer"> {
   readonly readiness: { readonly draining: boolean };
   readonly timers: Pick<Timers, "afterTurn">;
 }
@@ -24,7 +24,7 @@ const BYTES_PER_BYTE = 4;
 const corked: Socket[] = [];
 
 /** Reads from all connections before it writes to any. Clients then wake up less often, which saves a fifth. */
-function corkForTurn(socket: Socket, timers: LaneOptions["timers"]): void {
+function corkForTurn(socket: Socket, timers: FastPathOptions["timers"]): void {
   socket.cork();
   if (corked.push(socket) > 1) return;
   timers.afterTurn(() => {
@@ -32,9 +32,9 @@ function corkForTurn(socket: Socket, timers: LaneOptions["timers"]): void {
   });
 }
 
-export class Lane implements HttpTenant {
+export class FastPath implements HttpTenant {
   readonly #account: Account;
-  readonly #options: LaneOptions;
+  readonly #options: FastPathOptions;
   readonly #toHttp: () => void;
   /** The start of the next request. A new connection has begun its first one. */
   #start: Buffer | undefined = Buffer.alloc(0);
@@ -48,7 +48,7 @@ export class Lane implements HttpTenant {
     error: () => this.#account.socket.destroy(),
   });
 
-  constructor(account: Account, options: LaneOptions, toHttp: () => void) {
+  constructor(account: Account, options: FastPathOptions, toHttp: () => void) {
     this.#account = account;
     this.#options = options;
     this.#toHttp = toHttp;

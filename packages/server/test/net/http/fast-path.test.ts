@@ -1,4 +1,4 @@
-// The lane obeys the rules of every port: the budget, permissions, timeouts, back-pressure and draining.
+// The fast path obeys the rules of every port: the budget, permissions, timeouts, back-pressure and draining.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -54,19 +54,19 @@ const CLIENTS = {
 };
 
 for (const [client, request] of Object.entries(CLIENTS)) {
-  test(`requests of ${client} stay in the lane, also in two pieces`, async (context) => {
+  test(`requests of ${client} stay on the fast path, also in two pieces`, async (context) => {
     const { connect, timers } = openMemoryPort(context, true);
     const socket = await send(connect(), request, request.slice(0, -9), request.slice(-9));
     timers.advance(5_000);
     await send(socket, request);
-    assert.deepEqual([statuses(socket), socket.inLane], [[200, 200, 200], 3]);
+    assert.deepEqual([statuses(socket), socket.onFastPath], [[200, 200, 200], 3]);
   });
 }
 
-test("after another request, a connection never returns to the lane; both are timed", async (context) => {
+test("after another request, a connection never returns to the fast path; both are timed", async (context) => {
   const { connect, metrics } = openMemoryPort(context, true);
   const socket = await send(connect(), authRequest(), authRequest("Host: b\r\n"), authRequest());
-  assert.deepEqual([statuses(socket), socket.inLane], [[200, 200, 200], 1]);
+  assert.deepEqual([statuses(socket), socket.onFastPath], [[200, 200, 200], 1]);
   assert.equal(new Map(await countTimed(metrics, "http")).get("forward-auth"), 3);
 });
 
@@ -76,7 +76,7 @@ test("each request needs its own token, and a revoked token fails at once", asyn
   const socket = await send(connect(), reset, post("/v1/reset", "k"), reset);
   access.update({ access: { callers: {} } });
   await send(socket, reset, authRequest());
-  assert.deepEqual([statuses(socket), socket.inLane], [[200, 401, 200, 401, 401], 5]);
+  assert.deepEqual([statuses(socket), socket.onFastPath], [[200, 401, 200, 401, 401], 5]);
 });
 
 test("a stranger is asked to leave after 10 s", async (context) => {
@@ -113,8 +113,8 @@ test("a silent or slow client gets the timeouts of node:http", async (context) =
   await send(slow, authRequest().slice(30, 40));
   timers.advance(500);
   await Promise.all([send(silent, authRequest()), send(slow, authRequest().slice(40))]);
-  assert.deepEqual([statuses(silent), silent.inLane], [[200], 0]);
-  assert.deepEqual([statuses(slow), slow.inLane], [[200, 200], 1]);
+  assert.deepEqual([statuses(silent), silent.onFastPath], [[200], 0]);
+  assert.deepEqual([statuses(slow), slow.onFastPath], [[200, 200], 1]);
 });
 
 test("a connection ends 73 s after its last answer, or after 20 s without one", async (context) => {
@@ -163,7 +163,7 @@ test("a client that does not read is no longer read", async (context) => {
   const socket = openMemoryPort(context, true).connect();
   socket.isReading = false;
   await send(socket, ...Array.from({ length: 30 }, () => authRequest()));
-  assert.ok(socket.inLane > 0 && socket.seen.length < 10 && socket.isPaused());
+  assert.ok(socket.onFastPath > 0 && socket.seen.length < 10 && socket.isPaused());
 });
 
 test("a drain answers the request in flight and closes all connections", async (context) => {
