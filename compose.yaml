@@ -57,7 +57,7 @@ services:
     <<: *server
     image: valkey/valkey:9.1.2
     user: valkey
-    # A full Valkey must refuse new keys. If it evicted keys instead, limited clients would be free again.
+    # A full Valkey must reject new keys. If it evicted keys instead, limited clients would be free again.
     command: valkey-server --maxmemory 256mb --maxmemory-policy noeviction --appendonly yes
     mem_limit: 640m
     volumes: ["valkey:/data"]

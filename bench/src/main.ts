@@ -26,7 +26,7 @@ const COMPARISONS = new Map<
   [
     "against",
     (other, parts) =>
-      createAgainstBenchmark(other ?? refuse("against needs the path of another checkout"), parts),
+      createAgainstBenchmark(other ?? fail("against needs the path of another checkout"), parts),
   ],
   ["frontends", createFrontendsBenchmark],
   ["proxies", createProxiesBenchmark],
@@ -35,7 +35,7 @@ const COMPARISONS = new Map<
 const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
 const effort = process.argv.includes("--quick") ? QUICK : FULL;
 const resumes = process.argv.includes("--resume");
-if (resumes && names.length > 0) refuse("--resume continues a whole run, so it takes no names");
+if (resumes && names.length > 0) fail("--resume continues a whole run, so it takes no names");
 const chosen = COMPARISONS.has(names[0]) ? [comparison(names)] : names.map(named);
 const machine = describeMachine();
 console.log(`${machine}\n`);
@@ -59,7 +59,7 @@ async function runWhole(): Promise<void> {
   const missing = () => WHOLE_RUN.filter(({ name }) => run.sections[name] === undefined);
   const isSame = run.commit === commit && run.machine === machine && run.command === command;
   if (missing().length > 0 && !isSame) {
-    refuse(`the saved run is "${run.command}" at commit ${run.commit}, on ${run.machine}`);
+    fail(`the saved run is "${run.command}" at commit ${run.commit}, on ${run.machine}`);
   }
   for (const benchmark of missing()) {
     try {
@@ -94,27 +94,27 @@ async function runOne(benchmark: Benchmark): Promise<Section[]> {
 }
 
 function readResults(): Run {
-  if (!existsSync(RESULTS)) refuse("there is no saved run to resume");
+  if (!existsSync(RESULTS)) fail("there is no saved run to resume");
   // JSON writes NaN as null.
   return JSON.parse(readFileSync(RESULTS, "utf8"), (_, value) => value ?? Number.NaN) as Run;
 }
 
 function named(name: string): Benchmark {
-  return KNOWN.find((one) => one.name === name) ?? refuse(`unknown benchmark "${name}"`);
+  return KNOWN.find((one) => one.name === name) ?? fail(`unknown benchmark "${name}"`);
 }
 
 function comparison([name, path, ...parts]: readonly string[]): Benchmark {
-  if (name !== "against" && parts.length > 0) refuse(`${name} takes one path, of another checkout`);
+  if (name !== "against" && parts.length > 0) fail(`${name} takes one path, of another checkout`);
   if (!parts.every((part) => Object.hasOwn(PARTS, part)))
-    refuse(`the parts of against are ${Object.keys(PARTS).join(", ")}`);
+    fail(`the parts of against are ${Object.keys(PARTS).join(", ")}`);
   try {
     return COMPARISONS.get(name)!(path && resolve(path), parts);
   } catch (error) {
-    refuse(`${path} is no checkout of this repository: ${(error as Error).message}`);
+    fail(`${path} is no checkout of this repository: ${(error as Error).message}`);
   }
 }
 
-function refuse(problem: string): never {
+function fail(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
     `${problem}.\nThe arguments are ${known}, against PATH [PARTS], frontends [PATH], proxies [PATH], ` +

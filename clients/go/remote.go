@@ -31,8 +31,8 @@ const (
 var (
 	errOverload = fmt.Errorf("%w: the client has more calls than it can make in time", ErrUnavailable)
 	// After these two, the call was certainly not carried out.
-	errNotSent = errors.New("no connection")
-	errRefused = errors.New("HTTP 401")
+	errNotSent  = errors.New("no connection")
+	errRejected = errors.New("HTTP 401")
 )
 
 type reply struct {
@@ -98,7 +98,7 @@ func (r *remote) newAddress(url string) *address {
 			return counts.ConsecutiveFailures >= maxFailures || !hasClosed && counts.TotalSuccesses == 0
 		},
 		OnStateChange: func(_ string, from, to gobreaker.State) {
-			if from == gobreaker.StateClosed && errors.Is(*a.last.Load(), errRefused) && r.catalog.Load() == nil {
+			if from == gobreaker.StateClosed && errors.Is(*a.last.Load(), errRejected) && r.catalog.Load() == nil {
 				r.Logger.Warn("The Tidegate service rejects the client. Unless another address answers, every call "+
 					"fails. Check the Token or the certificate of the client.", "url", url, "error", *a.last.Load())
 			} else if from == gobreaker.StateClosed {
@@ -216,7 +216,7 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 			if hasFailed = err != nil; hasFailed && state == gobreaker.StateClosed {
 				r.failedAt.Store(new(time.Now()))
 			}
-			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRefused)
+			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRejected)
 			return result, err
 		})
 		if err == nil || errors.Is(err, errOverload) {
@@ -301,7 +301,7 @@ func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (r
 	err = json.Unmarshal(content, &result)
 	switch status := response.StatusCode; {
 	case status == http.StatusUnauthorized:
-		err = fmt.Errorf("%w: %s", errRefused, result.Detail)
+		err = fmt.Errorf("%w: %s", errRejected, result.Detail)
 		detail := fmt.Sprintf("the service at %s rejects the client (%v)", a.url, err)
 		r.rejection.Store(&Problem{Status: status, Detail: detail})
 		return reply{}, err

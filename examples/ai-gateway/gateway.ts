@@ -26,19 +26,19 @@ export function createGateway(limiter: Limiter, settings: GatewaySettings): Serv
     if (path === "/healthz")
       return limiter.ping().then(
         () => sendJson(response, 200, { status: "ok" }),
-        () => refuse(response, 503, "The store of the budgets does not answer."),
+        () => sendError(response, 503, "The store of the budgets does not answer."),
       );
     const { authorization = "", "x-api-key": key = authorization.replace(/^Bearer /i, "") } =
       request.headers;
     const caller = callers.get(hashOf(String(key)));
-    if (caller === undefined) return refuse(response, 401, "The API key is unknown.");
+    if (caller === undefined) return sendError(response, 401, "The API key is unknown.");
     if (request.method === "GET" && path === "/v1/models")
       return sendJson(response, 200, listModels(settings));
     if (request.method !== "POST" || !MAXIMUMS.has(path))
-      return refuse(response, 404, "There is no such API.");
+      return sendError(response, 404, "There is no such API.");
     try {
       if (count(caller.user, 1) > MAX_OPEN_REQUESTS)
-        return refuse(response, 429, "Too many of your requests are open.");
+        return sendError(response, 429, "Too many of your requests are open.");
       await forward(request, response, { limiter, settings, path, caller });
     } finally {
       count(caller.user, -1);
@@ -49,9 +49,9 @@ export function createGateway(limiter: Limiter, settings: GatewaySettings): Serv
     route(request, response).catch((error) => {
       if (response.headersSent || response.destroyed) return void response.destroy();
       if (error instanceof RangeError)
-        return refuse(response, 400, "The JSON is nested too deeply.");
+        return sendError(response, 400, "The JSON is nested too deeply.");
       console.error(`A call failed: ${error.cause?.message || error.cause?.code || error.message}`);
-      refuse(response, 502, "The gateway got no answer from the provider.");
+      sendError(response, 502, "The gateway got no answer from the provider.");
     }),
   );
 }
@@ -72,21 +72,21 @@ async function forward(
   response.on("close", () => left.abort());
   const text = await readBody(request);
   if (text === undefined)
-    return refuse(response, 413, `The request has more than ${MAX_BODY_BYTES} bytes.`);
+    return sendError(response, 413, `The request has more than ${MAX_BODY_BYTES} bytes.`);
   const parsing = await limiter.check({
     policy: "parsing",
     key: caller.user,
     cost: valuesIn(text),
   });
   if (!parsing.allowed)
-    return refuse(response, parsing.retryAfterMs === null ? 413 : 429, "Too many JSON values.");
+    return sendError(response, parsing.retryAfterMs === null ? 413 : 429, "Too many JSON values.");
   const body = fieldsOf(text);
   const problem = problemOf(path, body);
-  if (problem !== undefined) return refuse(response, 400, problem);
+  if (problem !== undefined) return sendError(response, 400, problem);
   const upstream = settings.upstreams.find(({ models }) =>
     Object.hasOwn(models, String(body.model)),
   );
-  if (upstream === undefined) return refuse(response, 404, "The model is not in /v1/models.");
+  if (upstream === undefined) return sendError(response, 404, "The model is not in /v1/models.");
 
   const limitedFetch = limitFetch({
     limiter,
@@ -96,7 +96,7 @@ async function forward(
     ],
     provider: { policy: "provider", key: upstream.name },
     prices: upstream.models,
-    otherPaths: "refuse",
+    otherPaths: "reject",
   });
   const answer = await limitedFetch(upstream.url + path.slice("/v1".length), {
     method: "POST",
@@ -108,7 +108,7 @@ async function forward(
   });
   // That answer may quote a part of the key, and the caller would doubt their own.
   if (answer.status === 401)
-    throw new Error(`${upstream.name} refuses the key: check its keyVariable`);
+    throw new Error(`${upstream.name} rejects the key: check its keyVariable`);
   response.writeHead(
     answer.status,
     [...answer.headers].filter(([name]) => PASSED_BACK.includes(name)).flat(),
@@ -157,7 +157,7 @@ async function readBody(request: IncomingMessage): Promise<string | undefined> {
   return bytes > MAX_BODY_BYTES ? undefined : Buffer.concat(chunks).toString();
 }
 
-function refuse(response: ServerResponse, status: number, message: string): void {
+function sendError(response: ServerResponse, status: number, message: string): void {
   sendJson(response, status, { type: "error", error: { type: "gateway_error", message } });
 }
 

@@ -45,7 +45,7 @@ export function fieldsOf(text: string): Fields {
   }
 }
 
-/** Returns the reason to refuse a request, if there is one. */
+/** Returns the reason to reject a request, if there is one. */
 export function problemOf(path: string, body: Fields): string | undefined {
   if (typeof body.model !== "string") return "Send a JSON object with a model.";
   for (const [name, value] of Object.entries(body)) {
@@ -95,7 +95,7 @@ export function bound(
   const names = MAXIMUMS.get(path)!;
   const asked = names.map((name) => body[name]).find(Boolean) ?? settings.defaultOutputTokens;
   for (const name of names) delete sent[name];
-  // Lowered, not refused: some clients ask for all that the model can write.
+  // Lowered, not rejected: some clients ask for all that the model can write.
   for (const name of path === CHAT ? upstream.maximumFields : names)
     sent[name] = Math.min(Number(asked), settings.maxOutputTokens);
   if (path === CHAT && body.stream) sent.stream_options = { include_usage: true };

@@ -37,7 +37,7 @@ const upstream = v.strictObject({
       ),
     ),
   ),
-  /** Ollama ignores the first name. OpenAI refuses both together, and its reasoning models refuse the second. */
+  /** Ollama ignores the first name. OpenAI rejects both together, and its reasoning models reject the second. */
   maximumFields: v.optional(
     v.pipe(v.array(v.picklist(CHAT_MAXIMUMS)), v.nonEmpty()),
     CHAT_MAXIMUMS,

@@ -47,7 +47,7 @@ function pairsOf(body, pattern) {
   });
 }
 
-/** Replaces variables by other code. If a replaced name is declared again in `code`, Lua refuses the result. */
+/** Replaces variables by other code. If a replaced name is declared again in `code`, Lua rejects the result. */
 export function replaceNames(code, replacements) {
   return code.replaceAll(TOKENS, (token, name) => replacements.get(name) ?? token);
 }

@@ -6,7 +6,7 @@
 
 import { functionsOf, namesIn, replaceNames, withoutFunctions } from "./module.mjs";
 
-/** Lua refuses a function that captures more variables. */
+/** Lua rejects a function that captures more variables. */
 const MAX_VARIABLES = 60;
 
 /** A call that needs one function of a group needs most of them. To define them together takes half the time. */

@@ -36,7 +36,7 @@ export const STRANGER_TLS: PeerTls = {
 export interface TestNode {
   readonly transport: HttpTransport;
   readonly received: string[];
-  readonly refused: string[];
+  readonly rejected: string[];
   readonly lost: string[];
   /** Opens the transport, if it was started with `shut`. */
   open(): void;
@@ -65,7 +65,7 @@ export async function startNode(
   { maxBytes = 262_144, shut = false, ...options }: TestNodeOptions = {},
 ): Promise<TestNode> {
   const received: string[] = [];
-  const refused: string[] = [];
+  const rejected: string[] = [];
   const lost: string[] = [];
   if (!clusters.has(context)) {
     const members = await freeAddresses(5);
@@ -76,7 +76,7 @@ export async function startNode(
     listen: unused.shift() ?? "127.0.0.1:0",
     members,
     telemetry: {
-      refused: (reason) => refused.push(reason),
+      rejected: (reason) => rejected.push(reason),
       lost: (reason) => lost.push(reason),
     },
     ...options,
@@ -86,5 +86,5 @@ export async function startNode(
     void transport.open((message) => received.push(Buffer.from(message).toString()), maxBytes);
   };
   if (!shut) open();
-  return { transport, received, refused, lost, open };
+  return { transport, received, rejected, lost, open };
 }

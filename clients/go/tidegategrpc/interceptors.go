@@ -87,9 +87,9 @@ func intercept(ctx context.Context, client *tidegate.Client, options Options, ne
 		case decision.Allowed:
 			result = next(ctx, latency)
 		case decision.Denial.Status == http.StatusTooManyRequests:
-			result = refuse(ctx, codes.ResourceExhausted, decision.Denial.Detail, decision.RetryAfter)
+			result = deny(ctx, codes.ResourceExhausted, decision.Denial.Detail, decision.RetryAfter)
 		default:
-			result = refuse(ctx, codes.Unavailable, decision.Denial.Detail, decision.RetryAfter)
+			result = deny(ctx, codes.Unavailable, decision.Denial.Detail, decision.RetryAfter)
 		}
 		return tidegate.Settlement{Outcome: outcomeOf(ctx, result), Latency: latency()}
 	}
@@ -99,12 +99,12 @@ func intercept(ctx context.Context, client *tidegate.Client, options Options, ne
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
 	}
-	return refuse(ctx, codes.Internal, "The rate limiter failed.", tidegate.Never)
+	return deny(ctx, codes.Internal, "The rate limiter failed.", tidegate.Never)
 }
 
-// refuse sends the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also
+// deny sends the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also
 // wait beyond its deadline, and then report DeadlineExceeded instead of the denial.
-func refuse(ctx context.Context, code codes.Code, detail string, wait time.Duration) error {
+func deny(ctx context.Context, code codes.Code, detail string, wait time.Duration) error {
 	ms := wait.Milliseconds()
 	if deadline, ok := ctx.Deadline(); wait > maxPushback || ok && wait >= time.Until(deadline) {
 		ms = -1

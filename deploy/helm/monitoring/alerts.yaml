@@ -56,14 +56,14 @@ groups:
             /#/?at={{ query "time()" | first | value | printf "%.0f" }}
 
       - alert: TidegateOverloaded
-        expr: sum by (namespace, job) (rate(rate_limiter_refused_total[2m])) > 0
+        expr: sum by (namespace, job) (rate(rate_limiter_shed_total[2m])) > 0
         for: 3m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} refuses requests"
+          summary: "{{ $labels.job }} sheds requests"
           description: >-
-            The nodes of {{ $labels.job }} receive more than they can decide in time, and refuse {{ $value | humanize }}
+            The nodes of {{ $labels.job }} receive more than they can decide in time, and shed {{ $value | humanize }}
             calls and connections a second. Limits stay in force.
           runbook_url: docs/operations.md#tidegateoverloaded
           dashboard_url: >-

@@ -4,7 +4,7 @@
 import { type CheckRequest, TidegateError } from "tidegate";
 import { fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";
 import { messageOf, requestError } from "tidegate/validation";
-import { CONNECT_MS, type Endpoint, RefusedError } from "./endpoint.ts";
+import { CONNECT_MS, type Endpoint, RejectedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
 import { type BatchAnswer, type BatchReply, MAX_BYTES, MAX_CALLS } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
@@ -152,11 +152,11 @@ export class Batches {
         return reply;
       } catch (error) {
         // If other calls of its burst were answered, the queue sheds these, and the circuit must stay closed.
-        if (error instanceof RefusedError || busyAnswers() === answersBefore)
+        if (error instanceof RejectedError || busyAnswers() === answersBefore)
           endpoint.failed(generation, messageOf(error));
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
         spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
-        if (error instanceof RefusedError || batch.calls.length === 0) continue;
+        if (error instanceof RejectedError || batch.calls.length === 0) continue;
         // The address may have carried the calls out, so they are not sent again.
         const restMs = this.#timeoutMs - spentMs;
         if (restMs <= 0) break;
@@ -171,7 +171,7 @@ export class Batches {
     const { mirror, timing } = this.#context;
     const timeout = new Timeout(timeoutMs, { ...timing, store: {} });
     const reply = endpoint.post(batch.calls, mirror.version);
-    reply.catch((error) => error instanceof RefusedError || BATCHES.late(batch, { answers: [] }));
+    reply.catch((error) => error instanceof RejectedError || BATCHES.late(batch, { answers: [] }));
     return new PendingCall(timeout, BATCHES, batch).wait(reply);
   }
 }

@@ -66,9 +66,9 @@ export function createClient<Name extends string = string>(options: ClientOption
       }),
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,
-    setPolicy: refuseChange,
-    setOverride: refuseChange,
-    deletePolicy: refuseChange,
+    setPolicy: rejectChange,
+    setOverride: rejectChange,
+    deletePolicy: rejectChange,
     ping: () => remote.ping(),
     close() {
       const closed = remote.close();
@@ -87,7 +87,7 @@ async function inMirror(change: () => Promise<void>): Promise<void> {
   }
 }
 
-function refuseChange(): never {
+function rejectChange(): never {
   const message =
     "a client cannot change policies; edit the file of the service, or use its admin API";
   throw new TidegateError("INVALID_OPTION", message);

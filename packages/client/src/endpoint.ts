@@ -4,7 +4,7 @@ import type { Telemetry } from "tidegate";
 import { Circuit, systemRandom, type Timing } from "tidegate/internal";
 import { messageOf } from "tidegate/validation";
 import type { ClientSettings } from "./client-options.ts";
-import { type BatchReply, isRefusal, type ServiceProblem } from "./protocol.ts";
+import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 import { type BatchTransport, createTransport, isUnsent } from "./transport.ts";
 
@@ -12,7 +12,7 @@ import { type BatchTransport, createTransport, isUnsent } from "./transport.ts";
 export const CONNECT_MS = 1_000;
 
 /** The service has not carried out the batch, so another address may receive it. */
-export class RefusedError extends Error {}
+export class RejectedError extends Error {}
 
 export class Endpoint {
   /** Whether no batch has succeeded or failed yet. */
@@ -59,7 +59,7 @@ export class Endpoint {
 
   /**
    * Sends calls, each in JSON.
-   * @throws RefusedError, or another Error if the service may have carried them out.
+   * @throws RejectedError, or another Error if the service may have carried them out.
    */
   async post(calls: readonly string[], catalogVersion = ""): Promise<BatchReply> {
     const body = `{"calls":[${calls.join()}],"catalogVersion":${JSON.stringify(catalogVersion)}}`;
@@ -68,7 +68,7 @@ export class Endpoint {
     if (status === 200 && reply?.answers?.length === calls.length) return reply as BatchReply;
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;
     if (status === 401) this.rejection = message;
-    throw status === 401 || isRefusal(reply) ? new RefusedError(message) : new Error(message);
+    throw status === 401 || isRejection(reply) ? new RejectedError(message) : new Error(message);
   }
 
   close(): void {
@@ -90,7 +90,7 @@ export class Endpoint {
       // The message of fetch is "fetch failed". If a name has several addresses, that of node:http is empty.
       const cause = Object(error).cause ?? error;
       const reason = messageOf(cause) || cause.code;
-      throw isUnsent(error) ? new RefusedError(reason) : new Error(reason);
+      throw isUnsent(error) ? new RejectedError(reason) : new Error(reason);
     } finally {
       cancel();
       this.#inFlight.delete(request);

@@ -41,7 +41,7 @@ export interface PolicyCatalog {
   readonly region?: string;
 }
 
-/** Whether the service refused the work before it took any units. */
-export function isRefusal(problem: Partial<ServiceProblem> | undefined): boolean {
+/** Whether the service rejected the work before it took any units. */
+export function isRejection(problem: Partial<ServiceProblem> | undefined): boolean {
   return /^urn:problem-type:tidegate:(overloaded|stopping)$/.test(problem?.type ?? "");
 }

@@ -29,7 +29,7 @@ import { Batches, UnavailableError } from "./batches.ts";
 import type { ClientSettings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
 import { denialOf, Mirror } from "./mirror.ts";
-import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts";
+import { type BatchAnswer, isRejection, type ServiceProblem } from "./protocol.ts";
 import { QueuedCalls } from "./queued-calls.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
@@ -119,7 +119,7 @@ export class Remote {
         url,
         late: receiveLate,
       });
-      if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
+      if (isRejection(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
       // Without policies, the fallback would allow everybody for ever.

@@ -3,7 +3,7 @@
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
 import {
   listOf,
-  refuseOtherFields,
+  rejectOtherFields,
   requestsOf,
   validateCost,
   validateId,
@@ -26,7 +26,7 @@ export function keyBody(request: KeyRequest): KeyRequest {
   if (policy !== undefined && typeof policy !== "string")
     throw requestError("policy", "a policy's name", policy);
   validateKey(key);
-  refuseOtherFields(request);
+  rejectOtherFields(request);
   return { policy, key, plan, limits };
 }
 

@@ -99,7 +99,7 @@ async function settle(
     } catch (error) {
       if (attempts === 1 || isUnavailable(error)) throw error;
       // The caller has moved on and cannot correct it, so at least release the permits.
-      const message = `A pending settlement was refused, and the estimate stays charged: ${messageOf(error)}`;
+      const message = `A pending settlement was rejected, and the estimate stays charged: ${messageOf(error)}`;
       remote.telemetry.onWarning?.({ code: "TIDEGATE_SETTLEMENT_LOST", message });
       return post(undefined);
     }

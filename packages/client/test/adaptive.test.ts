@@ -29,10 +29,10 @@ test("sends the priority, the outcome and the latency, and the metrics show the 
 
 test("extends and settles at the address that granted the permit", async (t) => {
   const [first, second] = [await serve(t, { policies }), await serve(t, { policies })];
-  let refuses = false;
+  let rejects = false;
   const proxy = await listen(
     createServer((req, res) => {
-      if (refuses)
+      if (rejects)
         return void res.writeHead(503).end('{"type":"urn:problem-type:tidegate:overloaded"}');
       const { method, headers } = req;
       req.pipe(request(first.url + req.url, { method, headers }, (answer) => answer.pipe(res)));
@@ -41,9 +41,9 @@ test("extends and settles at the address that granted the permit", async (t) => 
   t.after(proxy.close);
   const client = connect(t, { url: [proxy.url, second.url] });
   await client.ping();
-  refuses = true;
+  rejects = true;
   const held = await client.reserve(normal);
-  refuses = false;
+  rejects = false;
   assert.equal((await client.peek(normal)).remaining, 8, "the first address answers again");
   assert.equal(await client.extend(held), true);
   assert.equal((await client.settle(held, 1, { outcome: "overload" })).settled, true);

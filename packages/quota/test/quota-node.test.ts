@@ -81,7 +81,7 @@ async function createPair(ids = ["a"]) {
   return { world, nodes, busy, quiet, round, rates };
 }
 
-const REFUSES: ClaimLog = () => Promise.reject(new Error("refused"));
+const REJECTS: ClaimLog = () => Promise.reject(new Error("rejected"));
 
 for (const count of [1, 2]) {
   test(`a newcomer grows only after the other Envoy has confirmed (nodes: ${count})`, async () => {
@@ -183,10 +183,10 @@ test("an overdraft ends at once, also if the limit is too slow for other changes
 
 test("shares stay while the log is unavailable, and after it comes back empty", async () => {
   const { world, nodes, busy, quiet, round } = await createPair();
-  for (const log of [REFUSES, world.emptyLog()]) {
+  for (const log of [REJECTS, world.emptyLog()]) {
     world.log = log;
     for (let count = 0; count < 5; count += 1) await round();
-    assert.equal(nodes[0].failure !== undefined, log === REFUSES);
+    assert.equal(nodes[0].failure !== undefined, log === REJECTS);
   }
   assert.ok(busy.messages > 10);
   assert.deepEqual(new Set(quiet.received.slice(-10).map((one) => one!.capacity)), new Set([11]));
@@ -194,7 +194,7 @@ test("shares stay while the log is unavailable, and after it comes back empty", 
 
 test("without the log, each node has an equal part of a new key", async () => {
   const { world, quiet } = await createPair();
-  world.log = REFUSES;
+  world.log = REJECTS;
   quiet.report({}, ["new"]);
   await world.pass(1);
   assert.equal(quiet.rate(), 50);

@@ -53,7 +53,7 @@ export function createReloads(
   ];
   /** The configuration of the last reload, if it was applied. */
   let accepted: Configuration | undefined;
-  const refuse = (messages: readonly string[]) => {
+  const reject = (messages: readonly string[]) => {
     problems.set(
       "file",
       messages.map((one) => `the file is not applied: ${one}`),
@@ -64,13 +64,13 @@ export function createReloads(
   /** Applies the policies of a file. A file that is wrong or cut off changes nothing, and returns undefined. */
   async function reload(loaded: Reloaded) {
     if ("problems" in loaded)
-      return refuse(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
+      return reject(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
     const { configuration: next, warnings, mayBeCut } = loaded;
     if (next === accepted) return undefined;
-    const refusals = await inSlices(findRefusals(applied, next, mayBeCut), around.timers);
-    if (refusals.length > 0) return refuse(refusals);
+    const rejections = await inSlices(findRejections(applied, next, mayBeCut), around.timers);
+    if (rejections.length > 0) return reject(rejections);
     const amended = await apply({ ...next, ...amendment(next) }, warnings).catch((error) =>
-      refuse([messageOf(error)]),
+      reject([messageOf(error)]),
     );
     if (amended === undefined) return undefined;
     applied = next;
@@ -120,7 +120,7 @@ function createApply(
 }
 
 /** Returns the reasons not to apply `next`. A reload never opens a service; other removals wait for the writer. */
-export function* findRefusals(
+export function* findRejections(
   applied: Configuration,
   next: Configuration,
   mayBeCut = false,

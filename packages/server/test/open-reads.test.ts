@@ -7,7 +7,7 @@ import { MAX_OPEN_READS } from "../src/calls/open-reads.ts";
 import { startFrontends } from "./frontend-support.ts";
 import { createHttpClient } from "./service-support.ts";
 
-test("usage is refused while too many keys are being read, and answered again afterwards", async (context) => {
+test("usage is rejected while too many keys are being read, and answered again afterwards", async (context) => {
   const { limiter, url } = await startFrontends(context);
   const http = createHttpClient(Number(new URL(url).port));
   const store = Promise.withResolvers<never>();

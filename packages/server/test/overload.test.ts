@@ -250,7 +250,7 @@ test("trap 25: shed calls are denials with their own source, and are counted and
   );
   const admin = createHttpClient(service.addresses.admin.port);
   const series = readSeries((await admin("GET", "/metrics")).text);
-  assert.equal(series.get('rate_limiter_refused_total{kind="calls"}'), 900);
+  assert.equal(series.get('rate_limiter_shed_total{kind="calls"}'), 900);
   assert.equal(
     series.get('rate_limiter_request_total{policy="api",allowed="false",source="overload"}'),
     900,

@@ -224,7 +224,7 @@ const WRONG = [
 ] as const;
 
 for (const [fields, policy, message] of WRONG) {
-  test(`a stream with ${JSON.stringify(fields)} is refused: ${message.source}`, () => {
+  test(`a stream with ${JSON.stringify(fields)} is rejected: ${message.source}`, () => {
     const traffic = [{ rate: 1, keys: ["a"], ...fields }];
     const result = validateScenario(scenarioOf({ duration: "1s", traffic }, policy));
     assert.match("problems" in result ? result.problems[0]!.message : "valid", message);

@@ -44,14 +44,14 @@ for (const [name, create] of Object.entries(LIMITERS))
         assert.equal((await inUse(budgets.key)).output, 3);
       });
 
-    it("refuses a model without a price if a budget counts money", async (t) => {
+    it("rejects a model without a price if a budget counts money", async (t) => {
       const { call, reports } = setUp(t, { limiter: await create(t) });
       const response = await call(assert.fail, { model: "constructor" });
       assert.deepEqual([response.status, reports], [400, ["TIDEGATE_NO_PRICE"]]);
       assert.match(await response.text(), /has no price/);
     });
 
-    it("refuses a model without a price if only an override counts money", async (t) => {
+    it("rejects a model without a price if only an override counts money", async (t) => {
       const budgets = { policy: "org", key: "paying" };
       const { call, limiter } = setUp(t, { limiter: await create(t), budgets });
       assert.equal((await call(assert.fail, { model: "other" })).status, 400);
@@ -247,7 +247,7 @@ it("in an outage, onStoreFailure decides", async (t) => {
   }
 });
 
-it("an error in a function is reported, and refuses the call without a retry", async (t) => {
+it("an error in a function is reported, and rejects the call without a retry", async (t) => {
   const { call, reports } = setUp(t, { budgets: () => assert.fail(new Error("secret")) });
   const response = await call(assert.fail);
   assert.deepEqual(
@@ -292,7 +292,7 @@ it("wrong options throw at once", (t) => {
     [{ maxWait: "soon" }, /^maxWait must be/],
     [{ countTokens: 4 }, /^countTokens must be a function/],
     [{ fetch: 4 }, /^fetch must be a function/],
-    [{ otherPaths: "deny" }, /^otherPaths must be pass or refuse/],
+    [{ otherPaths: "deny" }, /^otherPaths must be pass or reject/],
     [{ unansweredCost: 0 }, /^unansweredCost must be input or estimate/],
     [{ limiter: undefined }, /^limiter must be/],
   ];

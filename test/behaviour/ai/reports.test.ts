@@ -309,9 +309,9 @@ describe("a function for the prices", () => {
     });
 });
 
-it("otherPaths refuses a POST that no budget counts, but none that is free", async (t) => {
+it("otherPaths rejects a POST that no budget counts, but none that is free", async (t) => {
   const { budget } = setUp(t);
-  const send = limitFetch({ ...budget, otherPaths: "refuse", fetch: async () => new Response() });
+  const send = limitFetch({ ...budget, otherPaths: "reject", fetch: async () => new Response() });
   const statusOf = async (path: string, method = "POST") =>
     (await send(`http://model.test${path}`, { method })).status;
   for (const path of ["/v1/images/generations", "/completion", "/api/pull", `${CHAT}/x_tokens`])

@@ -21,7 +21,7 @@ import {
   oneIn,
 } from "./draw-policy.ts";
 
-/** A midnight in the future, because the admin API refuses an override that has ended by the real clock. */
+/** A midnight in the future, because the admin API rejects an override that has ended by the real clock. */
 export const START_MS = Date.UTC(2100, 2, 1);
 const STEPS = 50;
 

@@ -1,4 +1,4 @@
-// Tries every feature with every coordination, frontend and call, and every pair of features. Collects the refusals.
+// Tries every feature with every coordination, frontend and call, and every pair of features. Collects the rejections.
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
@@ -90,7 +90,7 @@ export interface Try {
   readonly frontend: string;
   /** "" if the policy or the configuration is tried. */
   readonly call: string;
-  readonly isRefused: boolean;
+  readonly isRejected: boolean;
 }
 
 function combine(a: Feature, b: Feature = {}) {
@@ -101,8 +101,8 @@ function combine(a: Feature, b: Feature = {}) {
   return { policies: { web }, request, requests, options: { ...a.options, ...b.options } };
 }
 
-/** Resolves to whether a try is refused. Any other error is a fault. */
-async function refuses(attempt: () => Promise<unknown>): Promise<boolean> {
+/** Resolves to whether a try is rejected. Any other error is a fault. */
+async function rejects(attempt: () => Promise<unknown>): Promise<boolean> {
   try {
     await attempt();
     return false;
@@ -124,7 +124,7 @@ async function tryCalls(
   frontend: Frontend,
   { request, requests, options: given }: ReturnType<typeof combine>,
   finish: <Result>(call: Promise<Result>) => Promise<Result>,
-): Promise<Pick<Try, "frontend" | "call" | "isRefused">[]> {
+): Promise<Pick<Try, "frontend" | "call" | "isRejected">[]> {
   if (frontend.can?.([requests].flat(), given.id) === false) return [];
   const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
   const { cost: _, priority: __, ...key } = request;
@@ -151,7 +151,7 @@ async function tryCalls(
     tries.push({
       frontend: frontend.name,
       call,
-      isRefused: await refuses(() => finish<unknown>(attempt())),
+      isRejected: await rejects(() => finish<unknown>(attempt())),
     });
   }
   return tries;
@@ -162,7 +162,7 @@ async function tryLibrary(coordination: CoordinationName, all: ReturnType<typeof
     all.policies,
     1,
   );
-  if (await refuses(() => opening)) return [{ frontend: "library", call: "", isRefused: true }];
+  if (await rejects(() => opening)) return [{ frontend: "library", call: "", isRejected: true }];
   const world = await opening;
   const tries = await tryCalls({ ...world.frontends[0]!, name: "library" }, all, world.finish);
   await world.close();
@@ -219,7 +219,7 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
     tries.push({
       frontend,
       call: "",
-      isRefused: await refuses(() => configure({ policies, ...settings })),
+      isRejected: await rejects(() => configure({ policies, ...settings })),
     });
   await service.reload({ configuration: await configure({ policies }) });
   // Only JSON can send an option that the service does not have.
@@ -239,7 +239,7 @@ export async function tryFeatures(
   for (const coordination of COORDINATIONS) {
     const opened = inFull.includes(coordination) && (await openService(context, coordination));
     for (const [index, [feature, own]] of features.entries()) {
-      const add = (other: string, some: Pick<Try, "frontend" | "call" | "isRefused">[]) =>
+      const add = (other: string, some: Pick<Try, "frontend" | "call" | "isRejected">[]) =>
         tries.push(...some.map((one) => ({ feature, other, coordination, ...one })));
       const alone = await tryLibrary(coordination, combine(own));
       add("", alone);

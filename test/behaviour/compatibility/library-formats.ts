@@ -167,11 +167,11 @@ export const gossipMessages: StoredFormat<string[]> = {
     return [...messages];
   },
   async read(context, messages) {
-    const refused: unknown[] = [];
-    const gossiped: Telemetry["gossiped"] = ({ reason }) => void (reason && refused.push(reason));
+    const rejected: unknown[] = [];
+    const gossiped: Telemetry["gossiped"] = ({ reason }) => void (reason && rejected.push(reason));
     const b = openPeer(context, "b", undefined, { gossiped });
     for (const message of messages) await b.receive(Buffer.from(message, "base64"));
-    assert.deepEqual(refused, []);
+    assert.deepEqual(rejected, []);
     // A node counts no replayed answer. The sample of its files shows that it applies the same layout.
     const read = messages.map((text) => readMessage(Buffer.from(text, "base64").subarray(0, -32)));
     assert.ok(read.every(({ header }) => header.address === "a" && header.to === "b"));

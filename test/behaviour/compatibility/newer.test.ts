@@ -1,4 +1,4 @@
-// Data of a newer version is refused or skipped with a message. Each case changes a sample as such a version might.
+// Data of a newer version is rejected or skipped with a message. Each case changes a sample as such a version might.
 
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
@@ -79,7 +79,7 @@ for (const [name, edit, message] of NEWER_PAGES) {
   });
 }
 
-test("a Worker and a Durable Object of different versions refuse each other", async () => {
+test("a Worker and a Durable Object of different versions reject each other", async () => {
   const newer: Edit = (text) => text.replace(/^\[1,/, "[2,");
   const objects = openObjects();
   const stores = [
@@ -186,7 +186,7 @@ test("saved counts of gossip in a newer format are skipped, with a warning", asy
   assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
 });
 
-test("a peer refuses a request of a newer kind", async () => {
+test("a peer rejects a request of a newer kind", async () => {
   const body = Buffer.from('{"kind":"transfer"}');
   const signature = createHmac("sha256", SECRET).update("admin request").update(body).digest();
   const { serve, asked } = openAdminPeer();
@@ -255,7 +255,7 @@ test("the status leaves out a node with a newer report, and says so", {
   });
 });
 
-test("the service refuses a field or a call of a newer client, and takes nothing", async (context) => {
+test("the service rejects a field or a call of a newer client, and takes nothing", async (context) => {
   const { http, client } = await startWith(context);
   const calls = [
     { method: "check", body: { ...ANN, discount: 1 } },

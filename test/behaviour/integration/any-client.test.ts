@@ -189,10 +189,10 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a serverless limiter reports an outage and recovers, with no timer between its calls", async (t) => {
-    let [isDown, refused] = [false, 0];
+    let [isDown, rejected] = [false, 0];
     const client = upstashOver((...call) => {
       if (!isDown) return send(...call);
-      refused += 1;
+      rejected += 1;
       return Promise.reject("down");
     });
     const timers = new Set<unknown>();
@@ -213,14 +213,14 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.equal(warnings.length, 1);
     assert.match(warnings[0]!, /^1 call to the shared store failed \(down\)/);
     assert.equal(timers.size, 0);
-    assert.ok(refused < 30, "the circuit opens");
+    assert.ok(rejected < 30, "the circuit opens");
     isDown = false;
     await eventually(async () =>
       assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 }),
     );
   });
 
-  test("a serverless limiter refuses hybrid", (t) => {
+  test("a serverless limiter rejects hybrid", (t) => {
     assert.throws(
       () => open(t, { client: upstashOver(send) }, { coordination: "hybrid" }),
       /"hybrid" needs timers between requests.*set it to "central"/,

@@ -167,7 +167,7 @@ export function ioredisOptions(
     assert.equal(source, "store");
   });
 
-  test("`reconnectOnError` may repeat a check that Redis has refused", async (t) => {
+  test("`reconnectOnError` may repeat a check that Redis has rejected", async (t) => {
     const reconnectOnError = ({ message }: Error) => {
       if (!message.includes("READONLY")) return false;
       void redis.client.replicaof("NO", "ONE");

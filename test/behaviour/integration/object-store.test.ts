@@ -122,7 +122,7 @@ test("the default timeout is 500 ms", async () => {
   assert.equal(timeouts[0], 500);
 });
 
-test("wrong options are refused, and a failing object gives the policy's answer", async () => {
+test("wrong options are rejected, and a failing object gives the policy's answer", async () => {
   const fetch = async () => new Response("", { status: 404 });
   const options = { binding: { getByName: () => ({ fetch }) }, waitUntil };
   for (const field of ["binding", "waitUntil", "objects"])

@@ -112,12 +112,12 @@ test("Redis has a certificate of its own authority, and demands one", {
     });
     await service.stop();
     await count({ url: `valkeys://localhost:${port}?family=4`, tls: { ca, cert, key, name } });
-    const refused = [
+    const rejected = [
       [{ cert, key }, /self.signed certificate|unable to verify/i],
       [{ ca, cert, key, name: "other.test" }, /other\.test/],
       [{ ca }, /certificate required|no connection/],
     ] as const;
-    for (const [tls, reason] of refused) {
+    for (const [tls, reason] of rejected) {
       const store = bareStore(redisStore({ url: `rediss://127.0.0.1:${port}`, tls }));
       const limiter = createLimiter({ store, policies });
       await assert.rejects(limiter.check({ policy: "api", key: "a" }), reason);

@@ -149,7 +149,7 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("checks beyond 100,000 waiting ones are refused at once", async () => {
+  test("checks beyond 100,000 waiting ones are rejected at once", async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await check(limiter);

@@ -78,7 +78,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
   await limiter.ping();
   await limiter.close();
   const log = (await redis.client.call("ACL", "LOG")) as unknown[];
-  assert.deepEqual(log, [], "nothing was refused");
+  assert.deepEqual(log, [], "nothing was rejected");
 });
 
 test("trap 24: a ping fails without a permission that the policies need", {

@@ -126,7 +126,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     assert.ok(seen.pexpireat! >= 9 && seen.pexpireat! <= 12, `${seen.pexpireat} moves in 10 s`);
   });
 
-  test("denials, peeks and refusals write nothing", async () => {
+  test("denials, peeks and rejections write nothing", async () => {
     await limiter.check({ policy: "api", key: "full", cost: 100 });
     await server.client.config("RESETSTAT");
     for (const cost of [50, 99, 101, 0]) await limiter.check({ policy: "api", key: "full", cost });
@@ -280,7 +280,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     await limiter.close();
   });
 
-  test("an id used by another request in one slot is refused, and other slots are refunded", async () => {
+  test("an id used by another request in one slot is rejected, and other slots are refunded", async () => {
     const limiter = createLimiter({ store: bareStore(redisStore({ url: cluster.url })), policies });
     const request = (key: string) => ({ policy: "api", key, cost: 40 });
     const left = async (key: string) =>

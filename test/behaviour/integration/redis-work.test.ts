@@ -131,7 +131,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 2);
   });
 
-  test("trap 13: a full Redis refuses all work, stores nothing for it, and recovers", async () => {
+  test("trap 13: a full Redis rejects all work, stores nothing for it, and recovers", async () => {
     await limiter.check({ policy: "log", key: "known" });
     await server.client.config("SET", "maxmemory", "1");
     const names = await server.client.keys("tidegate:v2:*");

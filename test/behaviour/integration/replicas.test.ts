@@ -210,7 +210,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     assert.deepEqual(new Set(sources), new Set(["fail-closed"]));
   });
 
-  test("refuses clients that may send a WAIT on another connection", () => {
+  test("rejects clients that may send a WAIT on another connection", () => {
     const pool = createClientPool({ url: "redis://127.0.0.1:1" });
     const cluster = createCluster({ rootNodes: [{ url: "redis://127.0.0.1:1" }] });
     for (const client of [pool, cluster]) {

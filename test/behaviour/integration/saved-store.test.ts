@@ -279,7 +279,7 @@ test("changes that nobody saves have a bound, and then need a snapshot", () => {
   assert.equal(saved.needsSnapshot, false);
 });
 
-test("a page of this version stays readable, and one of another version is refused", () => {
+test("a page of this version stays readable, and one of another version is rejected", () => {
   const { restarting, take } = open({ clock: manualClock() });
   const rows =
     '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw=="]';

@@ -52,12 +52,12 @@ async function startWriter(context: TestContext, file: string) {
   return writer;
 }
 
-test("a wrong file is refused at once", () => {
+test("a wrong file is rejected at once", () => {
   for (const file of ["", ":memory:", join(tmpdir(), "no", "such", "folder.db"), undefined])
     assert.throws(() => sqliteStore({ file: file! }), { code: "INVALID_OPTION", field: "file" });
 });
 
-test("a file that is no database, or is read-only, is refused at once", async (context) => {
+test("a file that is no database, or is read-only, is rejected at once", async (context) => {
   const text = createFile();
   writeFileSync(text, "These are no counts, and they must stay as they are.");
   assert.throws(() => sqliteStore({ file: text }), { field: "file", message: /not a database/ });

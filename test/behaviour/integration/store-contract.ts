@@ -265,7 +265,7 @@ export function storeContract(
       assert.ok(denied.every(({ allowed }) => !allowed));
     });
 
-    test("responds to a ping; close() settles calls in flight and refuses later ones", async () => {
+    test("responds to a ping; close() settles calls in flight and rejects later ones", async () => {
       const { limiter, policy, check } = limiterWith([fixedWindow({ limit: 9, window: AGES })]);
       await limiter.ping();
       const asks = Array.from({ length: 5 }, () => check("k"));

@@ -64,7 +64,7 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
     });
   });
 
-  test("trap 4: if different requests use one id at once, one is decided and the others are refused", async () => {
+  test("trap 4: if different requests use one id at once, one is decided and the others are rejected", async () => {
     await runRounds(fleet, 1_500, async (round) => {
       let count = 0;
       await race(fleet, { ...round, kills: 0 }, async () => {

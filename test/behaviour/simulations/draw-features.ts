@@ -4,7 +4,7 @@ import { adaptive, concurrency, fairShare, type Limit, tokenBucket } from "tideg
 import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
 import { chance, type SeededRandom } from "../../support/seeded-random.ts";
 
-/** Leaves out the configurations whose coordination refuses a feature. */
+/** Leaves out the configurations whose coordination rejects a feature. */
 export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario {
   const hasBackend = chance(random) < 0.7;
   const some = <Value>(share: number, value: Value) => (chance(random) < share ? [value] : []);

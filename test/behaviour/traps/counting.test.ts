@@ -126,8 +126,8 @@ inEveryWorld("counting", (world) => {
       const b = { ...request, key: "b", id: "b" };
       const batch = [a, request, request, { ...request, cost: 3 }, b];
       for (let time = 0; time < 2; time += 1) {
-        const refused = { code: "INVALID_REQUEST", field: "id" };
-        await assert.rejects(limiter.checkEach(batch), refused);
+        const rejected = { code: "INVALID_REQUEST", field: "id" };
+        await assert.rejects(limiter.checkEach(batch), rejected);
         for (const { policy, key } of [a, request, b]) {
           const { remaining } = await limiter.peek({ policy, key, cost: 0 });
           assert.equal(remaining, 8, `${name}: the others are decided, before it and behind it`);

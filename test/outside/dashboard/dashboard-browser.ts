@@ -47,9 +47,9 @@ export async function openDashboard(
     if (!request.url().startsWith(base)) problems.push(`request to ${request.url()}`);
   });
   page.on("console", (message) => {
-    // Chromium logs each refusal of the API, also if the page handles it.
-    const isRefusal = message.location().url.startsWith(`${base}admin/v1/`);
-    if (message.type() === "error" && !isRefusal) problems.push(message.text());
+    // Chromium logs each rejection of the API, also if the page handles it.
+    const isRejection = message.location().url.startsWith(`${base}admin/v1/`);
+    if (message.type() === "error" && !isRejection) problems.push(message.text());
   });
   t.after(async () => {
     await page.close();

@@ -33,7 +33,7 @@ const STEP_MS = 600_000;
 const card = (page: Page, name: string) =>
   page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
 
-/** Three nodes record a day. A key is refused at 03:00, and Redis is down from 04:00. Returns a new node. */
+/** Three nodes record a day. A key is denied at 03:00, and Redis is down from 04:00. Returns a new node. */
 async function recordDay(t: TestContext) {
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
@@ -74,7 +74,7 @@ async function recordDay(t: TestContext) {
   return start();
 }
 
-test("three clicks find who was refused at 03:00, by which limit, and whether Redis was down", async (t) => {
+test("three clicks find who was denied at 03:00, by which limit, and whether Redis was down", async (t) => {
   let page: Page;
   // An open page would log the end of the service as an error.
   t.after(() => page?.close());

@@ -72,7 +72,7 @@ for (const [name, createFiles] of Object.entries(FILES)) {
   });
 }
 
-test("while Redis is down, a warning is on top and a refused form can be sent again", async (t) => {
+test("while Redis is down, a warning is on top and a rejected form can be sent again", async (t) => {
   let redis = await startRedis();
   t.after(() => redis.stop());
   const node = await startNode(t, onRedis(redis.url));
@@ -104,7 +104,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await see(page, "on 2 nodes");
   await redis.stop();
   const alert = page.getByRole("alert");
-  await see(alert, "api allows all requests; login refuses all requests.");
+  await see(alert, "api allows all requests; login denies all requests.");
   await see(alert, /^Cause: /);
   await see(page, "on 1 of 2 nodes");
   await see(page.locator(".tiles"), "+ unknown");
@@ -118,7 +118,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await alert.getByRole("link", { name: "login" }).click();
   assert.match(page.url(), /#\/policy\?name=login&from=20/);
   await visit(page, "key?policy=login&key=a");
-  await see(page.locator(".verdict"), "the policy refuses requests while");
+  await see(page.locator(".verdict"), "the policy denies requests while");
   assert.doesNotMatch(await page.locator(".verdict").innerText(), /wait ends/);
   await alert.getByRole("link", { name: "See the nodes" }).first().click();
   assert.match(page.url(), /#\/nodes\?from=20/);

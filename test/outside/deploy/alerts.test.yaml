@@ -70,12 +70,12 @@ tests:
               runbook_url: docs/operations.md#tidegatewrongconfiguration
               dashboard_url: /#/nodes?at=900
 
-  - name: TidegateOverloaded fires if requests are refused for minutes, and not for a moment
+  - name: TidegateOverloaded fires if requests are shed for minutes, and not for a moment
     interval: 1m
     input_series:
-      - series: 'rate_limiter_refused_total{job="tidegate", instance="one", kind="calls"}'
+      - series: 'rate_limiter_shed_total{job="tidegate", instance="one", kind="calls"}'
         values: 0x5 0+600x20
-      - series: 'rate_limiter_refused_total{job="burst", instance="one", kind="calls"}'
+      - series: 'rate_limiter_shed_total{job="burst", instance="one", kind="calls"}'
         values: 0x5 600x20
     alert_rule_test:
       - { alertname: TidegateOverloaded, eval_time: 7m }
@@ -84,9 +84,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: tidegate }
             exp_annotations:
-              summary: tidegate refuses requests
+              summary: tidegate sheds requests
               description: >-
-                The nodes of tidegate receive more than they can decide in time, and refuse 10 calls and connections a
+                The nodes of tidegate receive more than they can decide in time, and shed 10 calls and connections a
                 second. Limits stay in force.
               runbook_url: docs/operations.md#tidegateoverloaded
               dashboard_url: /#/?at=900

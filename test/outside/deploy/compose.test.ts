@@ -22,7 +22,7 @@ const { status, stdout, stderr } = spawnSync("cmd", ["-format", "json", "compose
   cwd: ROOT,
   encoding: "utf8",
 });
-assert.equal(status, 0, `Compose refuses the file: ${stderr}`);
+assert.equal(status, 0, `Compose rejects the file: ${stderr}`);
 const services: Record<string, Service> = JSON.parse(stdout).services;
 const files = Object.values(services)
   .flatMap(({ volumes = [] }) => volumes.filter(({ type }) => type === "bind"))

@@ -203,7 +203,7 @@ test("deploy/kubernetes.yaml is what `npm run manifests` writes", async () => {
   });
 });
 
-test("a long release name makes no name that Kubernetes refuses", () => {
+test("a long release name makes no name that Kubernetes rejects", () => {
   const objects = objectsOf(render(OPTIONS.gossip!, "r".repeat(53)));
   const names = objects.map(({ metadata }) => metadata.name);
   assert.deepEqual(
@@ -293,7 +293,7 @@ test("the alerts and the dashboard are those of deploy/helm/monitoring", () => {
   assert.equal(data!["tidegate.json"], read("deploy/helm/monitoring/dashboard.json"));
 });
 
-const REFUSED: readonly (readonly [string, readonly string[], RegExp])[] = [
+const REJECTED: readonly (readonly [string, readonly string[], RegExp])[] = [
   [
     "no place for the counts",
     [],
@@ -329,8 +329,8 @@ test("limits that come by xDS need no policies", () => {
   assert.equal(status, 0, stderr);
 });
 
-for (const [name, args, message] of REFUSED) {
-  test(`${name}: refused with the remedy`, () => {
+for (const [name, args, message] of REJECTED) {
+  test(`${name}: rejected with the remedy`, () => {
     const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);
     assert.equal(status, 1);
     assert.match(stderr, message);

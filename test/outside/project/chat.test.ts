@@ -11,7 +11,7 @@ import { browser, see } from "../dashboard/dashboard-browser.ts";
 /** Stops the server's clock, so that no message comes back on a slow machine. */
 const STOPPED_CLOCK = "data:text/javascript,performance.now = () => 0";
 
-test("the tabs of a user share a limit, and only the sender sees a refusal", async (t) => {
+test("the tabs of a user share a limit, and only the sender sees a denial", async (t) => {
   const args = [
     "--conditions=@tidegate/source",
     "--import",

@@ -124,7 +124,7 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
     await assertExact(running, "log");
     await assertExact(running, "local");
   });
-  await t.test(behind === "rest" ? "refuses hybrid" : "is exact with leases", async () => {
+  await t.test(behind === "rest" ? "rejects hybrid" : "is exact with leases", async () => {
     if (behind === "rest") return assert.rejects(call("addHybrid"), /needs timers between/);
     await call("addHybrid");
     await assertExact(running, "leased");

@@ -43,7 +43,7 @@ async function take(limiter: Limiter, key: string, cost = 1) {
   return (await limiter.check({ policy: "api", key, cost })).source;
 }
 
-test("wrong options are refused", () => {
+test("wrong options are rejected", () => {
   for (const pool of [undefined, new pg.Client(), server.url])
     assert.throws(() => postgresStore({ pool: pool as never }), { field: "pool" });
   for (const table of ["", "a;b", "Limits", "a.b.c", "x".repeat(56)])

@@ -210,7 +210,7 @@ for (const proxy of [envoy, twemproxy]) {
   });
 }
 
-test("twemproxy refuses a database number, and the error names that", async (context) => {
+test("twemproxy rejects a database number, and the error names that", async (context) => {
   const url = await startProgram(context, twemproxy(ports(), true));
-  await assert.rejects(open(context, { url: `${url}/1` }).ping(), /refuses a database number/);
+  await assert.rejects(open(context, { url: `${url}/1` }).ping(), /rejects a database number/);
 });

@@ -123,7 +123,7 @@ test("the usage is hidden also beside text, and if a line arrives in pieces", as
   assert.equal(await text(hideUsage(body)), `${event({ choices })}\n\n`);
 });
 
-test("the upstream gets its own key, and the caller never sees a refusal of it", async (context) => {
+test("the upstream gets its own key, and the caller never sees a rejection of it", async (context) => {
   process.env.UPSTREAM_KEY = "secret";
   const { url, received, model } = await start(context, { keyVariable: "UPSTREAM_KEY" });
   for (const path of [CHAT, "messages"]) await (await post(url, path, {})).text();
@@ -139,10 +139,10 @@ test("the upstream gets its own key, and the caller never sees a refusal of it",
     .removeAllListeners("request")
     .on("request", (_, response) => response.writeHead(401).end("secret"));
   const log = context.mock.method(console, "error", () => {});
-  const refused = await post(url, CHAT, {});
-  assert.equal(refused.status, 502);
-  assert.doesNotMatch(await refused.text(), /secret/);
-  assert.match(log.mock.calls[0]!.arguments[0], /main refuses the key/);
+  const rejected = await post(url, CHAT, {});
+  assert.equal(rejected.status, 502);
+  assert.doesNotMatch(await rejected.text(), /secret/);
+  assert.match(log.mock.calls[0]!.arguments[0], /main rejects the key/);
 });
 
 test("a user cannot hold any number of uploads open", async (context) => {
@@ -164,7 +164,7 @@ test("JSON that is nested too deeply is the caller's fault", async (context) => 
   assert.equal((await fetch(`${url}/v1/responses`, { method: "POST", headers, body })).status, 400);
 });
 
-test("refused requests cannot keep the gateway parsing", async (context) => {
+test("rejected requests cannot keep the gateway parsing", async (context) => {
   const { url } = await start(context, {}, manualClock());
   const statusOf = async () => (await post(url, CHAT, { unknown: ",".repeat(300_000) })).status;
   assert.deepEqual([await statusOf(), await statusOf()], [400, 429]);

@@ -31,12 +31,12 @@ test("nodes with separate connections share one limit in Redis", {
   for (const key of keys) assert.ok((await redis.client.pttl(key)) > 0, "which expires");
 });
 
-test("a Redis that refuses writes is reported", {
+test("a Redis that rejects writes is reported", {
   skip: onlyLong || withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
-  // Like a full Redis: it responds to pings, and refuses writes.
+  // Like a full Redis: it responds to pings, and rejects writes.
   await redis.client.config("SET", "maxmemory", "1");
   const full = await startDemo(["--redis", redis.url]).ended;
   assert.equal(full.code, 2);
@@ -47,10 +47,10 @@ test("the error names a missing Redis password", { skip: onlyLong || withoutRedi
   const redis = await startRedis();
   t.after(() => redis.stop());
   await redis.client.config("SET", "requirepass", "hunter2");
-  const refused = await startDemo(["--redis", redis.url]).ended;
+  const rejected = await startDemo(["--redis", redis.url]).ended;
   const remedy =
     "Pass it as redis://user:password@host:6379, or without the user if Redis has none.\n";
-  assert.deepEqual(refused, {
+  assert.deepEqual(rejected, {
     code: 2,
     stdout: "",
     stderr: `demo: --redis ${redis.url} cannot be used: it requires a password.\n${remedy}`,

@@ -115,40 +115,41 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
   });
 });
 
-const refused: readonly (readonly [string, readonly string[], Record<string, string>, RegExp])[] = [
+const rejected: readonly (readonly [string, readonly string[], Record<string, string>, RegExp])[] =
   [
-    "no redis-server",
-    [],
-    {},
-    /^demo: the demo needs a Redis.*apt-get install.*brew install.*docker run.*--redis redis:/s,
-  ],
-  [
-    "a redis-server that does not exist",
-    [],
-    { TIDEGATE_REDIS_SERVER: "/nowhere/redis-server" },
-    /^demo: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
-  ],
-  [
-    "a Cluster",
-    ["--redis", "redis+cluster://:hunter2@a:1,b:2"],
-    {},
-    /--redis must be one server without TLS.*got "redis\+cluster:\/\/\*\*\*@a:1,b:2"/,
-  ],
-  ["TLS", ["--redis", "rediss://a:1"], {}, /--redis must be one server without TLS/],
-  ["no address", ["--redis", "memory"], {}, /--redis must be the address of a Redis/],
-  ["a wrong address", ["--redis", "http://a"], {}, /--redis must be a Redis address such as /],
-  [
-    "unreachable Redis",
-    ["--redis", "redis://:hunter2@127.0.0.1:1"],
-    {},
-    /^demo: --redis redis:\/\/\*\*\*@127\.0\.0\.1:1 cannot be used: .*\nIs Redis running there\? Without --redis/,
-  ],
-  ["no nodes", ["--nodes", "0"], {}, /whole number from 1 to 50/],
-  ["an unknown option", ["--node", "2"], {}, /Unknown option '--node'.*Usage:/s],
-  ["too short a time", ["--seconds", "4"], {}, /whole number from 5 to 3600/],
-];
+    [
+      "no redis-server",
+      [],
+      {},
+      /^demo: the demo needs a Redis.*apt-get install.*brew install.*docker run.*--redis redis:/s,
+    ],
+    [
+      "a redis-server that does not exist",
+      [],
+      { TIDEGATE_REDIS_SERVER: "/nowhere/redis-server" },
+      /^demo: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
+    ],
+    [
+      "a Cluster",
+      ["--redis", "redis+cluster://:hunter2@a:1,b:2"],
+      {},
+      /--redis must be one server without TLS.*got "redis\+cluster:\/\/\*\*\*@a:1,b:2"/,
+    ],
+    ["TLS", ["--redis", "rediss://a:1"], {}, /--redis must be one server without TLS/],
+    ["no address", ["--redis", "memory"], {}, /--redis must be the address of a Redis/],
+    ["a wrong address", ["--redis", "http://a"], {}, /--redis must be a Redis address such as /],
+    [
+      "unreachable Redis",
+      ["--redis", "redis://:hunter2@127.0.0.1:1"],
+      {},
+      /^demo: --redis redis:\/\/\*\*\*@127\.0\.0\.1:1 cannot be used: .*\nIs Redis running there\? Without --redis/,
+    ],
+    ["no nodes", ["--nodes", "0"], {}, /whole number from 1 to 50/],
+    ["an unknown option", ["--node", "2"], {}, /Unknown option '--node'.*Usage:/s],
+    ["too short a time", ["--seconds", "4"], {}, /whole number from 5 to 3600/],
+  ];
 
-for (const [name, args, given, expected] of refused) {
+for (const [name, args, given, expected] of rejected) {
   test(`rejects: ${name}`, async () => {
     const { code, stdout, stderr } = await startDemo(args, { PATH: "/nowhere", ...given }).ended;
     assert.deepEqual([code, stdout], [2, ""]);

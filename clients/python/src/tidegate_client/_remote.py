@@ -35,7 +35,7 @@ class OverloadError(UnavailableError):
     """The call has found no turn in time. It is denied, so that no flood switches a limit off."""
 
 
-class RefusedError(NotSentError):
+class RejectedError(NotSentError):
     """The address has rejected the credentials."""
 
 
@@ -152,7 +152,7 @@ class Remote:
 
     def _fail(self, address: Address, error: Exception) -> None:
         self._failed_at = monotonic()
-        if is_mistake := isinstance(error, RefusedError) and self.catalog is None:
+        if is_mistake := isinstance(error, RejectedError) and self.catalog is None:
             self._rejection = REJECTED % (address.url, error)
         with self._lock:
             has_opened = address.failed(str(error))
@@ -166,4 +166,4 @@ class Remote:
             self.catalog = reply.get("catalog", self.catalog)
             return answers
         message = f"HTTP {status}: {reply.get('detail', 'the response is not from Tidegate')}"
-        raise (RefusedError if status == 401 else ValueError)(message)
+        raise (RejectedError if status == 401 else ValueError)(message)

@@ -1,4 +1,4 @@
-// Counts the calls and connections that are refused because there are too many. Logs when that begins and ends.
+// Counts the calls and connections that are shed because there are too many. Logs when that begins and ends.
 
 import { by } from "../telemetry/exposition.ts";
 import { createConditionLog } from "../telemetry/fault-log.ts";
@@ -9,19 +9,19 @@ import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 const RECENT_INTERVALS = 6;
 
 export class Overload {
-  readonly refused = { calls: 0, connections: 0 };
+  readonly shedCounts = { calls: 0, connections: 0 };
   readonly #log: (fields: object | undefined) => void;
-  #before = { ...this.refused };
+  #before = { ...this.shedCounts };
   #recentIntervals = 0;
 
   constructor(logger: Logger, metrics: MetricRegistry) {
-    const begun = "overloaded: refused calls or connections";
+    const begun = "overloaded: shed calls or connections";
     this.#log = createConditionLog(logger, begun, "no longer overloaded");
     metrics.add(() => [
       {
-        name: "rate_limiter_refused_total",
+        name: "rate_limiter_shed_total",
         help: "Calls shed because of overload, and connections cut for their memory or work.",
-        samples: by("kind", this.refused),
+        samples: by("kind", this.shedCounts),
       },
     ]);
   }
@@ -32,15 +32,15 @@ export class Overload {
   }
 
   shed(): void {
-    this.refused.calls += 1;
+    this.shedCounts.calls += 1;
     this.#recentIntervals = RECENT_INTERVALS;
   }
 
   /** Call this every ten seconds. */
   rotate(): void {
-    const calls = this.refused.calls - this.#before.calls;
-    const connections = this.refused.connections - this.#before.connections;
-    this.#before = { ...this.refused };
+    const calls = this.shedCounts.calls - this.#before.calls;
+    const connections = this.shedCounts.connections - this.#before.connections;
+    this.#before = { ...this.shedCounts };
     this.#recentIntervals -= 1;
     this.#log(calls + connections > 0 ? { calls, connections } : undefined);
   }

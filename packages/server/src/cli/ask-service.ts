@@ -67,7 +67,7 @@ export async function askService(
 }
 
 /** Creates the error for a response that is not the expected one. */
-export function refusalError({ url, status, body }: ServiceResponse): CommandError {
+export function rejectionError({ url, status, body }: ServiceResponse): CommandError {
   const problem = body as { detail?: unknown } | null | undefined;
   const remedy =
     status === 401 ? "Set TIDEGATE_TOKEN, or TIDEGATE_CERT and TIDEGATE_KEY." : undefined;

@@ -19,7 +19,7 @@ Examples:
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
   tidegate token new                              make a token for a caller
-  tidegate recommend access.log                   show whom each of several limits would refuse
+  tidegate recommend access.log                   show whom each of several limits would deny
   tidegate simulate --list                        list the scenarios of this package
   tidegate simulate redis-killed --html page.html compare configurations while Redis is down
 
@@ -177,7 +177,7 @@ function addRecommend(program: Command, context: Context, done: (code: number) =
     .default("token-bucket");
   program
     .command("recommend")
-    .description("Replay an access log, and show whom each of several limits would refuse.")
+    .description("Replay an access log, and show whom each of several limits would deny.")
     .argument("<file>", "the log of a web server, JSON lines or CSV; plain or gzip")
     .option("--window <duration>", "the limits are units per this time", "1m")
     .addOption(algorithm)
@@ -186,7 +186,7 @@ function addRecommend(program: Command, context: Context, done: (code: number) =
       "such as 10,50,100 (default: from the peaks of the callers)",
       (text) => text.split(",").map(wholeNumber(1, MAX_UNITS)),
     )
-    .option("--refuse <percent>", "most callers that the result may refuse", parsePercent, 1)
+    .option("--deny <percent>", "most callers that the result may deny", parsePercent, 1)
     .option("--key <field>", "field with the caller (default: key, or else the client's address)")
     .option("--cost <field>", "field with the units of a request (default: each costs 1)")
     .option("--time <field>", "field with the time, if it has an unusual name")

@@ -25,7 +25,7 @@ export function reusePortProblems({ name, options, coordination }: ProposedPolic
 export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySettings>> = {
   check({ reusePort, ports, log }, loading) {
     if (!reusePort) return;
-    const refuse = (path: string, remedy: string) =>
+    const reject = (path: string, remedy: string) =>
       loading.report(path, { wrong: "does not work with reusePort", remedy });
     if (ports.admin === 0)
       loading.report("ports.admin", {
@@ -33,12 +33,12 @@ export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySetting
         got: "0",
       });
     if (loading.isSet("envoy.xds"))
-      refuse(
+      reject(
         "envoy.xds",
         "a new service would get requests before its limits; let Envoy balance the ports",
       );
     const paths = log?.denials?.file === "stdout" ? OWN_PATHS : [...OWN_PATHS, "log.denials.file"];
     for (const path of paths.filter((one) => loading.isSet(one) && !loading.variables.has(one)))
-      refuse(path, "each service needs a path of its own; set it by its environment variable");
+      reject(path, "each service needs a path of its own; set it by its environment variable");
   },
 };

@@ -23,7 +23,7 @@ export class ConnectionBudget implements Ledger {
   /** The time of the last tick. */
   nowMs: number;
   /** Counts the connections that were cut for their memory or their work. */
-  refused = { connections: 0 };
+  shedCounts = { connections: 0 };
   readonly stop: () => void;
   readonly #maxBytes: number;
   readonly #accounts = new Map<Socket, Account>();
@@ -106,7 +106,7 @@ export class ConnectionBudget implements Ledger {
     account.socket.on("close", () => {
       this.#closingBytes -= bytes;
     });
-    this.refused.connections += 1;
+    this.shedCounts.connections += 1;
     account.socket.destroy();
     // Later, because the tenant itself may have caused the cut.
     Promise.resolve().then(() => account.tenant?.release?.());

@@ -83,7 +83,7 @@ export async function openLimiter(
   // first call.
   if (isShared && store?.nodeOf === undefined) circuits.expect("");
   const overload = new Overload(logger, metrics);
-  budget.refused = overload.refused;
+  budget.shedCounts = overload.shedCounts;
   const defaultCoordination = configuration.coordination ?? (isShared ? "central" : "local");
   const facts = Object.entries(configuration.policies).map(([policy, options]) => {
     return [policy, factsOf(options, options.coordination ?? defaultCoordination)] as const;

@@ -57,7 +57,7 @@ test("an outage", { skip: withoutRedis }, async (context) => {
   });
 
   await context.test(
-    "the lines of a refused block work in the file, also after a raised limit",
+    "the lines of a rejected block work in the file, also after a raised limit",
     async () => {
       for (const key of ['abuser: "#1"', "raised"]) {
         const { stderr } = await runHere([

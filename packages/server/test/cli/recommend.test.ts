@@ -56,11 +56,11 @@ test("a control character of a log reaches no terminal", async () => {
 test("each algorithm runs on the time of the log, with its costs", async () => {
   const run = prepare();
   const expected = { "fixed-window": 90, "sliding-log": 100, "token-bucket": 100 };
-  for (const [algorithm, refusedRequests] of Object.entries(expected)) {
-    const options = `--json --cost n --ladder 20 --refuse 0.5 --algorithm ${algorithm}`;
+  for (const [algorithm, deniedRequests] of Object.entries(expected)) {
+    const options = `--json --cost n --ladder 20 --deny 0.5 --algorithm ${algorithm}`;
     const { stdout } = await run(`tidegate recommend access.log ${options}`);
     assert.partialDeepStrictEqual(JSON.parse(stdout), {
-      ladder: [{ units: 20, refusedRequests }],
+      ladder: [{ units: 20, deniedRequests }],
       recommended: null,
     });
   }
@@ -76,7 +76,7 @@ test("wrong input is named", async () => {
     ["access.log --window soon", /--window must be/],
     ["access.log --window 1d", /shorter than --window 1d/, 0],
     ["access.log --ladder 5,x", /--ladder.*whole number/],
-    ["access.log --refuse 101", /--refuse.*0 to 100/],
+    ["access.log --deny 101", /--deny.*0 to 100/],
   ] as const) {
     const { code, stderr } = await run(`tidegate recommend ${line}`);
     assert.equal(code, expected, line);

@@ -36,7 +36,7 @@ for (const [settings, message] of [
     /envoy.xds does not work with reusePort/,
   ],
 ] as const) {
-  test(`reusePort is refused: ${message.source}`, () => {
+  test(`reusePort is rejected: ${message.source}`, () => {
     const all = { reusePort: true, store: "redis://a:1", policies: { api }, ...settings };
     return assert.rejects(createConfiguration(all), message);
   });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hashToken } from "../../src/access/token.ts";
 import { runHere } from "../cli/support.ts";
-import { accepted, load, POLICIES, refused } from "./support.ts";
+import { accepted, load, POLICIES, rejected } from "./support.ts";
 
 const TOKEN = "hunter2-hunter2-hunter2";
 const HASH = hashToken(TOKEN);
@@ -69,7 +69,7 @@ const WRONG: readonly (readonly [string, RegExp, Record<string, string>?])[] = [
 
 for (const [text, expected, environment] of WRONG) {
   test(`rejects without showing a token: ${expected.source}`, async () => {
-    const problems = refused(await load(text + POLICIES, environment));
+    const problems = rejected(await load(text + POLICIES, environment));
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, expected);
     assert.doesNotMatch(problems[0]!, /hunter2/);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { load, POLICIES, refused } from "./support.ts";
+import { load, POLICIES, rejected } from "./support.ts";
 
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
 const FILE = `{ policies: { api: { limits: [${LIMIT}] } } }`;
@@ -228,7 +228,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
 
 for (const [name, text, ...expected] of cases) {
   test(`rejects: ${name}`, async () => {
-    const problems = refused(await load(text));
+    const problems = rejected(await load(text));
     assert.deepEqual(
       problems,
       expected.map((line) => `tidegate.yaml:${line}`),

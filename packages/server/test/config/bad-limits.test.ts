@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { load, refused } from "./support.ts";
+import { load, rejected } from "./support.ts";
 
 const DURATION = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';
 const WITH_UNIT = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
@@ -227,7 +227,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
 
 for (const [name, text, ...expected] of cases) {
   test(`rejects: ${name}`, async () => {
-    const problems = refused(await load(text));
+    const problems = rejected(await load(text));
     assert.deepEqual(
       problems,
       expected.map((line) => `tidegate.yaml:${line}`),

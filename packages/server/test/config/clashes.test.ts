@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Environment } from "../../src/config/environment.ts";
-import { load, POLICIES, refused } from "./support.ts";
+import { load, POLICIES, rejected } from "./support.ts";
 
 const HYBRID = "hybrid needs a store that nodes share, such as store: redis://127.0.0.1:6379";
 const CENTRAL = "central needs a store that nodes share, such as store: redis://127.0.0.1:6379";
@@ -152,12 +152,12 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
 
 for (const [name, text, environment, ...expected] of clashes) {
   test(`rejects: ${name}`, async () => {
-    assert.deepEqual(refused(await load(text, environment)), expected);
+    assert.deepEqual(rejected(await load(text, environment)), expected);
   });
 }
 
 test("an invalid value causes no second problem about its combination with others", async () => {
   const text = `store: redis//x\ncoordination: central\nports: { http: x, grpc: 8080 }\n${POLICIES}`;
-  const places = refused(await load(text)).map((line) => line.split(" ").slice(0, 2).join(" "));
+  const places = rejected(await load(text)).map((line) => line.split(" ").slice(0, 2).join(" "));
   assert.deepEqual(places, ["tidegate.yaml:1:8: store", "tidegate.yaml:3:16: ports.http"]);
 });

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { inDirectory, POLICIES, problemsOf, refused } from "./support.ts";
+import { inDirectory, POLICIES, problemsOf, rejected } from "./support.ts";
 
 test("reports the position of bytes that are not UTF-8", async () => {
   const bytes = Buffer.concat([
@@ -30,7 +30,7 @@ test("rejects files that are too large without parsing them", async () => {
   await inDirectory(files, async (directory) => {
     truncateSync(join(directory, "large"), 2 ** 28 + 1);
     const problemsIn = async (file: string) =>
-      refused(await loadConfiguration({ file, environment: {}, directory })).join();
+      rejected(await loadConfiguration({ file, environment: {}, directory })).join();
     assert.equal(
       await problemsIn("large"),
       "large:1:1: the file must have 268435456 bytes at most, got 268435457",

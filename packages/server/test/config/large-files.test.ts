@@ -14,7 +14,7 @@ import { loadAside } from "../../src/cli/serve/load-aside.ts";
 import { CSV_HEADER } from "../../src/config/overrides-csv.ts";
 import { POLL_FILES_MS, watchFiles } from "../../src/config/watch-files.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { findRefusals } from "../../src/configuration-reload.ts";
+import { findRejections } from "../../src/configuration-reload.ts";
 import { runHere } from "../cli/support.ts";
 import { serveFiles, writeFiles } from "../frontends/envoy/support.ts";
 import { accepted, inDirectory, load } from "./support.ts";
@@ -91,8 +91,11 @@ test("a CSV file that is cut after any character takes no plan or end from a cus
     for (let length = header.length; length <= whole.length; length += 1) {
       const cut = await loadRows(whole.slice(0, length));
       if ("problems" in cut) continue;
-      const refusals = await inSlices(findRefusals(applied, cut.configuration, true), systemTimers);
-      assert.equal(refusals.length, length < whole.length ? 1 : 0, whole.slice(0, length));
+      const rejections = await inSlices(
+        findRejections(applied, cut.configuration, true),
+        systemTimers,
+      );
+      assert.equal(rejections.length, length < whole.length ? 1 : 0, whole.slice(0, length));
     }
   }
 });

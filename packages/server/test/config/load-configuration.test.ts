@@ -8,7 +8,7 @@ import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../../src/config/environment.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { EXAMPLE_POLICIES, loadConfiguration } from "../../src/configuration.ts";
-import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";
+import { accepted, inDirectory, load, POLICIES, rejected } from "./support.ts";
 
 const FULL = `
 store: redis://127.0.0.1:6379
@@ -191,13 +191,13 @@ const badVariables: readonly (readonly [string, string, string])[] = [
 
 for (const [variable, text, expected] of badVariables) {
   test(`rejects ${variable}="${text}"`, async () => {
-    assert.deepEqual(refused(await load(FULL, { [variable]: text })), [expected]);
+    assert.deepEqual(rejected(await load(FULL, { [variable]: text })), [expected]);
   });
 }
 
 test("problems of variables and of the file are reported together", async () => {
   const environment = { TIDEGATE_HTTP_PORT: "x", TIDEGATE_LOG_LEVEL: "y" };
-  const problems = refused(await load("host: 1:2\n", environment));
+  const problems = rejected(await load("host: 1:2\n", environment));
   assert.deepEqual(
     problems.map((line) => line.split(" ")[0]),
     ["TIDEGATE_HTTP_PORT", "TIDEGATE_LOG_LEVEL", "tidegate.yaml:1:1:", "tidegate.yaml:1:7:"],
@@ -338,7 +338,7 @@ test("an unreadable file is an error even if tidegate.yaml exists", async () => 
   await inDirectory({ "tidegate.yaml": POLICIES }, async (directory) => {
     mkdirSync(join(directory, "folder"));
     const problems = async (file: string | undefined, environment: Environment) =>
-      refused(await loadConfiguration({ file, environment, directory }));
+      rejected(await loadConfiguration({ file, environment, directory }));
     assert.deepEqual(await problems("no.yaml", {}), [
       'the file "no.yaml" cannot be read: there is no such file',
     ]);

@@ -6,7 +6,7 @@ import { codeBlocks } from "../../../../test/support/code-blocks.ts";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { accepted, inDirectory, refused } from "./support.ts";
+import { accepted, inDirectory, rejected } from "./support.ts";
 
 const YAML = `policies:
   api:
@@ -67,7 +67,7 @@ for (const [name, csv, expected] of [
   ["a key of the YAML", `${H}2001:DB8::/32,pro,`, /^c.csv:2:1: .* policies.api.overrides\[0\]$/],
 ] as const) {
   test(`reports ${name} with its line`, async () => {
-    const problems = refused(await load(csv));
+    const problems = rejected(await load(csv));
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, expected);
   });
@@ -75,12 +75,12 @@ for (const [name, csv, expected] of [
 
 test("a missing file is reported at its setting, and is watched", async () => {
   const loaded = await load(H, YAML.replace("c.csv", "d.csv"));
-  assert.match(refused(loaded).join(), /^tidegate.yaml:5:20: .*overridesFile .*no such file$/);
+  assert.match(rejected(loaded).join(), /^tidegate.yaml:5:20: .*overridesFile .*no such file$/);
   assert.match(loaded.versions.join(), /d\.csv,missing$/);
 });
 
 test("only the first hundred problems are listed", async () => {
-  const problems = refused(await load(H + "a,gold,\n".repeat(150)));
+  const problems = rejected(await load(H + "a,gold,\n".repeat(150)));
   assert.equal(problems.length, 101);
   assert.equal(problems[0], "c.csv has 150 problems; the first 100 are listed");
 });

@@ -8,7 +8,7 @@ import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../../src/config/environment.ts";
 import { readPemFiles } from "../../src/config/pem-files.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";
+import { accepted, inDirectory, load, POLICIES, rejected } from "./support.ts";
 
 const SECRET = "a secret that is long enough";
 const BASE = `coordination: gossip\n${POLICIES}`;
@@ -297,7 +297,7 @@ const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = 
 
 for (const [name, text, environment, ...expected] of wrong) {
   test(`rejects: ${name}`, async () => {
-    const problems = refused(await load(text, environment));
+    const problems = rejected(await load(text, environment));
     assert.deepEqual(
       problems,
       expected.map((line) => `tidegate.yaml:${line}`),
@@ -312,7 +312,7 @@ test("an invalid variable is named, without the value if it is the secret", asyn
     TIDEGATE_PEERS_PORT: "tcp://10.0.0.1:8083",
     TIDEGATE_PEERS_MEMBERS: ",",
   };
-  const problems = refused(await load(BASE, environment));
+  const problems = rejected(await load(BASE, environment));
   assert.deepEqual(
     problems.map((line) => line.replace(/, got .*/s, "")),
     [

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { redactText } from "tidegate-schema";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { VARIABLES } from "../../src/configuration.ts";
-import { load, POLICIES, refused } from "./support.ts";
+import { load, POLICIES, rejected } from "./support.ts";
 
 test("finds addresses inside a message", () => {
   assert.equal(
@@ -28,7 +28,7 @@ test("the error about an address never contains its password", async () => {
   await fc.assert(
     fc.asyncProperty(scheme, password, rest, async (name, secret, host) => {
       const store = JSON.stringify(`${name}://user:${secret}@${host}`);
-      assert.doesNotMatch(refused(await load(`${POLICIES}store: ${store}`)).join(), /S3CRET/);
+      assert.doesNotMatch(rejected(await load(`${POLICIES}store: ${store}`)).join(), /S3CRET/);
     }),
   );
 });
@@ -56,7 +56,7 @@ test("a URL in the wrong place of the file does not show its password", async ()
     `${POLICIES}URL: 1\nURL: 2`,
     `${POLICIES}store: *URL`,
   ]) {
-    const problems = refused(await load(text.replaceAll("URL", ADDRESS))).join("\n");
+    const problems = rejected(await load(text.replaceAll("URL", ADDRESS))).join("\n");
     assert.match(problems, /redis:\/\/\*\*\*@host/, text);
     assert.doesNotMatch(problems, /S3CRET/, text);
   }
@@ -65,13 +65,13 @@ test("a URL in the wrong place of the file does not show its password", async ()
 test("a URL in the wrong variable does not show its password", async () => {
   for (const variable of VARIABLES) {
     const loaded = await load(`${REGIONS}store: rediss://h`, { [variable]: ADDRESS });
-    assert.doesNotMatch([...refused(loaded), ...loaded.warnings].join(), /S3CRET/, variable);
+    assert.doesNotMatch([...rejected(loaded), ...loaded.warnings].join(), /S3CRET/, variable);
   }
 });
 
 test("a private key in place of its file is not shown", async () => {
   const environment = { TIDEGATE_TLS_KEY: "-----BEGIN PRIVATE KEY-----\nS3CRET" };
-  assert.deepEqual(refused(await load(POLICIES, environment)), [
+  assert.deepEqual(rejected(await load(POLICIES, environment)), [
     "TIDEGATE_TLS_KEY must be the name of a file in PEM, got its content",
   ]);
 });

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import type { Environment } from "../../src/config/environment.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { serveFiles } from "../frontends/envoy/support.ts";
-import { accepted, load, POLICIES, refused } from "./support.ts";
+import { accepted, load, POLICIES, rejected } from "./support.ts";
 
 const FILES = new URL("../../../../test/fixtures/tls/nodes/", import.meta.url);
 const path = (name: string) => new URL(`${name}.pem`, FILES).pathname;
@@ -70,7 +70,7 @@ const wrong: readonly (readonly [yaml: string, problem: string])[] = [
 
 for (const [yaml, problem] of wrong) {
   test(`rejects: ${problem.slice(6, 60)}`, async () => {
-    assert.deepEqual(refused(await load(`${yaml}\n${POLICIES}`)), [`tidegate.yaml:${problem}`]);
+    assert.deepEqual(rejected(await load(`${yaml}\n${POLICIES}`)), [`tidegate.yaml:${problem}`]);
   });
 }
 

@@ -11,7 +11,7 @@ import { type LoadedConfiguration, loadConfiguration } from "../../src/configura
 /** Loads bytes as the file `f.yaml`, and returns its problems, formatted. */
 export function problemsOf(content: string | Uint8Array): Promise<string[]> {
   return inDirectory({ "f.yaml": content }, async (directory) =>
-    refused(await loadConfiguration({ file: "f.yaml", environment: {}, directory })),
+    rejected(await loadConfiguration({ file: "f.yaml", environment: {}, directory })),
   );
 }
 
@@ -42,7 +42,7 @@ export function accepted(loaded: LoadedConfiguration): Configuration {
 }
 
 /** Returns the formatted problems, or an empty list. */
-export function refused(loaded: LoadedConfiguration): string[] {
+export function rejected(loaded: LoadedConfiguration): string[] {
   return "problems" in loaded ? loaded.problems.map(formatProblem) : [];
 }
 

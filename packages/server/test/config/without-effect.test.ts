@@ -8,7 +8,7 @@ import type { KeyPart } from "../../src/frontends/key-forms.ts";
 import { findMisfit } from "../../src/node/control/policy-rules.ts";
 import { adminOf, bucket } from "../frontends/admin/support.ts";
 import { serveFiles } from "../frontends/envoy/support.ts";
-import { accepted, load, POLICIES, refused } from "./support.ts";
+import { accepted, load, POLICIES, rejected } from "./support.ts";
 
 const forwardAuth = (key: string) => `forwardAuth: { web: { policy: api, key: ${key} } }\n`;
 const FORMS = forwardAuth("[address, method, path]");
@@ -165,7 +165,7 @@ for (const [text, problem] of [
   [policy("blockFor: 15"), /blockFor must be a duration with its unit.*got 15/],
   [POLICIES + rule("{ key: a, alternative: true }"), /alternative has no effect/],
 ] as const) {
-  test(`rejects ${problem}`, async () => assert.match(refused(await load(text)).join(), problem));
+  test(`rejects ${problem}`, async () => assert.match(rejected(await load(text)).join(), problem));
 }
 
 test("envoy.files reads a file of any name, and reports a skipped one", async (context) => {

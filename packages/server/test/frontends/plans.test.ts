@@ -228,7 +228,7 @@ for (const [sections, problem] of [
     /policies.api.plans.pro must be a list of 1 to 8/,
   ],
 ] as const) {
-  test(`the file is refused: ${problem.source}`, async () => {
+  test(`the file is rejected: ${problem.source}`, async () => {
     const problems = await problemsOf(JSON.stringify({ policies: { api: API }, ...sections }));
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, problem);

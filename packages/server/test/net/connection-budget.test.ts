@@ -42,7 +42,7 @@ test("the oldest strangers are cut first, however large a caller is", () => {
   open("caller", RANK.named, 8 * MIB);
   for (let index = 0; index < 9; index += 1) open(`stranger ${index}`, RANK.stranger, MIB);
   assert.deepEqual(cut, ["stranger 0", "stranger 1"]);
-  assert.equal(budget.refused.connections, 2);
+  assert.equal(budget.shedCounts.connections, 2);
 });
 
 test("if callers fill the budget, a newcomer replaces the largest, anonymous ones first", () => {

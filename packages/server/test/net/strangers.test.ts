@@ -164,7 +164,7 @@ test("trap 39: a stranger that causes much work is disconnected, and a caller is
   grpc.socket.write(Buffer.concat([head(1, WATCH), frame(FRAME.data, 0, 1, Buffer.alloc(15_000))]));
   await until(() => grpc.isClosed);
   const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
-  assert.match(metrics.text, /refused_total\{kind="connections"\} 5$/m);
+  assert.match(metrics.text, /shed_total\{kind="connections"\} 5$/m);
   const caller = await open("resp");
   let replies = "";
   caller.socket.on("data", (bytes) => (replies += bytes)).write(encode("AUTH shop") + pings);

@@ -9,7 +9,7 @@ import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import type { Configuration } from "../../src/configuration.ts";
-import { accepted, load, refused } from "../config/support.ts";
+import { accepted, load, rejected } from "../config/support.ts";
 import { createManualStore, createManualTimers, startTestService } from "../service-support.ts";
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
@@ -118,5 +118,8 @@ test("an address without a path gets that of OTLP, and a wrong one is rejected",
   const read = (url: string) => load(undefined, { TIDEGATE_TRACING_URL: url });
   assert.equal(accepted(await read("http://c:4318")).tracing?.url, "http://c:4318/v1/traces");
   assert.equal(accepted(await read("https://c/own")).tracing?.url, "https://c/own");
-  assert.match(refused(await read("c:4317"))[0]!, /must be the address of an OTLP\/HTTP collector/);
+  assert.match(
+    rejected(await read("c:4317"))[0]!,
+    /must be the address of an OTLP\/HTTP collector/,
+  );
 });

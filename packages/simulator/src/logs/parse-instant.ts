@@ -39,7 +39,7 @@ function fromNumber(value: number): number | undefined {
   return value < 1e17 ? value / 1e3 : value / 1e6;
 }
 
-/** Adds the seconds itself: a `Date` cuts off microseconds, and refuses a leap second, which is second 60. */
+/** Adds the seconds itself: a `Date` cuts off microseconds, and rejects a leap second, which is second 60. */
 function fromMinute(minute: string, seconds: string): number | undefined {
   const ms = new Date(minute).getTime() + Number(seconds) * 1_000;
   return Number.isNaN(ms) || Number(seconds) >= 61 ? undefined : ms;

@@ -158,11 +158,11 @@ function detailsOf(options: FaultOptions, frame: ScenarioFrame): Partial<Checked
     case "store-freezes": {
       const { fault, forgets, loses } = options;
       if (loses === undefined) return forgets ? { forgets } : {};
-      const refuse = (why: string) =>
+      const reject = (why: string) =>
         frame.report({ path: ["loses"], expected: `left out ${why}`, got: show(loses) });
-      if (forgets) refuse("if forgets is true, because all data is lost");
+      if (forgets) reject("if forgets is true, because all data is lost");
       else if (fault === "store-freezes")
-        refuse("for store-freezes, because a frozen store loses no data");
+        reject("for store-freezes, because a frozen store loses no data");
       return { losesMs: toUs(loses) / 1_000 };
     }
     case "network": {

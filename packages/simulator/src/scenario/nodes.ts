@@ -35,23 +35,23 @@ export function assignRegions(
   { count, regions }: ScenarioNodesOptions,
   { report, isWrong }: Findings,
 ): readonly string[] | undefined {
-  const refuse = (name: string, expected: string, got: string) =>
+  const reject = (name: string, expected: string, got: string) =>
     void report({ path: ["nodes", name], expected, got });
   if (isWrong(["nodes", "regions"])) return undefined;
   if (regions === undefined) {
     if (count !== undefined) return new Array<string>(count).fill("");
-    return refuse("count", `a whole number from 1 to ${MAX_NODES}`, "nothing");
+    return reject("count", `a whole number from 1 to ${MAX_NODES}`, "nothing");
   }
   const counts = Object.entries(regions);
   if (counts.length < 1 || counts.length > MAX_REGIONS) {
     const expected = `a map with the nodes of 1 to ${MAX_REGIONS} regions, such as ${REGIONS_EXAMPLE}`;
-    return refuse("regions", expected, show(regions));
+    return reject("regions", expected, show(regions));
   }
   const all = counts.flatMap(([region, length]) => new Array<string>(length).fill(region));
   if (all.length > MAX_NODES)
-    return refuse("regions", `a map with at most ${MAX_NODES} nodes in all`, show(all.length));
+    return reject("regions", `a map with at most ${MAX_NODES} nodes in all`, show(all.length));
   if (count === undefined || count === all.length) return all;
-  return refuse(
+  return reject(
     "count",
     `left out or ${all.length}, the number of nodes in all regions`,
     show(count),

@@ -81,11 +81,11 @@ export function prepareReplay(
     }
   };
   attempt(takeAll, (problem) => report(below([count - 1], problem)));
-  const refuse = (expected: string, got: string) =>
+  const reject = (expected: string, got: string) =>
     report({ path: [], wrong: `must have ${expected}`, got });
-  if (count === 0) refuse("at least one request", "none");
-  if (count > MAX_REQUESTS) refuse(`${MAX_REQUESTS} requests at most`, "more");
-  if (names.size > MAX_KEYS) refuse(`${MAX_KEYS} keys at most`, String(names.size));
+  if (count === 0) reject("at least one request", "none");
+  if (count > MAX_REQUESTS) reject(`${MAX_REQUESTS} requests at most`, "more");
+  if (names.size > MAX_KEYS) reject(`${MAX_KEYS} keys at most`, String(names.size));
   // Servers log a request when it ends, so logs are not exactly in order of arrival.
   taken.sort((one, other) => one.atUs - other.atUs);
   return {

@@ -158,33 +158,33 @@ function checkCombination(
   { regions, report, isWrong, hasBackend }: ScenarioFrame,
 ): void {
   const has = (name: keyof TrafficOptions) => name in options || isWrong([...path, name]);
-  const refuse = (name: keyof TrafficOptions, expected: string) =>
+  const reject = (name: keyof TrafficOptions, expected: string) =>
     report({ path: [...path, name], expected, got: show(options[name]) });
   if (has("requests")) {
     for (const name of ["rate", "arrivals", "burst", "keys", "cost", "used"] as const)
-      if (has(name)) refuse(name, "left out if the stream replays requests");
+      if (has(name)) reject(name, "left out if the stream replays requests");
   } else {
     if (!has("rate") && !has("burst"))
-      refuse("rate", "a number of requests per second, unless burst is set");
-    if (!has("keys")) refuse("keys", `a map such as ${KEYS_EXAMPLE}`);
-    if (has("speed")) refuse("speed", "left out unless the stream replays requests");
+      reject("rate", "a number of requests per second, unless burst is set");
+    if (!has("keys")) reject("keys", `a map such as ${KEYS_EXAMPLE}`);
+    if (has("speed")) reject("speed", "left out unless the stream replays requests");
   }
-  if (has("used") && !hasBackend) refuse("used", "left out unless the scenario has a backend");
+  if (has("used") && !hasBackend) reject("used", "left out unless the scenario has a backend");
   const { cost = 1, used = cost } = options;
-  if (JSON.stringify(cost) === "{}") refuse("cost", "a number, or a map with a unit");
+  if (JSON.stringify(cost) === "{}") reject("cost", "a number, or a map with a unit");
   const isKnown = (unit: string) => Object.hasOwn(Object(cost), unit);
   if (
     !isWrong([...path, "cost"]) &&
     (typeof used !== typeof cost || !Object.keys(used).every(isKnown))
   )
-    refuse("used", "in the units of cost");
+    reject("used", "in the units of cost");
   const { weights, spread = "random" } = options;
   if (weights === undefined) return;
-  if (spread !== "random") refuse("weights", `left out unless spread is random, not ${spread}`);
+  if (spread !== "random") reject("weights", `left out unless spread is random, not ${spread}`);
   const fitsNodes = weights.length === (regions ?? weights).length;
   if (fitsNodes && weights.every((one) => one >= 0) && weights.some((one) => one > 0)) return;
   const length = regions === undefined ? "" : `${regions.length} `;
-  refuse("weights", `a list of ${length}numbers, one for each node, not all of them 0`);
+  reject("weights", `a list of ${length}numbers, one for each node, not all of them 0`);
 }
 
 function listKeys(keys: TrafficOptions["keys"] = []) {

@@ -68,7 +68,7 @@ test("keys far below their limit are almost never denied, while their buckets co
   assert.ok(allowedOverIdeal! > 0.999 && verdicts[0]!.held);
 });
 
-test("options that Envoys cannot follow are refused", () => {
+test("options that Envoys cannot follow are rejected", () => {
   const scenario: Scenario = {
     ...BASE,
     traffic: [{ rate: 1, keys: ["a"], cost: 2 }],

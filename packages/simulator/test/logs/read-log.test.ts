@@ -1,4 +1,4 @@
-// Logs of each format: the requests in them, ignored lines, and refused files.
+// Logs of each format: the requests in them, ignored lines, and rejected files.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -11,7 +11,7 @@ import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../options/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
-import { type CallGuardOptions, createCallGuard, type Refusal } from "./core/call-guard.ts";
+import { type CallGuardOptions, createCallGuard, type Denial } from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
@@ -31,7 +31,7 @@ export interface GrpcCall {
   readonly peer: string;
 }
 
-/** The status of a refused call. */
+/** The status of a denied call. */
 export interface CallAnswer {
   readonly code: status;
   readonly details: string;
@@ -99,13 +99,9 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       const verdict = await decide(call, exchange);
       if (verdict === "proceed") next(metadata);
       else if (verdict !== "gone") {
-        const { refusal, answer = { code: CODES[refusal.status], details: refusal.detail } } =
-          verdict;
+        const { denial, answer = { code: CODES[denial.status], details: denial.detail } } = verdict;
         const trailers = new Metadata();
-        trailers.set(
-          "grpc-retry-pushback-ms",
-          String(pushbackMs(refusal, transport.getDeadline())),
-        );
+        trailers.set("grpc-retry-pushback-ms", String(pushbackMs(denial, transport.getDeadline())));
         intercepted.sendStatus({ ...answer, metadata: trailers });
       }
     };
@@ -137,7 +133,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * Returns the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also wait
  * beyond its deadline, and then report DEADLINE_EXCEEDED instead of the denial.
  */
-function pushbackMs({ retryAfterMs }: Refusal, deadline: Deadline): number {
+function pushbackMs({ retryAfterMs }: Denial, deadline: Deadline): number {
   return retryAfterMs !== null && dateAfter(retryAfterMs) < deadline ? retryAfterMs : -1;
 }
 

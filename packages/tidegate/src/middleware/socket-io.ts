@@ -10,7 +10,7 @@ import { Inbox } from "./core/inbox.ts";
 import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { CallGuardOptions, Refusal } from "./core/call-guard.ts";
+export type { CallGuardOptions, Denial } from "./core/call-guard.ts";
 export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options.ts";
 export type { Defaults, RouteOverride } from "./core/routes.ts";
@@ -51,11 +51,11 @@ export interface MessageOptions<Name extends string = string> extends Defaults<E
   readonly events?: Readonly<Record<string, RouteOverride<EventOptions<NoInfer<Name>>>>>;
 }
 
-/** A client with so many unsent packets does not read, and gets no more refusals. */
+/** A client with so many unsent packets does not read, and gets no more denials. */
 const MAX_UNSENT = 10_000;
 
 /**
- * Limits new connections: `io.use(limitConnections(options))`. A refused client receives "connect_error" with a Refusal
+ * Limits new connections: `io.use(limitConnections(options))`. A denied client receives "connect_error" with a Denial
  * in `error.data`. A permit is held until the socket disconnects.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
@@ -82,15 +82,15 @@ export function limitConnections<Name extends string>(
     if (verdict !== "proceed" || !exchange.isWatched) abandon();
     if (verdict === "proceed") next();
     else if (verdict !== "gone") {
-      const { refusal, answer = refusal } = verdict;
-      next(Object.assign(new Error(refusal.detail), { data: answer }));
+      const { denial, answer = denial } = verdict;
+      next(Object.assign(new Error(denial.detail), { data: answer }));
     }
   };
 }
 
 /**
- * Limits the events of each socket: `io.on("connection", limitMessages(options))`. The sender of a refused event
- * receives `{ error: Refusal, event }`: in its acknowledgement, or as the event "rate-limited". Permits and refunds
+ * Limits the events of each socket: `io.on("connection", limitMessages(options))`. The sender of a denied event
+ * receives `{ error: Denial, event }`: in its acknowledgement, or as the event "rate-limited". Permits and refunds
  * wait until the handler calls the acknowledgement, which it then receives even if the client asked for none.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
@@ -117,7 +117,7 @@ export function limitMessages<Name extends string>(
           if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
           next();
         },
-        refuse({ refusal, answer = { error: refusal, event } }) {
+        deny({ denial, answer = { error: denial, event } }) {
           if (Reflect.get(socket.conn, "writeBuffer")?.length > MAX_UNSENT) return;
           acknowledge?.(answer);
           if (acknowledge === undefined || unrequested.has(acknowledge))

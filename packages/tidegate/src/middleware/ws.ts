@@ -18,7 +18,7 @@ import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/opti
 import { PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { CallGuardOptions, Refusal } from "./core/call-guard.ts";
+export type { CallGuardOptions, Denial } from "./core/call-guard.ts";
 export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options.ts";
 
@@ -37,14 +37,14 @@ export interface WsOutcome extends RequestOutcome {
   readonly failed: boolean;
 }
 
-/** An HTTP response to a refused upgrade. */
+/** An HTTP response to a denied upgrade. */
 export interface UpgradeAnswer {
   readonly status: number;
   /** Sent as JSON. */
   readonly body: unknown;
 }
 
-/** Options of `limitConnections()`. Only refusals have the headers. */
+/** Options of `limitConnections()`. Only denials have the headers. */
 export interface ConnectionOptions<Name extends string = string>
   extends CallGuardOptions<IncomingMessage, UpgradeAnswer, RequestOutcome, Name>,
     HeaderOptions {}
@@ -57,12 +57,12 @@ export type MessageOptions<Name extends string = string> = CallGuardOptions<
   Name
 >;
 
-/** A client with so many unsent bytes does not read, and gets no more refusals. */
+/** A client with so many unsent bytes does not read, and gets no more denials. */
 const MAX_UNSENT_BYTES = 1 << 20;
 
 /**
- * Limits new connections: `new WebSocketServer({ verifyClient: limitConnections(options) })`. A refused upgrade gets a
- * 429 or 503 with the headers and a Refusal. A permit is held until the connection closes.
+ * Limits new connections: `new WebSocketServer({ verifyClient: limitConnections(options) })`. A denied upgrade gets a
+ * 429 or 503 with the headers and a Denial. A permit is held until the connection closes.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
 export function limitConnections<Name extends string>(
@@ -86,7 +86,7 @@ export function limitConnections<Name extends string>(
     if (verdict === "proceed") done(true);
     else if (verdict === "gone") req.socket.destroy();
     else {
-      const { refusal, answer = { status: refusal.status, body: refusal } } = verdict;
+      const { denial, answer = { status: denial.status, body: denial } } = verdict;
       done(false, answer.status, JSON.stringify(answer.body), {
         ...headersOf(req),
         ...PROBLEM_HEADERS,
@@ -97,7 +97,7 @@ export function limitConnections<Name extends string>(
 
 /**
  * Calls `handler` for each allowed message, in order: `server.on("connection", limitMessages(handler, options))`. The
- * sender of a refused message receives `{ "error": Refusal }` as JSON. Permits and refunds wait for the handler's
+ * sender of a denied message receives `{ "error": Denial }` as JSON. Permits and refunds wait for the handler's
  * promise. Its errors go to `onError`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
@@ -129,7 +129,7 @@ export function limitMessages<Name extends string>(
       void inbox.receive(data, {
         decide: (exchange) => decide(message, exchange),
         deliver: (exchange) => deliver(message, exchange),
-        refuse({ refusal, answer = JSON.stringify({ error: refusal }) }) {
+        deny({ denial, answer = JSON.stringify({ error: denial }) }) {
           if (socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.send(answer);
         },
       });

@@ -32,7 +32,7 @@ const CALENDAR =
 const TOO_SHORT = "1ms is the shortest";
 
 /** Unsupported units, with the reason. */
-const REFUSED = mapOfWords([
+const REJECTED = mapOfWords([
   [CALENDAR, "mo mos mon mth mths month months quarter quarters y yr yrs year years"],
   [TOO_SHORT, "us µs μs usec microsecond microseconds ns nsec nanosecond nanoseconds"],
 ]);
@@ -140,7 +140,7 @@ function problemOfNumber(digits: string): string {
 
 function problemOfUnit(unit: string): string {
   if (unit === "M") return '"M" may be minutes or months: write "m" for minutes';
-  return REFUSED.get(unit.toLowerCase()) ?? `${show(unit)} is not a unit`;
+  return REJECTED.get(unit.toLowerCase()) ?? `${show(unit)} is not a unit`;
 }
 
 const NUMBER = /^(?:\d+|[1-9]\d{0,2}(?:_\d{3})+|[1-9]\d{0,2}(?:,\d{3})+)(?:\.\d+)?$/;

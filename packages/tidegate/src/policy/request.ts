@@ -107,7 +107,7 @@ export function validateRequest(request: unknown): void {
 }
 
 /** Throws if a call that takes only one request gets a list. */
-export function refuseList(request: unknown): void {
+export function rejectList(request: unknown): void {
   if (Array.isArray(request)) throw noRequest(request);
 }
 
@@ -118,7 +118,7 @@ function noRequest(value: unknown): TidegateError {
 const FIELDS = ["policy", "key", "cost", "plan", "limits", "priority"];
 
 /** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
-export function refuseOtherFields(request: KeyRequest): void {
+export function rejectOtherFields(request: KeyRequest): void {
   for (const name in request) {
     const value = FIELDS.includes(name) ? undefined : request[name as "key"];
     if (value === undefined) continue;

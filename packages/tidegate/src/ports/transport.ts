@@ -8,9 +8,9 @@ export interface Transport {
   /** The address under which other nodes reach this one. */
   readonly address: string;
   /**
-   * Starts to receive: `receive` gets each message that arrives, and never throws. It returns false if it refuses
+   * Starts to receive: `receive` gets each message that arrives, and never throws. It returns false if it rejects
    * the message.
-   * @param maxBytes size of the largest message, in both directions. Larger ones may be refused unread.
+   * @param maxBytes size of the largest message, in both directions. Larger ones may be rejected unread.
    * @throws TidegateError INVALID_OPTION, or rejects with it, if the address is not available.
    */
   open(receive: (message: Uint8Array) => unknown, maxBytes: number): void | Promise<void>;
@@ -20,8 +20,8 @@ export interface Transport {
   members(): readonly string[];
   /** False until the members have been found, as by a lookup in DNS. A new node waits a minute for that. */
   knowsMembers?(): boolean;
-  /** Whether a member refuses the messages of this node because it does not list it. A new node then waits. */
-  isRefused?(): boolean;
+  /** Whether a member rejects the messages of this node because it does not list it. A new node then waits. */
+  isRejected?(): boolean;
   /**
    * Whether a peer seems to be running, even if it has not answered yet: for example, it accepts connections. A new
    * node waits 30 s for the counts of such a peer, instead of 2 s.

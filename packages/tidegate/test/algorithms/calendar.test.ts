@@ -309,7 +309,7 @@ test("time zones: every name of the platform in any case, and offsets from UTC; 
   for (const zone of [...names, "UTC+1", "GMT+8", "utc-03:30", "UTC+14", "GMT+0"]) {
     assert.ok(isTimeZone(zone), zone);
   }
-  const refused = [
+  const rejected = [
     "",
     "+02:00",
     "-0200",
@@ -323,7 +323,7 @@ test("time zones: every name of the platform in any case, and offsets from UTC; 
     "bst",
     "local",
   ];
-  for (const value of [...refused, "Europe/Atlantis", " UTC", "Europe/Berlin ", "Factory"]) {
+  for (const value of [...rejected, "Europe/Atlantis", " UTC", "Europe/Berlin ", "Factory"]) {
     assert.ok(!isTimeZone(value), value);
   }
   for (const value of [undefined, null, 0, {}, ["UTC"]]) assert.ok(!isTimeZone(value));

@@ -274,7 +274,7 @@ test("a plan, an override and a request get the bucket, the unit and the name fr
 });
 
 const BUCKET = tokenBucket({ capacity: 1, refill: "1/s" });
-const REFUSED: readonly [limits: Limit[], plan: Limit[], message: string][] = [
+const REJECTED: readonly [limits: Limit[], plan: Limit[], message: string][] = [
   [
     [fairShare({ refill: "1/s" })],
     [BUCKET],
@@ -303,7 +303,7 @@ const REFUSED: readonly [limits: Limit[], plan: Limit[], message: string][] = [
   ],
 ];
 
-for (const [limits, pro, message] of REFUSED) {
+for (const [limits, pro, message] of REJECTED) {
   test(`rejects: ${message}`, () => {
     const create = () => createLimiter({ policies: { api: { limits, plans: { pro } } } });
     assert.throws(create, (error: Error) => error.message.includes(message));

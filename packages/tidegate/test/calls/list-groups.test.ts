@@ -218,13 +218,13 @@ test("trap 28: a refunded id stays denied until the time to retry, and is then d
 test("if one group rejects the id as reused, the units of the others are refunded", async () => {
   const { limiter, lefts, drain, told } = create();
   const options = { id: "order-10" };
-  const refused = { code: "INVALID_REQUEST", field: "id" };
+  const rejected = { code: "INVALID_REQUEST", field: "id" };
   for (const earlier of [{ ...b, cost: 1 }, b]) {
     await limiter.check(earlier, options);
     const [left] = await lefts(earlier);
     const before = told.length;
     for (let time = 0; time < 3; time += 1) {
-      await assert.rejects(limiter.check([node, a, b, c], options), refused);
+      await assert.rejects(limiter.check([node, a, b, c], options), rejected);
       assert.deepEqual(
         await lefts(node, a, b, c),
         [5, 5, left, 5],
@@ -233,7 +233,7 @@ test("if one group rejects the id as reused, the units of the others are refunde
     }
     assert.equal(told.length, before);
     await drain("log", "c2");
-    await assert.rejects(limiter.check([a, b, { ...c, key: "c2" }], options), refused);
+    await assert.rejects(limiter.check([a, b, { ...c, key: "c2" }], options), rejected);
     assert.deepEqual(await lefts(a), [5], "also beside a denial");
     await limiter.reset(b);
     options.id += "+";
@@ -252,7 +252,7 @@ test("a reused id is reported before an unavailable group", async () => {
 });
 
 test("an id for several groups covers all of them together", async () => {
-  const refused = { code: "INVALID_REQUEST", field: "id" };
+  const rejected = { code: "INVALID_REQUEST", field: "id" };
   const options = { id: "order-12" };
   const { limiter, lefts } = create();
   await limiter.check([node, a, b], options);
@@ -263,11 +263,11 @@ test("an id for several groups covers all of them together", async () => {
     [node, a, b, c],
     [node, a, { ...b, cost: 1 }],
   ]) {
-    await assert.rejects(limiter.check(others, options), refused, JSON.stringify(others));
+    await assert.rejects(limiter.check(others, options), rejected, JSON.stringify(others));
   }
   for (const part of [node, a, b]) {
-    await assert.rejects(limiter.check(part, options), refused);
-    await assert.rejects(limiter.reserve(part, options), refused);
+    await assert.rejects(limiter.check(part, options), rejected);
+    await assert.rejects(limiter.reserve(part, options), rejected);
   }
   assert.deepEqual(await lefts(node, a, b, c), [3, 3, 3, 5]);
   assert.equal((await limiter.settle({ requests: [b, node, a], ...options }, 0)).settled, true);

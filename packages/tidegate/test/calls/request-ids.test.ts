@@ -103,18 +103,18 @@ test("an id is remembered for a minute, or for the policy's idTtl", async () => 
 test("an id that is reused with another cost or other keys is rejected without a charge", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 2 }, { id: "r1" });
-  const refused = {
+  const rejected = {
     code: "INVALID_REQUEST",
     field: "id",
     message:
       'id must be unique to one request, got "r1", which was used before with another cost or other keys',
   };
   const b = { policy: "web", key: "b" };
-  await assert.rejects(limiter.check({ ...a, cost: 3 }, { id: "r1" }), refused);
-  await assert.rejects(limiter.check({ ...a, cost: 0 }, { id: "r1" }), refused);
-  await assert.rejects(limiter.reserve({ ...a, cost: 3 }, { id: "r1" }), refused);
-  await assert.rejects(limiter.refund({ ...a, cost: 2 }, { id: "r1" }), refused);
-  await assert.rejects(limiter.check([{ ...a, cost: 2 }, b], { id: "r1" }), refused);
+  await assert.rejects(limiter.check({ ...a, cost: 3 }, { id: "r1" }), rejected);
+  await assert.rejects(limiter.check({ ...a, cost: 0 }, { id: "r1" }), rejected);
+  await assert.rejects(limiter.reserve({ ...a, cost: 3 }, { id: "r1" }), rejected);
+  await assert.rejects(limiter.refund({ ...a, cost: 2 }, { id: "r1" }), rejected);
+  await assert.rejects(limiter.check([{ ...a, cost: 2 }, b], { id: "r1" }), rejected);
   await limiter.check([a, b], { id: "r2" });
   await assert.rejects(limiter.check([a, { ...b, cost: 2 }], { id: "r2" }), { field: "id" });
   await assert.rejects(limiter.check([a, { ...b, key: "c" }], { id: "r2" }), { field: "id" });
@@ -146,18 +146,18 @@ test("the same keys in another order are the same request, until all policies ha
 test("an invalid id is rejected by name", async () => {
   const { limiter } = create();
   for (const id of ["", "x".repeat(129), 5, null, {}] as never[]) {
-    const refused = {
+    const rejected = {
       code: "INVALID_REQUEST",
       field: "id",
       message: /^id must be a string of 1 to 128/,
     };
-    await assert.rejects(limiter.check(a, { id }), refused);
-    await assert.rejects(limiter.reserve(a, { id }), refused);
-    await assert.rejects(limiter.refund(a, { id }), refused);
-    await assert.rejects(limiter.settle({ ...a, id }, 1), refused);
-    await assert.rejects(limiter.check([a], { id }), refused);
+    await assert.rejects(limiter.check(a, { id }), rejected);
+    await assert.rejects(limiter.reserve(a, { id }), rejected);
+    await assert.rejects(limiter.refund(a, { id }), rejected);
+    await assert.rejects(limiter.settle({ ...a, id }, 1), rejected);
+    await assert.rejects(limiter.check([a], { id }), rejected);
     await assert.rejects(limiter.checkEach([{ ...a, id }]), {
-      ...refused,
+      ...rejected,
       field: "requests[0].id",
       message: /./,
     });

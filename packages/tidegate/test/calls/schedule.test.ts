@@ -107,10 +107,10 @@ test("workers that block their key after a 429 make at most one call each during
   const workers = calls.banned.flatMap((_, index) => {
     const { limiter } = createTestLimiter(POLICIES, { clock, store, timer });
     const call = async () => {
-      const isRefused = isBanned();
+      const isDenied = isBanned();
       await new Promise<void>((resolve) => timer.after(250, resolve));
       calls.made += 1;
-      if (!isRefused) return;
+      if (!isDenied) return;
       calls.banned[index]! += 1;
       await limiter.block(queue, "4s");
     };

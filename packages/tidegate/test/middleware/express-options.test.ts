@@ -1,4 +1,4 @@
-// The Express middleware refuses wrong options at construction, and names them.
+// The Express middleware rejects wrong options at construction, and names them.
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";

@@ -7,11 +7,11 @@ import { Server } from "socket.io";
 import { io as connect, type Socket } from "socket.io-client";
 import {
   type ConnectionOptions,
+  type Denial,
   decisionOf,
   type EventOptions,
   limitConnections,
   limitMessages,
-  type Refusal,
   type SocketIoMessage,
 } from "tidegate/socket.io";
 import { listen, seenInNode, translator } from "./adapter.ts";
@@ -79,7 +79,7 @@ testCalls("Socket.IO messages", async (t, options, handle) => {
 });
 
 describe("Socket.IO", () => {
-  it("uses the options of an event, and emits a refusal if there is no acknowledgement", async (t) => {
+  it("uses the options of an event, and emits a denial if there is no acknowledgement", async (t) => {
     const { io, open } = await start(t);
     const { limiter } = createSetup();
     io.use(limitConnections({ limiter, policy: "login" }));
@@ -101,7 +101,7 @@ describe("Socket.IO", () => {
       [await client.emitWithAck("typing"), await client.emitWithAck("say")],
       ["login", "login"],
     );
-    const { event, error } = await received<{ event: string; error: Refusal }>(
+    const { event, error } = await received<{ event: string; error: Denial }>(
       client.emit<string>("constructor"),
       "rate-limited",
     );
@@ -112,7 +112,7 @@ describe("Socket.IO", () => {
     ["true, from emit()", ({ socket }: SocketIoMessage) => socket.emit("slow down")],
     ["the socket", ({ socket }: SocketIoMessage) => socket.compress(false)],
   ] as const) {
-    it(`sends the default refusal if onDenied returns ${result}`, async (t) => {
+    it(`sends the default denial if onDenied returns ${result}`, async (t) => {
       const { io, open } = await start(t);
       const { limiter } = createSetup();
       io.on(
@@ -124,7 +124,7 @@ describe("Socket.IO", () => {
     });
   }
 
-  it("reports an answer of onDenied that cannot be serialized, and refuses the event", async (t) => {
+  it("reports an answer of onDenied that cannot be serialized, and denies the event", async (t) => {
     const { io, open } = await start(t);
     const onError = t.mock.fn();
     const onDenied = () => ({ toJSON: () => assert.fail("no JSON") });

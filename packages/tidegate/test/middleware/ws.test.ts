@@ -77,7 +77,7 @@ testCalls("ws messages", async (t, options, handle) => {
 });
 
 describe("ws", () => {
-  it("sends the headers with a refused upgrade", async (t) => {
+  it("sends the headers with a denied upgrade", async (t) => {
     const { open } = await start(t, {
       verifyClient: limitConnections({ limiter: createSetup().limiter, policy: "login", cost: 2 }),
     });
@@ -98,7 +98,7 @@ describe("ws", () => {
       limitMessages(echo, { limiter: createSetup().limiter, policy: "api", key, cost }),
     );
     const client = open({}, "a", "b", "too long");
-    assert.match(String(await once(client, "message")), /429/, "a refusal does not wait");
+    assert.match(String(await once(client, "message")), /429/, "a denial does not wait");
     slow.resolve("k");
     assert.equal(String((await once(client, "message"))[0]), "aapi");
   });
@@ -121,7 +121,7 @@ describe("ws", () => {
     assert.equal(onError.mock.callCount(), 1);
   });
 
-  it("sends the default refusal if onDenied returns no message", async (t) => {
+  it("sends the default denial if onDenied returns no message", async (t) => {
     const { sockets, open } = await start(t);
     const { limiter } = createSetup();
     const onDenied = () => false as never;

@@ -1,11 +1,11 @@
-// Durations have their everyday meaning, or are refused with a hint. None is guessed, and none is inexact.
+// Durations have their everyday meaning, or are rejected with a hint. None is guessed, and none is inexact.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { parseDuration } from "../../src/options/duration.ts";
-import { assertRefused, nearlyRight, spelledDuration, UNITS } from "./spellings.ts";
+import { assertRejected, nearlyRight, spelledDuration, UNITS } from "./spellings.ts";
 
 const MAX_MS = 36_500 * 86_400_000;
 const EXPECTED = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';
@@ -140,7 +140,7 @@ const wrong: [value: unknown, message: string][] = [
 
 for (const [value, message] of wrong) {
   test(`rejects ${typeof value === "bigint" ? "5n" : (JSON.stringify(value) ?? "undefined")}: ${message}`, () => {
-    assertRefused(() => parseDuration("window", value), "window", `window must be ${message}`);
+    assertRejected(() => parseDuration("window", value), "window", `window must be ${message}`);
   });
 }
 
@@ -165,7 +165,7 @@ test("decimals are exact or rejected", () => {
         assert.equal(parseDuration("window", text), milliseconds, text);
       } else {
         const message = `window must be ${RANGE}, got "${text}"`;
-        assertRefused(() => parseDuration("window", text), "window", message);
+        assertRejected(() => parseDuration("window", text), "window", message);
       }
     }),
     { numRuns: sized(2_000) },
@@ -179,7 +179,7 @@ test("every text is a whole number of milliseconds or rejected", () => {
       try {
         read = parseDuration("window", value);
       } catch {
-        assertRefused(() => parseDuration("window", value), "window");
+        assertRejected(() => parseDuration("window", value), "window");
         return;
       }
       assert.ok(Number.isInteger(read) && read >= 1 && read <= MAX_MS);
@@ -191,6 +191,6 @@ test("every text is a whole number of milliseconds or rejected", () => {
 test("a text of a million characters is rejected at once", () => {
   for (const part of ["1", "1h", " ", "1 ", "h", "1.", "1,000", "_", "1h ", "µ"]) {
     const text = `1${part.repeat(1_000_000)}x`;
-    assertRefused(() => parseDuration("window", text), "window");
+    assertRejected(() => parseDuration("window", text), "window");
   }
 });

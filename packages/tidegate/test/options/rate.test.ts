@@ -1,4 +1,4 @@
-// Rates have their everyday meaning, or are refused. If there is a valid text for the same rate, the message has it.
+// Rates have their everyday meaning, or are rejected. If there is a valid text for the same rate, the message has it.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { BLOCKED_OR_UNLIMITED } from "../../src/options/options.ts";
 import { parseRate } from "../../src/options/rate.ts";
-import { assertRefused, nearlyRight, spelledDuration } from "./spellings.ts";
+import { assertRejected, nearlyRight, spelledDuration } from "./spellings.ts";
 
 const EXPECTED = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const RANGE =
@@ -118,7 +118,7 @@ const wrong: [value: unknown, message: string][] = [
 
 for (const [value, message] of wrong) {
   test(`rejects ${JSON.stringify(value) ?? "undefined"}: ${message}`, () => {
-    assertRefused(() => parseRate("refill", value), "refill", `refill must be ${message}`);
+    assertRejected(() => parseRate("refill", value), "refill", `refill must be ${message}`);
   });
 }
 
@@ -172,7 +172,7 @@ test("every text is a valid rate or rejected", () => {
       try {
         read = parseRate("refill", value);
       } catch {
-        assertRefused(() => parseRate("refill", value), "refill");
+        assertRejected(() => parseRate("refill", value), "refill");
         return;
       }
       assert.ok(Number.isInteger(read.units) && read.units >= 1);
@@ -184,6 +184,6 @@ test("every text is a valid rate or rejected", () => {
 
 test("a text of a million characters is rejected at once", () => {
   for (const part of ["1", "1/", " ", "/ ", "s", " per ", "1,000", "_", "r"]) {
-    assertRefused(() => parseRate("refill", `1${part.repeat(1_000_000)}x`), "refill");
+    assertRejected(() => parseRate("refill", `1${part.repeat(1_000_000)}x`), "refill");
   }
 });

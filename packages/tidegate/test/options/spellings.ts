@@ -66,7 +66,7 @@ export const nearlyRight = fc
   .map((pieces) => pieces.join(""));
 
 /** Checks that `act` throws an INVALID_OPTION that names `field`, with this message if one is given. */
-export function assertRefused(act: () => unknown, field: string, message?: string): void {
+export function assertRejected(act: () => unknown, field: string, message?: string): void {
   assert.throws(act, (error) => {
     assert.ok(error instanceof TidegateError, String(error));
     assert.equal(error.code, "INVALID_OPTION");

@@ -6,7 +6,7 @@ import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { KeyPatterns } from "../../src/policy/key-patterns.ts";
 import { OverrideTable } from "../../src/policy/override-table.ts";
-import { assertRefused } from "../options/spellings.ts";
+import { assertRejected } from "../options/spellings.ts";
 
 /** Each entry is its own pattern, so that the result shows which one matched. */
 function patternsOf(patterns: readonly string[]): KeyPatterns<string> {
@@ -143,7 +143,7 @@ for (const [before, pattern, message] of wrong) {
     const keys = [...before, pattern as string];
     const fill = () => table.fill(keys.map((key) => ({ key, blocked: true })));
     const field = `policies.api.overrides[${before.length}].key`;
-    assertRefused(fill, field, `${field} must be ${message}`);
+    assertRejected(fill, field, `${field} must be ${message}`);
     assert.equal(table.size, before.length);
   });
 }

@@ -64,7 +64,7 @@ test("a part that is not exact is rounded down", () => {
 });
 
 test("rejects invalid regions", () => {
-  const refused = (make: () => unknown, message: string) => {
+  const rejected = (make: () => unknown, message: string) => {
     assert.throws(make, (error) => {
       return (
         error instanceof TidegateError &&
@@ -74,24 +74,24 @@ test("rejects invalid regions", () => {
     });
   };
   const limits = [fixedWindow({ limit: 10, window: "1m" })];
-  refused(
+  rejected(
     () => limiterIn("asia"),
     'policies.api.regions must be an object with a weight for the limiter\'s region "asia", got {"eu":3,"us":1}',
   );
-  refused(
+  rejected(
     () => limiterIn(undefined),
     'policies.api.regions must be an object with a weight for the limiter\'s region "", got {"eu":3,"us":1}',
   );
-  refused(
+  rejected(
     () => limiterIn("eu", { policies: { api: { limits, regions: { eu: 0 } } } }),
     "policies.api.regions.eu must be a positive integer, got 0",
   );
-  refused(
+  rejected(
     () => createLimiter({ region: "eu", policies: { api: { limits, regions } } }),
     'policies.api.regions must be left out for coordination "local", which gives each node the whole limit, ' +
       'got {"eu":3,"us":1}',
   );
-  refused(
+  rejected(
     () => createLimiter({ region: "e".repeat(65), policies: { api: { limits } } }),
     `region must be a name of at most 64 characters, got "${"e".repeat(65)}"`,
   );

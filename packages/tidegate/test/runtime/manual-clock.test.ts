@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, createLimiter, manualClock } from "tidegate";
 
-test("a manual clock starts at a date or at milliseconds, and refuses microseconds", () => {
+test("a manual clock starts at a date or at milliseconds, and rejects microseconds", () => {
   const date = new Date("2026-03-31T23:59:59Z");
   for (const start of [date, date.getTime()])
     assert.equal(manualClock(start).now(), 1_000 * date.getTime());
@@ -35,7 +35,7 @@ for (const coordination of ["central", "hybrid", "gossip"] as const) {
     await limiter.close();
   });
 
-  test(`with any other clock, ${coordination} is refused without its store`, () => {
+  test(`with any other clock, ${coordination} is rejected without its store`, () => {
     for (const clock of [undefined, { now: () => 1_000 * Date.now() }])
       assert.throws(() => createLimiter({ policies, clock }), { code: "INVALID_OPTION" });
   });

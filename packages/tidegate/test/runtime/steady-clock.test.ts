@@ -45,7 +45,7 @@ test("a clock with durations shows changes of the date, but not its jitter", () 
   }
 });
 
-test("a clock in another unit is refused", () => {
+test("a clock in another unit is rejected", () => {
   const limits = [fixedWindow({ limit: 1, window: "1m" })];
   const expected =
     "clock must be a clock in whole microseconds, such as { now: () => 1_000 * Date.now() }, got ";

@@ -36,7 +36,7 @@ app.post("/upload", async (request) => (await (await request.file()).toBuffer())
 app.get("/timeout/:id", { handlerTimeout: 500 }, ({ params }) => call(`gate/${params.id}`));
 app.get("/long", () => TEXT);
 app.get("/gzip", (_, reply) => reply.header("content-encoding", "gzip").send(gzipSync(TEXT)));
-// The proxy's client refuses the header Expect.
+// The proxy's client rejects the header Expect.
 const rewriteRequestHeaders = (_, { expect, ...headers }) => headers;
 app.all("/proxy/*", ({ params }, reply) =>
   reply.from(`/${params["*"]}`, { rewriteRequestHeaders }),

@@ -18,7 +18,7 @@ import type {
 } from "../../node/resources.ts";
 import {
   askService,
-  refusalError,
+  rejectionError,
   type ServiceRequest,
   type ServiceResponse,
 } from "../ask-service.ts";
@@ -60,7 +60,7 @@ interface AdminOptions {
   readonly directory?: string;
 }
 
-/** @throws CommandError if the service does not answer or refuses the call. */
+/** @throws CommandError if the service does not answer or rejects the call. */
 export async function runAdmin(
   action: keyof AdminActions,
   args: readonly string[],
@@ -264,7 +264,7 @@ export class AdminActions {
 
   async #get<Body>(path: string): Promise<Body> {
     const response = await this.#ask(path);
-    if (response.body === undefined) throw refusalError(response);
+    if (response.body === undefined) throw rejectionError(response);
     return response.body as Body;
   }
 
@@ -275,7 +275,7 @@ export class AdminActions {
       `/admin/v1${path}`,
       request,
     );
-    if (!response.ok) throw refusalError(response);
+    if (!response.ok) throw rejectionError(response);
     return response;
   }
 

@@ -2,7 +2,7 @@
 // JSON.
 
 import type { Cost } from "tidegate";
-import { askService, refusalError } from "../ask-service.ts";
+import { askService, rejectionError } from "../ask-service.ts";
 import { type Context, EXIT } from "../context.ts";
 import { isDecision, sayDecision } from "./check-answer.ts";
 
@@ -31,7 +31,7 @@ export async function check(options: CheckArguments, context: Context): Promise<
     json: { policy: policy || undefined, key, cost, plan, priority },
   });
   const { ok, body, text } = response;
-  if (!ok || !isDecision(body)) throw refusalError(response);
+  if (!ok || !isDecision(body)) throw rejectionError(response);
   const said = `${peek ? "would be " : ""}${sayDecision(body, cost)}`;
   context.stdout.write(`${options.json ? text : said}\n`);
   return body.allowed ? EXIT.ok : EXIT.failed;

@@ -2,7 +2,7 @@
 
 import { readSettings } from "../../configuration.ts";
 import type { ReadinessAnswer } from "../../node/resources.ts";
-import { askService, refusalError } from "../ask-service.ts";
+import { askService, rejectionError } from "../ask-service.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { authority } from "../serve/banner.ts";
 
@@ -14,7 +14,7 @@ export async function ready(url: string | undefined, context: Context): Promise<
     const response = await askService(context, url ?? findUrl(context), "/readyz", request);
     const answer = response.body as ReadinessAnswer | null | undefined;
     if (answer?.ready === false) throw new CommandError(reasonIn(answer));
-    if (answer?.ready !== true) throw refusalError(response);
+    if (answer?.ready !== true) throw rejectionError(response);
     const { store, reason } = answer;
     const part = store === "unavailable" ? "the store" : "a node of the store";
     const down = reason === undefined ? "" : `, but ${part} does not answer: ${reason}`;

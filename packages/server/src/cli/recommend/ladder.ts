@@ -8,10 +8,10 @@ export interface Rung {
   /** Units per window. */
   readonly units: number;
   readonly limit: Limit;
-  readonly refusedCallers: number;
-  readonly refusedRequests: number;
-  /** The callers that no higher rung refuses, most refused first. */
-  readonly hitFirst: readonly { key: string; requests: number; refused: number }[];
+  readonly deniedCallers: number;
+  readonly deniedRequests: number;
+  /** The callers that no higher rung denies, most denied first. */
+  readonly hitFirst: readonly { key: string; requests: number; denied: number }[];
 }
 
 interface LoggedCaller {
@@ -72,26 +72,26 @@ export async function replayLadder(
     const limit = limitOf(units);
     const clock = manualClock(log.startMs);
     const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
-    const refusals = new Map<LoggedCaller, number>();
-    let refusedRequests = 0;
+    const denials = new Map<LoggedCaller, number>();
+    let deniedRequests = 0;
     for (let index = 0; index < callers.length; index += 1) {
       const caller = callers[index]!;
-      // No algorithm refuses a caller whose whole traffic fits. That is most callers, so they need no memory.
+      // No algorithm denies a caller whose whole traffic fits. That is most callers, so they need no memory.
       if (caller.units <= units) continue;
       const { atMs, cost = 1 } = log.requests[index]!;
       clock.setUs(Math.round((log.startMs + atMs) * 1_000));
       if (limiter.checkNow({ policy: "log", key: caller.key, cost })!.allowed) continue;
-      refusals.set(caller, (refusals.get(caller) ?? 0) + 1);
-      refusedRequests += 1;
+      denials.set(caller, (denials.get(caller) ?? 0) + 1);
+      deniedRequests += 1;
     }
     await limiter.close();
-    const hitFirst = [...refusals]
+    const hitFirst = [...denials]
       .filter(([caller]) => !hit.has(caller))
       .sort((a, b) => b[1] - a[1])
       .slice(0, MOST_LISTED)
-      .map(([{ key, requests }, refused]) => ({ key, requests, refused }));
-    for (const caller of refusals.keys()) hit.add(caller);
-    rungs.push({ units, limit, refusedCallers: refusals.size, refusedRequests, hitFirst });
+      .map(([{ key, requests }, denied]) => ({ key, requests, denied }));
+    for (const caller of denials.keys()) hit.add(caller);
+    rungs.push({ units, limit, deniedCallers: denials.size, deniedRequests, hitFirst });
   }
   return rungs;
 }

@@ -1,4 +1,4 @@
-// `tidegate recommend LOG`: lists the callers that several limits would refuse, and prints a command to try one.
+// `tidegate recommend LOG`: lists the callers that several limits would deny, and prints a command to try one.
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -15,7 +15,7 @@ interface RecommendFlags extends LogFields {
   readonly algorithm: string;
   readonly ladder?: readonly number[];
   /** Percentage of the callers. */
-  readonly refuse: number;
+  readonly deny: number;
   readonly policy: string;
   readonly json?: boolean;
 }
@@ -55,7 +55,7 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
         : { limit: units, window };
     return { algorithm, ...options } as Limit;
   });
-  const chosen = ladder.findLast((one) => 100 * one.refusedCallers <= flags.refuse * callers.size);
+  const chosen = ladder.findLast((one) => 100 * one.deniedCallers <= flags.deny * callers.size);
   return {
     requests: log.requests.length,
     callers: callers.size,
@@ -70,32 +70,29 @@ function commandOf(policy: string, { limit }: Rung): string {
   return `tidegate policy set ${policy}-trial --shadow --limit "${writeLimit(limit)}" --reason "recommended from a log"`;
 }
 
-function writeLadder(
-  result: Recommendation,
-  { algorithm, window, refuse }: RecommendFlags,
-): string {
+function writeLadder(result: Recommendation, { algorithm, window, deny }: RecommendFlags): string {
   const { requests, callers, durationMs, ladder, recommended, command } = result;
   const share = (part: number, all: number) => `${sayPercent(part / all)} (${sayNumber(part)})`;
   const rows = [
-    [`  per ${window}`, "callers refused", "requests refused", "hit first at this limit"],
-    ...ladder.flatMap(({ units, refusedCallers, refusedRequests, hitFirst }) => {
+    [`  per ${window}`, "callers denied", "requests denied", "hit first at this limit"],
+    ...ladder.flatMap(({ units, deniedCallers, deniedRequests, hitFirst }) => {
       const [first = "", ...others] = hitFirst.slice(0, 3).map((one) => {
-        return `${quote(one.key)}: ${sayNumber(one.refused)} of ${sayNumber(one.requests)}`;
+        return `${quote(one.key)}: ${sayNumber(one.denied)} of ${sayNumber(one.requests)}`;
       });
       const label = `${units === recommended ? ">" : " "} ${sayNumber(units)}`;
       return [
-        [label, share(refusedCallers, callers), share(refusedRequests, requests), first],
+        [label, share(deniedCallers, callers), share(deniedRequests, requests), first],
         ...others.map((other) => ["", "", "", other]),
       ];
     }),
   ];
   const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]!.length)));
   const lines = rows.map((row) => row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("   "));
-  const bound = `at most ${refuse} % of the callers`;
+  const bound = `at most ${deny} % of the callers`;
   const advice =
     recommended === null
-      ? `None of these limits refuses ${bound}. Pass higher ones in --ladder, or raise --refuse.`
-      : `${sayNumber(recommended)} per ${window} is the lowest of these limits that refuses ${bound}.\n` +
+      ? `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`
+      : `${sayNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
         `Look at its share of requests: busy callers may be your best customers.\n` +
         `To try it on live traffic, create a shadow policy, and add that to the list that your callers check:\n\n  ${command}`;
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;

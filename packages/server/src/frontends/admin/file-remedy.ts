@@ -6,7 +6,7 @@ import type { LivePolicies } from "../../node/control/live-policies.ts";
 
 const FILE = "the configuration file of each node, which reloads it within seconds";
 
-/** Adds the remedy to the refusal of a new policy or override, and returns any other error as it is. */
+/** Adds the remedy to the rejection of a new policy or override, and returns any other error as it is. */
 export function withFileRemedy(
   error: unknown,
   policies: LivePolicies,

@@ -51,8 +51,8 @@ export class RateLimitService implements GrpcService {
   readonly #observe: (durationMs: number) => void;
 
   constructor(context: FrontendContext, envoy: EnvoySection) {
-    const { handle, rejected, refuse } = this;
-    this.methods = { [METHOD]: { kind: "unary", handle, rejected, refuse } };
+    const { handle, rejected, fallback } = this;
+    this.methods = { [METHOD]: { kind: "unary", handle, rejected, fallback } };
     this.#domains = indexDomains(envoy);
     this.#context = context;
     this.#misses = createMisses(context);
@@ -75,7 +75,7 @@ export class RateLimitService implements GrpcService {
       this.#observe(timers.now() - startedMs);
     };
     const fail = (error: unknown) => {
-      if (!(error instanceof ProblemError)) return reply(this.refuse(messageOf(error)));
+      if (!(error instanceof ProblemError)) return reply(this.fallback(messageOf(error)));
       this.rejected(error.message);
       call.end(statusOf(error, this.#context.unexpected));
       this.#observe(timers.now() - startedMs);
@@ -89,7 +89,7 @@ export class RateLimitService implements GrpcService {
     }
   };
 
-  readonly refuse = (reason: string): Buffer => {
+  readonly fallback = (reason: string): Buffer => {
     this.#misses.error(reason);
     return writeResponse([DENIED], false);
   };

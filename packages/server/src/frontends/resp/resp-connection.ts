@@ -147,12 +147,12 @@ export class RespConnection implements RespClient, TcpConnection, Tenant {
     const context = this.#context;
     const name = parts[0]!.toUpperCase();
     const command = context.commands.get(name);
-    const refusal = command
+    const rejection = command
       ? undefined
       : failure(`ERR unknown command ${show(name)}; this is Tidegate, a rate limiter`);
     this.#isOver = name === "QUIT";
     try {
-      const reply = this.#transaction.intercept(name, parts, refusal) ?? command!(parts, this);
+      const reply = this.#transaction.intercept(name, parts, rejection) ?? command!(parts, this);
       if (typeof reply === "string") return reply;
       context.inFlight += 1;
       const finish = (text: string) => {

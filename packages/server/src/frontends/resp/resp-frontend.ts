@@ -30,10 +30,10 @@ export const respFrontend: Frontend<typeof schema> = {
   },
   validatePolicy({ name, options, coordination }, _, { resp }) {
     if (name !== resp.throttlePolicy) return [];
-    const refuse = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
-    if (!options) return refuse("kept in the policies until a restart");
+    const reject = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
+    if (!options) return reject("kept in the policies until a restart");
     // CL.THROTTLE replaces the limits of the policy.
-    if (coordination === "gossip") return refuse("a policy without gossip");
+    if (coordination === "gossip") return reject("a policy without gossip");
     return [];
   },
   describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {

@@ -24,9 +24,9 @@ export class Transaction {
 
   /**
    * Returns the reply to a command of a transaction; undefined for a command that must run now.
-   * @param refusal the error reply if the command is unknown.
+   * @param rejection the error reply if the command is unknown.
    */
-  intercept(name: string, parts: string[], refusal: string | undefined): string | undefined {
+  intercept(name: string, parts: string[], rejection: string | undefined): string | undefined {
     const queued = this.#queued;
     if (name === "MULTI") {
       if (queued !== undefined) return failure("ERR MULTI calls can not be nested");
@@ -45,14 +45,14 @@ export class Transaction {
       this.released.push(...queued);
       return `*${queued.length}\r\n`;
     }
-    if (queued === undefined || name === "QUIT") return refusal;
+    if (queued === undefined || name === "QUIT") return rejection;
     for (const part of parts) this.#bytes += PART_BYTES + part.length;
-    if (refusal === undefined && this.#bytes <= MAX_QUEUED_BYTES) {
+    if (rejection === undefined && this.#bytes <= MAX_QUEUED_BYTES) {
       queued.push(parts);
       this.#heldBytes += bytesOf(parts);
       return "+QUEUED\r\n";
     }
     this.#isAborted = true;
-    return refusal ?? failure("ERR The transaction is too large; use a pipeline without MULTI.");
+    return rejection ?? failure("ERR The transaction is too large; use a pipeline without MULTI.");
   }
 }

@@ -128,9 +128,9 @@ export class Http2Stream implements ServerCall, Outgoing {
   }
 
   #start(): void {
-    const { method, refusal, notGrpc } = this.head;
+    const { method, rejection, notGrpc } = this.head;
     this.#isStarted = true;
-    if (refusal !== undefined) this.end(refusal);
+    if (rejection !== undefined) this.end(rejection);
     else if (!notGrpc && method?.kind === "stream") {
       // A client may watch the health for long before its first call.
       if (method.isPublic && this.head.authorization !== undefined) this.#owner.authenticate(this);
@@ -263,11 +263,11 @@ export class Http2Stream implements ServerCall, Outgoing {
     let at = 0;
     while (this.#isReading && this.#length - at >= PREFIX_BYTES) {
       const size = bytes.readUInt32BE(at + 1);
-      const refusal = this.#refusalOf(bytes[at]!, size);
-      if (refusal !== undefined) {
-        const refuse = refusal.code === STATUS.resourceExhausted && this.head.method?.refuse;
-        if (refuse) this.reply(refuse(refusal.details));
-        else this.end(refusal);
+      const rejection = this.#rejectionOf(bytes[at]!, size);
+      if (rejection !== undefined) {
+        const fallback = rejection.code === STATUS.resourceExhausted && this.head.method?.fallback;
+        if (fallback) this.reply(fallback(rejection.details));
+        else this.end(rejection);
         return;
       }
       const end = at + PREFIX_BYTES + size;
@@ -293,15 +293,15 @@ export class Http2Stream implements ServerCall, Outgoing {
   }
 
   /** Decides by the prefix of a message whether to collect and decompress it. */
-  #refusalOf(flag: number, size: number): CallStatus | undefined {
+  #rejectionOf(flag: number, size: number): CallStatus | undefined {
     if (size > this.#maxBytes) {
       const details = `a message must have at most ${this.#maxBytes} bytes, got ${size}`;
       return { code: STATUS.resourceExhausted, details };
     }
     const isCheap = this.head.method?.isPublic || (flag === 0 && size <= MAX_PUBLIC_MESSAGE);
-    const refusal = isCheap ? undefined : this.#owner.authenticate(this);
-    if (refusal !== undefined) this.head.method?.rejected?.(refusal.details);
-    return refusal;
+    const rejection = isCheap ? undefined : this.#owner.authenticate(this);
+    if (rejection !== undefined) this.head.method?.rejected?.(rejection.details);
+    return rejection;
   }
 
   #deliver(message: Buffer): void {

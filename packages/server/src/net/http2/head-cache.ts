@@ -25,7 +25,7 @@ const TOO_LARGE: RequestHead = {
   timeoutMs: Number.POSITIVE_INFINITY,
   gzip: false,
   bodyBytes: undefined,
-  refusal: {
+  rejection: {
     code: STATUS.resourceExhausted,
     details: `the headers must have at most ${MAX_HEADER_BYTES} bytes`,
   },

@@ -42,7 +42,7 @@ export type Method = {
   /** Receives the reason if a call is rejected for its credentials before its message is read. */
   readonly rejected?: (reason: string) => void;
   /** Returns the answer to a unary message that is too large, for a proxy that would allow after an error. */
-  readonly refuse?: (reason: string) => Buffer;
+  readonly fallback?: (reason: string) => Buffer;
 } & (
   | {
       readonly kind: "unary";

@@ -12,7 +12,7 @@ export interface RequestHead {
   readonly method: Method | undefined;
   readonly authorization: string | undefined;
   /** Set if the call ends at once, with this status. */
-  readonly refusal?: CallStatus;
+  readonly rejection?: CallStatus;
   /** Set if the request is not gRPC. */
   readonly notGrpc?: true;
   /** Infinity without a deadline. */
@@ -65,13 +65,13 @@ export function readHead(
   const type = values.get("content-type") ?? "";
   if (values.get(":method") !== "POST" || !/^application\/grpc(\+proto)?( *;|$)/.test(type))
     return { ...head, notGrpc: true };
-  const refuse = (code: number, details: string) => ({ ...head, refusal: { code, details } });
+  const reject = (code: number, details: string) => ({ ...head, rejection: { code, details } });
   if (method === undefined)
-    return refuse(STATUS.unimplemented, `the server has no method ${path.slice(0, 200)}`);
+    return reject(STATUS.unimplemented, `the server has no method ${path.slice(0, 200)}`);
   if (encoding !== "identity" && encoding !== "gzip")
-    return refuse(STATUS.unimplemented, 'grpc-encoding must be "identity" or "gzip"');
+    return reject(STATUS.unimplemented, 'grpc-encoding must be "identity" or "gzip"');
   if (Number.isNaN(head.timeoutMs))
-    return refuse(STATUS.invalidArgument, 'grpc-timeout must be digits and a unit, such as "100m"');
+    return reject(STATUS.invalidArgument, 'grpc-timeout must be digits and a unit, such as "100m"');
   return head;
 }
 

@@ -226,7 +226,7 @@ async function writeLines(
     await writeAt(file, 0, startOf(size));
     return stampOf(await file.stat());
   } catch (error) {
-    // The changes are refused, so a restart must not find some of them.
+    // The changes are rejected, so a restart must not find some of them.
     await file.truncate(stats.size);
     throw error;
   } finally {

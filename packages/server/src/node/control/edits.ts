@@ -62,7 +62,7 @@ export function* changesOf(
     if (edit.kind !== "reset") yield* policies.validate(edit, edit.value);
     yield;
   }
-  yield* refuseTooMany(log, changes, nowMs);
+  yield* rejectTooMany(log, changes, nowMs);
   return changes;
 }
 
@@ -89,7 +89,7 @@ function draftOf(
     edit.kind === "policy" ||
     (inFile && isPlanOnly(inFile as OverrideDefinition)) === (edit.kind === "plan");
   const written = isOwnKind ? inFile : null;
-  refuseConflict(log, edit, last, wasSet);
+  rejectConflict(log, edit, last, wasSet);
   return {
     id,
     fileDigest: digestOf(inFile),
@@ -189,7 +189,7 @@ function canUndo(change: Change, last: Change): boolean {
   );
 }
 
-function refuseConflict(
+function rejectConflict(
   log: ChangeLog,
   { revision, value }: Edit,
   last: Change | undefined,
@@ -214,7 +214,7 @@ function conflict(last: Change, remedy: string): ProblemError {
   return new ProblemError("conflict", `${detail} ${remedy}`);
 }
 
-function* refuseTooMany(log: ChangeLog, changes: readonly Change[], nowMs: number): Steps {
+function* rejectTooMany(log: ChangeLog, changes: readonly Change[], nowMs: number): Steps {
   const added = changes.filter(({ isSet }) => isSet);
   if (added.length === 0) return;
   const areBlocks = added.every(({ after }) => (after as OverrideDefinition).blocked);

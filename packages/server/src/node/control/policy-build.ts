@@ -28,7 +28,7 @@ export interface BuildContext {
 interface ChangeProblem {
   readonly text: string;
   /** Whether the change is not in force. */
-  readonly isRefused: boolean;
+  readonly isRejected: boolean;
 }
 
 /** The changes of one key: that of its plan, and that of its other override. */
@@ -88,15 +88,15 @@ export class PolicyBuild {
     if (this.policy === undefined) return;
     const nowMs = this.#context.nowMs();
     for (const change of this.#context.log.latestIn(this.name)) {
-      // A refused override must not prevent the new definition.
-      const isRefused = this.problems.get(canonicalKey(change.key ?? ""))?.isRefused;
-      if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
+      // A rejected override must not prevent the new definition.
+      const isRejected = this.problems.get(canonicalKey(change.key ?? ""))?.isRejected;
+      if (isAboutOverride(change) && endOf(change) > nowMs && !isRejected)
         policy.checkOverride(rules, optionsOf(change));
       yield;
     }
   }
 
-  /** Whether the policy can stay as it is under new rules. A refused change may fit these, so it needs a new build. */
+  /** Whether the policy can stay as it is under new rules. A rejected change may fit these, so it needs a new build. */
   *canStayUnder(rules: PolicyRules): Steps<boolean> {
     if (this.policy === undefined || this.problems.size > 0) return false;
     try {
@@ -161,7 +161,7 @@ export class PolicyBuild {
       this.#report(WHOLE_POLICY, findHidden(change, this.file));
       return policy;
     } catch (error) {
-      this.#refuse(change, error);
+      this.#reject(change, error);
       return undefined;
     }
   }
@@ -187,7 +187,7 @@ export class PolicyBuild {
       if (plan && joined!.limits) this.policy!.checkOverride(this.rules, joined!);
       return joined;
     } catch (error) {
-      this.#refuse(changes.plan!, error);
+      this.#reject(changes.plan!, error);
       return layered(written, undefined, other);
     }
   }
@@ -205,7 +205,7 @@ export class PolicyBuild {
     try {
       this.policy!.checkOverride(this.rules, override);
     } catch (error) {
-      this.#refuse(change, error);
+      this.#reject(change, error);
       return undefined;
     }
     const misfit = findMisfit(this.rules.keyForms.get(this.name), key, true);
@@ -236,12 +236,12 @@ export class PolicyBuild {
     this.nextEndMs = Math.min(this.nextEndMs, ms);
   }
 
-  #refuse({ revision, key = WHOLE_POLICY }: Change, error: unknown): void {
+  #reject({ revision, key = WHOLE_POLICY }: Change, error: unknown): void {
     this.#report(key, `change #${revision} is not in force; undo it: ${messageOf(error)}`, true);
   }
 
-  #report(key: string, text: string | undefined, isRefused = false): void {
+  #report(key: string, text: string | undefined, isRejected = false): void {
     if (text !== undefined && this.problems.size < MAX_PROBLEMS)
-      this.problems.set(canonicalKey(key), { text, isRefused });
+      this.problems.set(canonicalKey(key), { text, isRejected });
   }
 }

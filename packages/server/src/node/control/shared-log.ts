@@ -134,7 +134,7 @@ export class SharedLog implements LogReplica {
         // After a failure, another peer is the primary.
         const primary = await this.#syncPrimary()
           .catch(() => this.#syncPrimary())
-          .catch(refuse("Nothing was changed"));
+          .catch(reject("Nothing was changed"));
         const seen = this.#head();
         const changes = await this.#run(changesOf(this.log));
         // An update without changes takes a time too, so that later changes follow it whatever their node's date is.
@@ -142,8 +142,8 @@ export class SharedLog implements LogReplica {
         const head = { ...seen, lastAt };
         const added = await this.#run(mapSteps(changes, entryOf));
         const outcome = primary === this || added.length === 0 ? "Nothing was changed" : UNCERTAIN;
-        // The primary refuses the write if its head is no longer this one.
-        const isStored = await primary.write({ head, added, removed: [] }).catch(refuse(outcome));
+        // The primary rejects the write if its head is no longer this one.
+        const isStored = await primary.write({ head, added, removed: [] }).catch(reject(outcome));
         if (!isStored) continue;
         await this.#own.add(changes);
         await this.#own.adopt(head);
@@ -325,7 +325,7 @@ const LOST =
   "Check that Redis has persistence and maxmemory-policy noeviction, or set changes.file";
 const UNCERTAIN = "The change may not be stored; look at the list of changes before you repeat it";
 
-function refuse(outcome: string): (error: unknown) => never {
+function reject(outcome: string): (error: unknown) => never {
   return (error) => {
     throw new ProblemError("not-stored", `${outcome}: ${messageOf(error)}.`);
   };

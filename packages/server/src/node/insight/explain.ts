@@ -144,7 +144,7 @@ function reasonOf(
   if (!isCounted(decision) && decision.retryAfterMs === null)
     return "the request costs more than the limit";
   if (!isCounted(decision))
-    return `the policy ${decision.allowed ? "allows" : "refuses"} requests while the store does not answer`;
+    return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store does not answer`;
   if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
   const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
   const left = isShare

@@ -72,7 +72,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
 /** The effect of each onStoreFailure, for one policy and for several. */
 const EFFECTS = {
   allow: ["allows all requests", "allow all requests"],
-  deny: ["refuses all requests", "refuse all requests"],
+  deny: ["denies all requests", "deny all requests"],
   local: ["is counted by each node alone", "are counted by each node alone"],
 } as const;
 

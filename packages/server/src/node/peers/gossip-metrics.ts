@@ -7,7 +7,7 @@ import type { GossipCounts } from "./gossip-counts.ts";
 const HELP = {
   messages_total: "Messages between nodes.",
   bytes_total: "Bytes of those messages, without the protocol below them.",
-  refused_total: "Messages that this node refused. Unsigned means a wrong or missing secret.",
+  rejected_total: "Messages that this node rejected. Unsigned means a wrong or missing secret.",
   lost_total: "Messages to other nodes that were lost. The next message repeats their content.",
   peers: "Other nodes, by state.",
   joined: "1 if this node has received the counts of the others, or found no others; else 0.",
@@ -29,7 +29,7 @@ export async function* gossipMetrics(counts: GossipCounts, timers: Timers): Asyn
   const inState = (state: string) => peers.filter((peer) => peer.state === state).length;
   yield metric("messages_total", by("direction", counts.messages));
   yield metric("bytes_total", by("direction", counts.bytes));
-  yield metric("refused_total", by("reason", counts.refused));
+  yield metric("rejected_total", by("reason", counts.rejected));
   yield metric("lost_total", by("reason", counts.lost));
   yield metric(
     "peers",

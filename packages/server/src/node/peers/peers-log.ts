@@ -1,4 +1,4 @@
-// Logs changes of other nodes and of their DNS name, and refused messages at most once in ten seconds for each reason.
+// Logs changes of other nodes and of their DNS name, and rejected messages at most once in ten seconds for each reason.
 
 import type { PeerChange } from "tidegate";
 import type { Timers } from "../../base/timers.ts";
@@ -28,8 +28,8 @@ export function createPeersLog(
   timers: Timers,
   whyUnreachable: (address: string) => string | undefined,
 ) {
-  const refusalLogs = new Map<string, (peer: string | undefined) => void>();
-  const createRefusalLog = (reason: string) =>
+  const rejectionLogs = new Map<string, (peer: string | undefined) => void>();
+  const createRejectionLog = (reason: string) =>
     seldom<string | undefined>(timers, (peer, leftOut) => {
       logger.warn({ reason, from: ADVICE[reason], peer, leftOut }, "rejected a gossip message");
     });
@@ -41,12 +41,12 @@ export function createPeersLog(
       else if (state === "left") logger.info(fields, "peer left");
       else logger.warn({ ...fields, reason: whyUnreachable(address) }, "peer is unreachable");
     },
-    /** A message was refused. */
-    refused(reason: string, peer?: string): void {
-      if (!refusalLogs.has(reason)) refusalLogs.set(reason, createRefusalLog(reason));
-      refusalLogs.get(reason)!(peer);
+    /** A message was rejected. */
+    rejected(reason: string, peer?: string): void {
+      if (!rejectionLogs.has(reason)) rejectionLogs.set(reason, createRejectionLog(reason));
+      rejectionLogs.get(reason)!(peer);
     },
-    /** The node at this address refused a message. */
+    /** The node at this address rejected a message. */
     unlistedBy: seldom<string>(timers, (peer, leftOut) => {
       logger.warn({ peer, remedy: UNLISTED_REMEDY, leftOut }, "a peer does not list this node");
     }),

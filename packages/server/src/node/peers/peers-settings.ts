@@ -65,7 +65,7 @@ const peers = {
     list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }),
     {
       description:
-        "all nodes, as `host:port`; the default port is 8083. [Other nodes are refused](gossip.md#adding-a-node)",
+        "all nodes, as `host:port`; the default port is 8083. [Other nodes are rejected](gossip.md#adding-a-node)",
     },
   ),
   dns: optional(address, {

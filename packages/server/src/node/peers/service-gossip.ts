@@ -38,7 +38,7 @@ export async function openGossip(
   let transport: HttpTransport | undefined;
   const whyUnreachable = (address: string) => transport?.whyUnreachable(address);
   const log = createPeersLog(logger, timers, whyUnreachable);
-  const counts = new GossipCounts(log.refused);
+  const counts = new GossipCounts(log.rejected);
   transport = await openTransport(settings, surroundings, counts, log);
   metrics.add(() => gossipMetrics(counts, timers));
   const { maxMessageSize: maxMessageBytes, ...rounds } = settings.gossip;
@@ -133,8 +133,8 @@ async function openTransport(
           counts.lost[reason] += 1;
           if (reason === "unlisted") log.unlistedBy(peer);
         },
-        refused: (reason, bytes, peer) =>
-          counts.gossiped({ direction: "refused", bytes, reason }, peer),
+        rejected: (reason, bytes, peer) =>
+          counts.gossiped({ direction: "rejected", bytes, reason }, peer),
         resolved: log.resolved,
       },
     });

@@ -136,14 +136,14 @@ export const storeFeature = {
 function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, loading: Loading) {
   const variable = loading.variables.get("store");
   const inMemory = `with the store in memory${variable ? ` (from ${variable})` : ""}`;
-  const refuse = (path: string[], name: CoordinationName | undefined) => {
+  const reject = (path: string[], name: CoordinationName | undefined) => {
     if (!needsStore(name)) return;
     const remedy = `${name} needs a store that nodes share, ${SHARED_STORE}`;
     loading.report(path, { expected: `local or gossip ${inMemory}`, got: show(name), remedy });
   };
-  refuse(["coordination"], coordination);
+  reject(["coordination"], coordination);
   for (const [name, policy] of Object.entries(policies))
-    refuse(["policies", name, "coordination"], policy.coordination);
+    reject(["policies", name, "coordination"], policy.coordination);
   if (expectedNodes !== undefined) {
     const remedy = `nodes share their limits in a store ${SHARED_STORE}`;
     loading.report("expectedNodes", {

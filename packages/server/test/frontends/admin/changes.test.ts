@@ -175,7 +175,7 @@ test("changes survive a restart, and a damaged file stops the start", async (con
   );
 });
 
-test("a change that cannot be saved is refused", async (context) => {
+test("a change that cannot be saved is rejected", async (context) => {
   const node = await startNode(context, {
     changes: { file: join(temporaryFolder("admin"), "missing", "changes.jsonl") },
   });
@@ -275,7 +275,7 @@ test("the overrides of the file are not searched again for each change in force"
   assert.equal(counts[3], counts[1]);
 });
 
-test("the document refuses an empty author or key, as the service does", async (context) => {
+test("the document rejects an empty author or key, as the service does", async (context) => {
   const node = await startNode(context);
   const { requestBody } = OPENAPI.paths["/policies/{policy}/reset"]!.post!;
   for (const fields of [{ key: "" }, { key: "a", author: "" }]) {

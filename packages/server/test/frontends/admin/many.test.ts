@@ -127,7 +127,7 @@ test("the service reads its own export, with any keys", async (context) => {
   assert.deepEqual(await shown(again), await shown(node));
 });
 
-test("a change of the policy keeps all overrides, and one that removes their plan is refused", async (context) => {
+test("a change of the policy keeps all overrides, and one that removes their plan is rejected", async (context) => {
   const node = await start(context);
   await node.batch({ set: onPlan("pro", keysOf(500)) });
   const change = (plans: object) =>

@@ -24,7 +24,7 @@ extendTimeouts();
 type Node = Awaited<ReturnType<typeof startNode>>;
 const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };
 
-/** On a busy machine, a peer may time out. A change is then refused as uncertain. */
+/** On a busy machine, a peer may time out. A change is then rejected as uncertain. */
 const timers: Timers = {
   ...systemTimers,
   after: (ms, work) => systemTimers.after(ms === TIMEOUT_MS ? 30 * ms : ms, work),
@@ -134,7 +134,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   );
 }
 
-test("while Redis is down, changes stay and new ones are refused; an empty Redis gets them back", {
+test("while Redis is down, changes stay and new ones are rejected; an empty Redis gets them back", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();

@@ -61,10 +61,10 @@ test("health knows the server and the rate limiter, and no other name", async (c
 test("health is SERVING during a store outage, but not during start and stop", async (context) => {
   const store = createManualStore();
   const timers = createManualTimers();
-  let refuse: (error: Error) => void = () => undefined;
+  let fail: (error: Error) => void = () => undefined;
   store.pingAnswer = () => {
     return new Promise((_, reject) => {
-      refuse = reject;
+      fail = reject;
     });
   };
   const { service } = await startTestService(context, {}, { store, timers });
@@ -72,10 +72,10 @@ test("health is SERVING during a store outage, but not during start and stop", a
   const seen = health.watch("tidegate.v1.RateLimiter");
   await until(() => seen.length === 1);
   assert.equal(await health.check(""), "NOT_SERVING");
-  refuse(new Error("down"));
+  fail(new Error("down"));
   await until(() => seen.length === 2);
   timers.advance(1_000);
-  refuse(new Error("still down"));
+  fail(new Error("still down"));
   assert.equal(await health.check(""), "SERVING");
   const drained = service.drain();
   await until(() => seen.length === 4);

@@ -62,7 +62,7 @@ interface Codec {
   readonly messages: readonly string[];
   readonly decode: (bytes: Buffer) => Decoded<unknown>;
   readonly given: fc.Arbitrary<Message>;
-  /** The limiter's expected argument for a message with any subset of its fields. Throws if it may be refused. */
+  /** The limiter's expected argument for a message with any subset of its fields. Throws if it may be rejected. */
   readonly expected: (message: Message) => unknown;
 }
 
@@ -282,14 +282,14 @@ test("a truncated message is read like protobufjs, or rejected", () => {
   // protobufjs reads a string at the very end though it is cut off, if it is not in a message of its own.
   const requests = [{ policy: "api", key: "user:42", cost: 300 }, { key: "é€😀" }];
   const bytes = encode("CheckLimitRequest", { requests });
-  let refused = 0;
+  let rejected = 0;
   for (let length = 0; length < bytes.length; length += 1) {
     const cut = bytes.subarray(0, length);
     const answer = decodeCheckRequest(cut);
     assert.equal("value" in answer, isMessage("CheckLimitRequest", cut), `cut at ${length}`);
-    if ("wrong" in answer) refused += 1;
+    if ("wrong" in answer) rejected += 1;
   }
-  assert.ok(refused > 20);
+  assert.ok(rejected > 20);
 });
 
 const WRONG: readonly (readonly [string, readonly number[], RegExp])[] = [

@@ -40,7 +40,7 @@ test("a malformed or oversized batch is rejected, and a wrong call has a problem
   assert.match(text, /method must be check.*The body must be an object.*"remaining":3/);
 });
 
-test("a burst of batches waits for a slow store, and no call is refused", async (t) => {
+test("a burst of batches waits for a slow store, and no call is rejected", async (t) => {
   const memory = memoryStore();
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
   let asked = 0;

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { test } from "node:test";
 import { manualClock, memoryStore } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
-import { accepted, POLICIES as FILE, load, refused } from "../../config/support.ts";
+import { accepted, POLICIES as FILE, load, rejected } from "../../config/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
@@ -111,7 +111,7 @@ for (const [settings, problem] of [
   ["resp: { port: 8084, throttlePolicy: api }\ncoordination: gossip", /a policy without gossip/],
 ] as const) {
   test(`the file may not have ${JSON.stringify(settings)}`, async () => {
-    assert.match(refused(await load(FILE + settings)).join("\n"), problem);
+    assert.match(rejected(await load(FILE + settings)).join("\n"), problem);
   });
 }
 

@@ -28,7 +28,7 @@ test("replies keep their order, and another command waits for those before it", 
   assert.match(await replies, /:99\r.*:98\r.*:97\r.*\+OK/s);
 });
 
-test("long pipelines wait for the store, and are not refused as overload", async (context) => {
+test("long pipelines wait for the store, and are not shed as overload", async (context) => {
   const store = createManualStore();
   const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
   const keys = [..."abcdefgh"];

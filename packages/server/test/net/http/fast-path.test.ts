@@ -99,7 +99,7 @@ test("the budget counts unfinished requests, and those that wait for the store",
     const budget = new ConnectionBudget(createManualTimers(), 200_000);
     const { connect } = openSlowPort(context, { budget });
     for (let count = 0; count < 10; count += 1) await send(connect(), input);
-    assert.equal(budget.refused.connections > 0, isCut);
+    assert.equal(budget.shedCounts.connections > 0, isCut);
   }
 });
 

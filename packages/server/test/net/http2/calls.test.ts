@@ -45,7 +45,7 @@ test("a message may come in many frames, and with padding", async (context) => {
   assert.ok(answerOf(client, 1).body.equals(message));
 });
 
-test("a compressed message is read, and a bomb is refused", async (context) => {
+test("a compressed message is read, and a bomb is rejected", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port);
   client.socket.write(head(1, "/test/Echo", GZIP));

@@ -11,7 +11,7 @@ import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { POLL_FILES_MS } from "../../../src/config/watch-files.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import type { Reloaded } from "../../../src/configuration-reload.ts";
-import { findRefusals } from "../../../src/configuration-reload.ts";
+import { findRejections } from "../../../src/configuration-reload.ts";
 import { accepted, load, POLICIES } from "../../config/support.ts";
 import { adminOf } from "../../frontends/admin/support.ts";
 import { serveFiles } from "../../frontends/envoy/support.ts";
@@ -53,8 +53,8 @@ envoy:
     - { domain: edge, policy: login }
 `;
 
-const refusalsOf = (...all: Parameters<typeof findRefusals>) =>
-  inSlices(findRefusals(...all), systemTimers);
+const rejectionsOf = (...all: Parameters<typeof findRejections>) =>
+  inSlices(findRejections(...all), systemTimers);
 
 async function serve(context: TestContext, text: string) {
   const started = await serveFiles(context, { "tidegate.yaml": text });
@@ -77,7 +77,7 @@ test("a file that is cut after any line does not apply at once", async () => {
       const cut = await load(whole.slice(0, count).join("\n"));
       if ("problems" in cut) continue;
       valid += 1;
-      assert.notDeepEqual(await refusalsOf(applied, cut.configuration, true), [], whole[count]);
+      assert.notDeepEqual(await rejectionsOf(applied, cut.configuration, true), [], whole[count]);
     }
     assert.ok(valid > 10);
   }
@@ -88,7 +88,7 @@ test("other numbers, another algorithm and more rules apply at once", async () =
     .replace("token-bucket, capacity: 9, refill: 9/s", "token-bucket, capacity: 5, refill: 5/s")
     .replace("fixed-window, limit: 9, window: 1h", "token-bucket, capacity: 9, refill: 1/h");
   const [before, after] = [accepted(await load(RULES)), accepted(await load(next + ACCESS))];
-  assert.deepEqual(await refusalsOf(before, after, true), []);
+  assert.deepEqual(await rejectionsOf(before, after, true), []);
 });
 
 test("a reload never removes access, also if an earlier reload has added it", async (context) => {
@@ -103,14 +103,14 @@ test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
   const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
   const open = accepted(await load(RULES, environment));
   const closed = accepted(await load(RULES + ACCESS, environment));
-  assert.match((await refusalsOf(closed, open)).join(), /^access is missing/);
-  assert.deepEqual(await refusalsOf(open, open), []);
+  assert.match((await rejectionsOf(closed, open)).join(), /^access is missing/);
+  assert.deepEqual(await rejectionsOf(open, open), []);
 });
 
 test("a reload never removes TLS", async () => {
   const plain = accepted(await load(POLICIES));
   const secure: Configuration = { ...plain, tls: { ...plain.tls, cert: "a", key: "b" } };
-  assert.match((await refusalsOf(secure, plain)).join(), /^tls is missing/);
+  assert.match((await rejectionsOf(secure, plain)).join(), /^tls is missing/);
 });
 
 for (const end of ["the file has settled", "SIGHUP"]) {

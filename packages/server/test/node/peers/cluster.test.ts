@@ -74,7 +74,7 @@ test("three services share one count and report their peers", async (context) =>
       assert.ok((await metric(name))! > 0, name);
     }
     for (const reason of ["malformed", "unsigned", "version", "too-large", "unlisted"]) {
-      assert.equal(await metric(`refused_total{reason="${reason}"}`), 0);
+      assert.equal(await metric(`rejected_total{reason="${reason}"}`), 0);
     }
     for (const node of nodes) {
       const joined = node.log("joined: received the counts of the other nodes");
@@ -210,7 +210,7 @@ test("messages with another secret are rejected, counted and logged", {
       );
     }
     await eventually(async () => {
-      const series = 'rate_limiter_gossip_refused_total{reason="unsigned"}';
+      const series = 'rate_limiter_gossip_rejected_total{reason="unsigned"}';
       assert.ok((await a!.metric(series))! > 5);
     });
     const [line] = a!.log("rejected a gossip message");

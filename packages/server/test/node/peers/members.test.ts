@@ -18,7 +18,7 @@ policies:
     limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
 `;
 
-const REFUSED = "a peer does not list this node";
+const REJECTED = "a peer does not list this node";
 
 const portOf = (address: string) => address.split(":")[1]!;
 
@@ -36,14 +36,14 @@ test("a node of staging at a dead node's address does not merge the clusters", a
     await heir.blockAll("api");
     await eventually(async () => assert.equal(await other.check("api"), false));
     // Production goes on sending to the address.
-    const series = 'rate_limiter_gossip_refused_total{reason="unlisted"}';
+    const series = 'rate_limiter_gossip_rejected_total{reason="unlisted"}';
     const before = (await heir.metric(series))!;
     await eventually(async () => assert.ok((await heir.metric(series))! > before + 20));
     for (const node of production) {
       await node.waitForReachable(2);
       assert.equal(await node.used("api"), 5);
       assert.match((await node.peer(dead!))!.reason!, /403: this node is not among the members/);
-      const [line] = node.log(REFUSED);
+      const [line] = node.log(REJECTED);
       assert.deepEqual([line?.level, line?.peer], ["warn", dead!.address]);
       assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);
     }
@@ -64,11 +64,11 @@ test("a new node waits until a member lists it, and a rolling change of the list
     const [address] = await freeAddresses(1);
     const members = { TIDEGATE_PEERS_MEMBERS: `${a.address},${b.address},${address}` };
     const added = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
-    // Without the refusals, it would be ready after ten rounds.
+    // Without the rejections, it would be ready after ten rounds.
     await eventually(async () => {
       assert.ok((await added.metric("rate_limiter_gossip_rounds_total"))! > 20);
     });
-    assert.deepEqual([(await added.ready()).status, added.log(REFUSED).length > 0], [503, true]);
+    assert.deepEqual([(await added.ready()).status, added.log(REJECTED).length > 0], [503, true]);
     for (const node of [a, b]) {
       await node.kill("SIGTERM");
       node.restart(members);
@@ -106,7 +106,7 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
     }
     const [first, ...added] = nodes as [ClusterNode, ...ClusterNode[]];
     for (const node of added) {
-      await eventually(() => assert.ok(node.log(REFUSED).length > 0));
+      await eventually(() => assert.ok(node.log(REJECTED).length > 0));
       assert.equal((await node.ready()).status, 503);
     }
     writeFileSync(`${directory}/hosts`, "127.0.0.2 127.0.0.3 127.0.0.4");

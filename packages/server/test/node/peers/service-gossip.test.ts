@@ -93,7 +93,7 @@ test("a service joins and is ready even if the store of other policies is unreac
 }, async (context) => {
   const store = createManualStore();
   store.pingAnswer = async () => {
-    throw new TidegateError("STORE_UNAVAILABLE", "refused");
+    throw new TidegateError("STORE_UNAVAILABLE", "rejected");
   };
   const node = await startNode(context, { members: ["service:1"] });
   const gossip = gossipWith({ members: [node.transport.address], advertise: "service:1" });
@@ -161,7 +161,7 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
   const logger = createLogLines();
   const timers = createManualTimers();
   const log = createPeersLog(logger, timers, (address) =>
-    address === "a:1" ? "refused" : undefined,
+    address === "a:1" ? "rejected" : undefined,
   );
   const change = (address: string, region: string, state: PeerChange["peer"]["state"]) => {
     const peer = { address, region, state, instance: "", sinceMs: 0, lagMs: 0 };
@@ -171,29 +171,29 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
   change("a:1", "", "unreachable");
   change("b:1", "eu", "unreachable");
   change("b:1", "eu", "left");
-  for (let times = 0; times < 5; times += 1) log.refused("unsigned");
-  log.refused("version");
+  for (let times = 0; times < 5; times += 1) log.rejected("unsigned");
+  log.rejected("version");
   timers.advance(10_000);
-  log.refused("unsigned");
+  log.rejected("unsigned");
   log.resolved(new Error("ENOTFOUND"), ["a:1", "b:1"]);
   log.resolved(undefined, ["a:1"]);
   const counts = { reachable: 2, nodes: 3 };
-  const refused = "rejected a gossip message";
+  const rejected = "rejected a gossip message";
   const from = "a node with a different peers.secret, or another program";
   assert.deepEqual(
     logger.lines.map(({ level, message, fields }) => [level, message, fields]),
     [
       ["info", "peer is reachable", { peer: "a:1", ...counts }],
-      ["warn", "peer is unreachable", { peer: "a:1", ...counts, reason: "refused" }],
+      ["warn", "peer is unreachable", { peer: "a:1", ...counts, reason: "rejected" }],
       ["warn", "peer is unreachable", { peer: "b:1", region: "eu", ...counts }],
       ["info", "peer left", { peer: "b:1", region: "eu", ...counts }],
-      ["warn", refused, { reason: "unsigned", from, leftOut: 0 }],
+      ["warn", rejected, { reason: "unsigned", from, leftOut: 0 }],
       [
         "warn",
-        refused,
+        rejected,
         { reason: "version", from: "a node with a different version of Tidegate", leftOut: 0 },
       ],
-      ["warn", refused, { reason: "unsigned", from, leftOut: 4 }],
+      ["warn", rejected, { reason: "unsigned", from, leftOut: 4 }],
       [
         "warn",
         "DNS lookup of peers.dns failed; keeping the last known members",

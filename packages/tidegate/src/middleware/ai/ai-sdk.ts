@@ -2,8 +2,8 @@
 
 import { textsOf } from "./apis.ts";
 import { Budget, type Turn } from "./budget.ts";
+import { DeniedCall, type Failure } from "./denied-call.ts";
 import type { BudgetOptions } from "./options.ts";
-import { type Failure, RefusedCall } from "./refused-call.ts";
 import type { UsageReport } from "./token-meter.ts";
 import { countOf, type Json, listOf, type Tokens } from "./tokens.ts";
 import { anthropicTokens, openAiTokens } from "./usage.ts";
@@ -70,7 +70,7 @@ async function inTurn<Result>(
     isStream,
     signal: abortSignal,
   });
-  if (turn instanceof RefusedCall) throw turn;
+  if (turn instanceof DeniedCall) throw turn;
   return send(turn).catch(async (error: Failure) => {
     await turn.end(false, error);
     throw error;

@@ -8,6 +8,7 @@ import { show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportError } from "../core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../core/misuse.ts";
+import { DeniedCall, denialOf, type Failure, pauseMsOf } from "./denied-call.ts";
 import {
   type BudgetOptions,
   describeBudget,
@@ -18,7 +19,6 @@ import {
   validateBudget,
   validatePrice,
 } from "./options.ts";
-import { denialOf, type Failure, pauseMsOf, RefusedCall } from "./refused-call.ts";
 import { type Asked, type CallTokens, TokenMeter, type UsageReport } from "./token-meter.ts";
 import { type CallCost, mapUnits, unitsOf } from "./tokens.ts";
 import { watch } from "./watch.ts";
@@ -52,13 +52,13 @@ export class Budget {
   }
 
   /** Rejects only if the call's signal aborts. */
-  async open(asked: Asked): Promise<Turn | RefusedCall> {
+  async open(asked: Asked): Promise<Turn | DeniedCall> {
     try {
       return await this.#open(asked);
     } catch (error) {
       asked.signal?.throwIfAborted();
       this.#report(error);
-      return new RefusedCall(500, "The rate limiter failed.", null, error);
+      return new DeniedCall(500, "The rate limiter failed.", null, error);
     }
   }
 
@@ -76,7 +76,7 @@ export class Budget {
     }
   }
 
-  async #open(asked: Asked): Promise<Turn | RefusedCall> {
+  async #open(asked: Asked): Promise<Turn | DeniedCall> {
     const { limiter, budgets = [], provider, prices, maxWait } = this.#options;
     const { call, signal } = asked;
     const account = typeof provider === "function" ? await provider(call) : provider;
@@ -87,15 +87,15 @@ export class Budget {
     const meter = new TokenMeter(asked, this.#options);
     let price: Price | undefined;
     const estimate = unitsOf(meter.estimate, (usage) => (price = priceOf(prices, call, usage)));
-    const refuse = () => (price ? undefined : this.#refuseUnpriced(call, describe()));
-    const refusal = refuse();
-    if (refusal !== undefined) return refusal;
-    const opened = Promise.withResolvers<Turn | RefusedCall>();
+    const reject = () => (price ? undefined : this.#rejectUnpriced(call, describe()));
+    const rejection = reject();
+    if (rejection !== undefined) return rejection;
+    const opened = Promise.withResolvers<Turn | DeniedCall>();
     const work = async (reservation: Reservation, costs: CallCost[]) => {
       // A client of the service has the key's override only now.
-      const refusal = refuse();
-      if (refusal !== undefined)
-        return limiter.settle(reservation, 0).finally(() => opened.resolve(refusal));
+      const rejection = reject();
+      if (rejection !== undefined)
+        return limiter.settle(reservation, 0).finally(() => opened.resolve(rejection));
       const ended = Promise.withResolvers<Parameters<Turn["end"]>>();
       const end: Turn["end"] = async (...ending) => {
         ended.resolve(ending);
@@ -161,13 +161,13 @@ export class Budget {
     return { likely: cost, least: least === likely ? cost : unitsOf(least, priceAfter) };
   }
 
-  #refuseUnpriced({ model }: ModelCall, policies: PolicyDescription[]): RefusedCall | undefined {
+  #rejectUnpriced({ model }: ModelCall, policies: PolicyDescription[]): DeniedCall | undefined {
     const paid = policies.filter(({ limits }) =>
       limits.some(({ unit }) => unit === "microdollars"),
     );
     const message = `The model ${show(model)} has no price; choose another, or add it to the option prices.`;
     if (paid.length > 0 || this.#options.prices) this.warn("TIDEGATE_NO_PRICE", message);
-    return paid.some(({ shadow }) => !shadow) ? new RefusedCall(400, message, null) : undefined;
+    return paid.some(({ shadow }) => !shadow) ? new DeniedCall(400, message, null) : undefined;
   }
 }
 
@@ -191,7 +191,7 @@ function deniedLimits({ parts = [] }: Decision, policies: PolicyDescription[]): 
 }
 
 /**
- * Returns each policy's cost. An estimate is lowered to the limits, so that an unused key is never refused for it. The
+ * Returns each policy's cost. An estimate is lowered to the limits, so that an unused key is never denied for it. The
  * smallest limit lowers it for all: otherwise one user could take an organisation's whole budget, and abort.
  */
 function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {

@@ -4,14 +4,14 @@ import { validateWord } from "../../options/options.ts";
 import { requireFunction } from "../core/options.ts";
 import { APIS, type Api, FREE_PATH, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
+import { DeniedCall, type Failure } from "./denied-call.ts";
 import type { BudgetOptions } from "./options.ts";
-import { type Failure, RefusedCall } from "./refused-call.ts";
 import type { Json } from "./tokens.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
-  /** For a POST that no budget counts, such as one for an image: "pass" with a warning (default), or "refuse". */
-  readonly otherPaths?: "pass" | "refuse";
+  /** For a POST that no budget counts, such as one for an image: "pass" with a warning (default), or "reject". */
+  readonly otherPaths?: "pass" | "reject";
 }
 
 /** Options of `limitFetch`. */
@@ -80,7 +80,7 @@ export function limitAnthropic<Name extends string>(
 
 function createExchange(owner: string, options: HttpBudgetOptions, own: string[] = []) {
   const budget = new Budget(owner, options, ["otherPaths", ...own]);
-  const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "refuse"]);
+  const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
   return async (
     request: AnthropicRequest,
     readBody: () => unknown,
@@ -92,9 +92,9 @@ function createExchange(owner: string, options: HttpBudgetOptions, own: string[]
     if (api !== undefined) return sendCounted(budget, api, request, parse(await readBody()), send);
     if (FREE_PATH.test(path)) return send();
     const notCounted = `No budget counts a POST to …/${path.split("/").at(-1)}.`;
-    if (otherPaths === "refuse")
-      return new RefusedCall(400, notCounted, null).toResponse(/\/api\/\w+$/.test(path));
-    budget.warn("TIDEGATE_NOT_COUNTED", `${notCounted} To refuse it, set otherPaths: "refuse".`);
+    if (otherPaths === "reject")
+      return new DeniedCall(400, notCounted, null).toResponse(/\/api\/\w+$/.test(path));
+    budget.warn("TIDEGATE_NOT_COUNTED", `${notCounted} To reject it, set otherPaths: "reject".`);
     return send();
   };
 }
@@ -107,13 +107,13 @@ async function sendCounted(
   send: () => Promise<Response>,
 ): Promise<Response> {
   if (body === undefined)
-    return new RefusedCall(400, "The body must be a JSON object.", null).toResponse(api.isOllama);
+    return new DeniedCall(400, "The body must be a JSON object.", null).toResponse(api.isOllama);
   const signal = request.signal ?? undefined;
   const model = typeof body.model === "string" ? body.model : "";
   const call = { model, body, headers: request.headers };
   const output = outputOf(api, body);
   const turn = await budget.open({ call, prompt: body, ...output, signal });
-  if (turn instanceof RefusedCall) return turn.toResponse(api.isOllama);
+  if (turn instanceof DeniedCall) return turn.toResponse(api.isOllama);
   try {
     const response = await send();
     if (!response.ok || response.body === null) {

@@ -65,7 +65,7 @@ export interface BudgetOptions<Name extends string = string> {
   /** One more budget, for your account at the provider. A 429 of the provider blocks this key for its stated time. */
   readonly provider?: ByRequest<BudgetKey<NoInfer<Name>>, [call: ModelCall]>;
   /**
-   * Prices by the exact name of the model. If a budget counts money, a model without a price is refused. A function
+   * Prices by the exact name of the model. If a budget counts money, a model without a price is rejected. A function
    * receives the estimate before the call, and the usage after it, so a price may depend on the length of the input.
    */
   readonly prices?:

@@ -6,9 +6,9 @@ import type { SettleOptions } from "../../limiter.ts";
 import { show } from "../../options/problem.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { MisuseCode } from "../core/misuse.ts";
+import { type Failure, isFree, outputIn } from "./denied-call.ts";
 import { mayHideOutput } from "./hidden-output.ts";
 import type { BudgetOptions, ModelCall } from "./options.ts";
-import { type Failure, isFree, outputIn } from "./refused-call.ts";
 import { countByCharacters, estimateInput, listOf, type Tokens, WordCounter } from "./tokens.ts";
 
 /** A call with the inputs of its estimate. */

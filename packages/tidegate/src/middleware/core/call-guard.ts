@@ -1,5 +1,5 @@
 // Decides connections, messages and calls of sockets and gRPC. These servers have no error handler for a middleware, so
-// an error is logged and becomes a refusal.
+// an error is logged and becomes a denial.
 
 import type { Decision } from "../../decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
@@ -10,7 +10,7 @@ import type { CommonOptions, ProxyOptions } from "./options.ts";
 import { denialProblem } from "./problem-details.ts";
 
 /** The reason that a client receives. It never contains the key or the text of an error. */
-export interface Refusal {
+export interface Denial {
   /** 429: over the limit. 503: the store did not answer and the policy denies. 500: an error in the server. */
   readonly status: 429 | 500 | 503;
   readonly detail: string;
@@ -30,7 +30,7 @@ export interface CallGuardOptions<Request, Answer, Result, Name extends string =
   ) => Choice<Answer> | Promise<Choice<Answer>>;
   /** Called once, when the connection, message or call is over. Return true to refund it. */
   readonly refundWhen?: (request: Request, outcome: Result) => boolean;
-  /** Receives errors, such as those of a key function. The request is refused. Default: the console. */
+  /** Receives errors, such as those of a key function. The request is denied. Default: the console. */
   readonly onError?: (error: unknown, request: Request) => void;
 }
 
@@ -38,13 +38,13 @@ export interface CallGuardOptions<Request, Answer, Result, Name extends string =
 type Choice<Answer> = Answer | symbol | void;
 
 /** A request that must not proceed. */
-export interface Refused<Answer> {
-  readonly refusal: Refusal;
+export interface Denied<Answer> {
+  readonly denial: Denial;
   /** The result of `onDenied`. */
   readonly answer?: Answer | undefined;
 }
 
-export type Verdict<Answer> = "proceed" | "gone" | Refused<Answer>;
+export type Verdict<Answer> = "proceed" | "gone" | Denied<Answer>;
 
 /** For `isAnswer`. Throws if the value cannot be serialized, so that the error reaches `onError` and not the server. */
 export function requireJson(value: unknown): true {
@@ -95,12 +95,12 @@ export function createCallGuard<Request extends object, Answer, Result extends R
       const { status, detail } = denialProblem(verdict);
       const waitMs = verdict.retryAfterMs ?? Number.POSITIVE_INFINITY;
       return {
-        refusal: { status, detail, retryAfterMs: waitMs > MAX_WAIT_MS ? null : waitMs },
+        denial: { status, detail, retryAfterMs: waitMs > MAX_WAIT_MS ? null : waitMs },
         answer: isAnswer(answer) ? (answer as Answer) : undefined,
       };
     } catch (error) {
       void reportError(options, error, request);
-      return { refusal: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };
+      return { denial: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };
     }
   };
 }

@@ -1,6 +1,6 @@
 // The messages of one socket. They are decided concurrently, and delivered in the order of their arrival.
 
-import type { Refused, Verdict } from "./call-guard.ts";
+import type { Denied, Verdict } from "./call-guard.ts";
 import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
@@ -19,7 +19,7 @@ interface InboxSteps<Answer, Result extends RequestOutcome> {
   decide(exchange: ManualExchange<Result>): Promise<Verdict<Answer>> | "proceed";
   /** Calls the handler, and ends the exchange if it is watched. */
   deliver(exchange: ManualExchange<Result>): void;
-  refuse(refused: Refused<Answer>): void;
+  deny(denied: Denied<Answer>): void;
 }
 
 export class Inbox<Result extends RequestOutcome> {
@@ -43,7 +43,7 @@ export class Inbox<Result extends RequestOutcome> {
 
   async receive<Answer>(
     data: unknown,
-    { decide, deliver, refuse }: InboxSteps<Answer, Result>,
+    { decide, deliver, deny }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
     const place: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
@@ -62,7 +62,7 @@ export class Inbox<Result extends RequestOutcome> {
       this.#waitingBytes -= place.bytes;
       this.#open.delete(exchange);
       exchange.end(this.#unanswered);
-      if (verdict !== "gone") refuse(verdict);
+      if (verdict !== "gone") deny(verdict);
     }
     for (const first of this.#waiting) {
       if (first.deliver === undefined) break;

@@ -21,7 +21,7 @@ export interface GossipOptions {
   /** How often regions exchange counts, through two nodes of each; at least `interval`, default "1s". */
   readonly regionInterval?: string | number;
   /**
-   * A text of at least 16 characters that all nodes share. It signs all messages, and unsigned ones are refused. If
+   * A text of at least 16 characters that all nodes share. It signs all messages, and unsigned ones are rejected. If
    * left out, every message is accepted, which is safe only in a private network.
    */
   readonly secret?: string | undefined;

@@ -28,7 +28,7 @@ interface Shortfall {
   /** Factor on the back-off time; 0 if the store granted everything. */
   readonly backOff: number;
   /** The request's `smallest`, if the store granted nothing for lack of that many units. Else 0. */
-  readonly refused: number;
+  readonly denied: number;
 }
 
 export class LastAnswer {
@@ -39,7 +39,7 @@ export class LastAnswer {
   /** Microseconds until the key's block ends. */
   readonly #blockedUs: number;
   readonly #heldByOthers: number;
-  readonly #refused: number;
+  readonly #denied: number;
   readonly #policy: Policy;
   /** Kept only for the denials of a back-off. */
   readonly #state: State | undefined;
@@ -54,10 +54,10 @@ export class LastAnswer {
   constructor(
     policy: Policy,
     { decision, lease, at }: Outcome,
-    { backOff, refused }: Shortfall,
+    { backOff, denied }: Shortfall,
     now: number,
   ) {
-    this.#refused = refused;
+    this.#denied = denied;
     this.#policy = policy;
     this.#decision = decision;
     this.receivedAt = now;
@@ -69,7 +69,7 @@ export class LastAnswer {
     if (backOff === 0) return;
     this.#state = state;
     const leastUs = policy.syncIntervalMs * 1_000;
-    const { waitUs } = this.#costStateFor(refused || 1, refused || 1, 0);
+    const { waitUs } = this.#costStateFor(denied || 1, denied || 1, 0);
     this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
     // A caller that waits for the end of a block must not find a back-off then.
     if (this.#blockedUs > 0) this.#backOffUs = Math.min(this.#backOffUs, this.#blockedUs);
@@ -119,10 +119,10 @@ export class LastAnswer {
     const leadUs =
       this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
     // The store was not asked for fewer units, so the back-off does not apply to them.
-    const leftUs = Math.max(missing < this.#refused ? 0 : this.#backOffUs + leadUs, waitUs) - age;
+    const leftUs = Math.max(missing < this.#denied ? 0 : this.#backOffUs + leadUs, waitUs) - age;
     if (age < 0 || leftUs <= 0) return undefined;
     const { shadow } = this.#policy;
-    const leftInStore = this.#refused > 0 ? decision.remaining : 0;
+    const leftInStore = this.#denied > 0 ? decision.remaining : 0;
     const denial: Decision = {
       allowed: shadow,
       policy: decision.policy,

@@ -303,8 +303,8 @@ export class Lease {
     const { units, debt, blockedUs } = outcome.lease!;
     const isShort = units < ask.want || units < request.missing;
     const backOff = isShort ? 1 + JITTER * chance : 0;
-    const refused = units === 0 ? ask.smallest! : 0;
-    const answer = new LastAnswer(this.policy, outcome, { backOff, refused }, now);
+    const denied = units === 0 ? ask.smallest! : 0;
+    const answer = new LastAnswer(this.policy, outcome, { backOff, denied }, now);
     this.debt.endReport(ask.owed, true);
     this.requestedAt = request.requestedAt;
     // A request that wants no units cannot be denied any, so its answer must not end a back-off.

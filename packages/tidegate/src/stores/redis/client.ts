@@ -93,7 +93,7 @@ export interface RedisCommands {
   close?(): void;
   /**
    * Resolves when a client of the application has a connection, and Redis the script; rejects if that fails.
-   * @param ping sends a command. Some clients connect only then, and refuse it until they have connected.
+   * @param ping sends a command. Some clients connect only then, and reject it until they have connected.
    */
   whenReady?(ping: () => Promise<void>): Promise<void>;
   /** Reports events of the connection, until the returned function is called. */
@@ -112,7 +112,7 @@ const adapted = new WeakMap<RedisClient, RedisCommands>();
 /** Calls do not wait for a client that reconnects later than this. By default, ioredis begins after 50 to 250 ms. */
 const MAX_RECONNECT_DELAY_MS = 250;
 
-/** Pools and Clusters of redis emit no event when they are ready. The last refused ping gives the reason in time. */
+/** Pools and Clusters of redis emit no event when they are ready. The last rejected ping gives the reason in time. */
 const PING_AGAIN_MS = 25;
 const PINGS_AGAIN = 30;
 

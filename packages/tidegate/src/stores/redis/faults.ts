@@ -37,19 +37,19 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   }
   if (/^no connection \(the connection is closed\)|\bECONNRESET\b/.test(reason)) {
     return (
-      "the server closed the connection; if it always does, it may need rediss://, or be a proxy that refuses a " +
+      "the server closed the connection; if it always does, it may need rediss://, or be a proxy that rejects a " +
       "database number, a user name or replicas"
     );
   }
   return undefined;
 }
 
-/** While a slot moves, Redis refuses a call unless all its keys exist on one node. ioredis then goes in a circle. */
+/** While a slot moves, Redis rejects a call unless all its keys exist on one node. ioredis then goes in a circle. */
 export function isSlotMoving(reason: string): boolean {
   return /\bTRYAGAIN\b|^Too many Cluster redirections.*\b(ASK|MOVED)\b/.test(reason);
 }
 
-/** Whether Redis refused a write because it is a replica. Redis 6 reports that inside the script's error. */
+/** Whether Redis rejected a write because it is a replica. Redis 6 reports that inside the script's error. */
 export function isReadOnly(error: Error): boolean {
   return /\bREADONLY\b/.test(error.message);
 }

@@ -62,7 +62,7 @@ export function openIoredis(address: RedisAddress, tls: ConnectionOptions, delay
     family,
     connectTimeout: CONNECT_TIMEOUT_MS,
     maxRetriesPerRequest: 0,
-    // Without the permission for CLIENT SETINFO, Redis would log a refused command for each connection.
+    // Without the permission for CLIENT SETINFO, Redis would log a rejected command for each connection.
     disableClientInfo: true,
     sentinelCommandTimeout: CALL_TIMEOUT_MS,
     autoResendUnfulfilledCommands: false,

@@ -45,7 +45,7 @@ export function followSentinels(
     if (name === masterName && isConnected && primary !== `${host}:${port}`)
       client.disconnect(true);
   };
-  const refused = (error: Error) => {
+  const rejected = (error: Error) => {
     if (!error.message.startsWith("NOPERM")) return;
     const message =
       "A Sentinel refuses to announce failovers, so one may lose ten seconds of counts. Give its user the " +
@@ -66,7 +66,7 @@ export function followSentinels(
   const sentinels = nodes.map((node) => {
     const sentinel = new (loadIoredis().Redis)({ ...options, ...node });
     sentinel.on("error", () => undefined).on("message", switched);
-    return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(refused));
+    return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(rejected));
   });
   const stopHeartbeats = sendHeartbeats(sentinels, timer, () => warn(SILENT));
   return () => {

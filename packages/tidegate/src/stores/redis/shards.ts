@@ -1,4 +1,4 @@
-// Finds out which keys may share a script call. A Cluster refuses keys of different slots. A proxy that shards Redis
+// Finds out which keys may share a script call. A Cluster rejects keys of different slots. A proxy that shards Redis
 // accepts them, but runs the script on the server of its first key, so the other keys would be counted on any server.
 
 import { createHash } from "node:crypto";

@@ -100,7 +100,7 @@ test("keys are found by policy and name, and take memory until they have no regi
 });
 
 test("invalid options are rejected by name", () => {
-  const refused = (options: object, message: RegExp) => {
+  const rejected = (options: object, message: RegExp) => {
     assert.throws(
       () => validateGossip({ transport: transport(), ...options } as GossipOptions),
       (error: Error & { code?: string }) => {
@@ -110,24 +110,24 @@ test("invalid options are rejected by name", () => {
     );
   };
   validateGossip({ transport: transport(), interval: 10, fanout: 16, maxMessageBytes: 4_000_000 });
-  refused({ transport: {} }, /^gossip\.transport must/);
-  refused({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
-  refused(
+  rejected({ transport: {} }, /^gossip\.transport must/);
+  rejected({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
+  rejected(
     { transport: { ...transport(), address: "a".repeat(513) } },
     /^gossip\.transport\.address/,
   );
-  refused({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
-  refused({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
-  refused({ interval: "9ms" }, /^gossip\.interval must/);
-  refused({ interval: "2m" }, /^gossip\.interval must/);
-  refused({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
-  refused({ fanout: 17 }, /^gossip\.fanout must/);
-  refused({ fanout: 0 }, /^gossip\.fanout must/);
-  refused({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
-  refused({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
-  refused({ interval_ms: 5 }, /interval_ms/);
-  refused({ region: "eu" }, /region/);
-  refused({ secret: "short" }, /^gossip\.secret must be a text of at least 16 characters, got "5/);
+  rejected({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
+  rejected({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
+  rejected({ interval: "9ms" }, /^gossip\.interval must/);
+  rejected({ interval: "2m" }, /^gossip\.interval must/);
+  rejected({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
+  rejected({ fanout: 17 }, /^gossip\.fanout must/);
+  rejected({ fanout: 0 }, /^gossip\.fanout must/);
+  rejected({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
+  rejected({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
+  rejected({ interval_ms: 5 }, /interval_ms/);
+  rejected({ region: "eu" }, /region/);
+  rejected({ secret: "short" }, /^gossip\.secret must be a text of at least 16 characters, got "5/);
   assert.throws(
     () => validateGossip({ transport: transport(), secret: "hunter2" }),
     ({ message }: Error) => !message.includes("hunter2"),

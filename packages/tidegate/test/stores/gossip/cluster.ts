@@ -96,7 +96,7 @@ export class Cluster {
   /** Addresses that all nodes get as members. */
   members: string[];
   /** Whether the transports report that a member does not list their node. */
-  isRefused = false;
+  isRejected = false;
   /** Whether the transports report that a peer accepts connections. */
   isListening = (_address: string): boolean => false;
   /** Returns the members of one node. */
@@ -149,7 +149,7 @@ export class Cluster {
             });
           },
           send: (to, message) => this.#send(address, to, message),
-          isRefused: () => this.isRefused,
+          isRejected: () => this.isRejected,
           isListening: (peer) => this.isListening(peer),
           knowsMembers: () => this.membersOf(address).length > 0,
           members: () => this.membersOf(address),

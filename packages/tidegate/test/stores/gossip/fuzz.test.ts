@@ -91,8 +91,8 @@ test("random bytes are rejected, with and without a secret", { skip: onlyLong },
       if (time % 2 === 0) bytes.set([0x54, 0x47, 2, time % 3].slice(0, bytes.length));
       cluster.deliver(node.address, bytes);
     }
-    assert.equal(counts(node.messages, "refused") + counts(node.messages, "received"), 3_000);
-    assert.ok(counts(node.messages, "refused") > 2_900);
+    assert.equal(counts(node.messages, "rejected") + counts(node.messages, "received"), 3_000);
+    assert.ok(counts(node.messages, "rejected") > 2_900);
     if (secret !== undefined) assert.equal(counts(node.messages, "received"), 0);
     await requireUsable(cluster);
   }
@@ -120,7 +120,7 @@ test("corrupted, truncated, joined or repeated messages crash no node", {
       cluster.deliver(node.address, bytes);
       if (time % 100 === 0) await cluster.pass(10);
     }
-    assert.ok(counts(node.messages, "refused") > 1_000);
+    assert.ok(counts(node.messages, "rejected") > 1_000);
     // A flipped bit may create a key that does not exist. A message creates no more keys than its bytes allow.
     assert.ok(node.status().keys < before + 20_000, `${node.status().keys} keys`);
     await requireUsable(cluster);
@@ -153,7 +153,7 @@ test("a signed message cannot be altered", async () => {
     cluster.deliver(node.address, bytes);
   }
   assert.equal(counts(node.messages, "received"), 0);
-  assert.equal(counts(node.messages, "refused"), 3_000);
+  assert.equal(counts(node.messages, "rejected"), 3_000);
   await requireUsable(cluster);
 });
 

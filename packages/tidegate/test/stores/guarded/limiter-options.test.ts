@@ -1,5 +1,5 @@
 // timeout, onStoreFailure and expectedNodes in an application's options: each takes effect over a shared store, and
-// wrong values are refused.
+// wrong values are rejected.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-// Hybrid: all calls but check, returned units, changed limits and overrides, and refused requests.
+// Hybrid: all calls but check, returned units, changed limits and overrides, and rejected requests.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

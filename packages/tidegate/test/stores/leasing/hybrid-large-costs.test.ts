@@ -43,7 +43,7 @@ test("while a large cost is denied, the rest is shown, and a small cost gets it 
   await nodes.close();
 });
 
-test("a small cost that arrives during a refused request is not denied with it", async () => {
+test("a small cost that arrives during a denied request is not denied with it", async () => {
   const nodes = createHybridNodes([fixedWindow({ limit: 9, window: "36500d" })]);
   await flood(nodes, 3_000);
   // The back-off is over then, so the next denial asks the store in the background.

@@ -82,21 +82,21 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
     key: `k${index}`,
     cost: 1,
   }));
-  let refused = 0;
+  let rejected = 0;
   const settled: Promise<void>[] = [];
   for (let index = 0; index < 2_000; index += 1) {
     settled.push(
       Promise.resolve(store.run({ kind: "take", parts })).then(
         () => assert.fail("answered"),
         ({ message }: Error) => {
-          refused += message === OVERLOADED.message ? 1 : 0;
+          rejected += message === OVERLOADED.message ? 1 : 0;
         },
       ),
     );
   }
   endTurn();
   await Promise.all(settled.slice(-400));
-  assert.equal(refused, 2_000 - Math.ceil(100_000 / 64));
+  assert.equal(rejected, 2_000 - Math.ceil(100_000 / 64));
   const cluster = createHung({ cluster: true });
   for (let index = 0; index < 12_000; index += 1) {
     const one = Promise.resolve(cluster.store.decide(log, `k${index}`, 1, true));

@@ -40,7 +40,7 @@ test("the calls of a turn share one WAIT behind them, for the longest of their t
   await assert.rejects(later, /^Error: 1 of 2 replicas confirmed the write within 250 ms$/);
 });
 
-test("a call that Redis refuses fails with the error of Redis", async () => {
+test("a call that Redis rejects fails with the error of Redis", async () => {
   const { sent, replicated } = create();
   const call = replicated.send("a", ["ONE"], 50);
   await settled();

@@ -299,7 +299,7 @@ test("an invalid message ends its stream, and a drain ends all", async (context)
   assert.equal(await envoy.ended, status.UNAVAILABLE);
 });
 
-test("wrong rules are refused with their place", async () => {
+test("wrong rules are rejected with their place", async () => {
   const window = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
   for (const [file, problem] of [
     [fileOf(undefined, "policy: api"), /quotas\[0\]\.domain is missing/],

@@ -2,7 +2,7 @@
 //
 // A node accepts requests from its members, and from the processes that it sends messages to itself: a member under
 // another address, or a node that a member has reported. So two clusters stay apart, even if one of them lists a node
-// of the other: that node refuses its messages, and sends none.
+// of the other: that node rejects its messages, and sends none.
 
 import { Agent, type IncomingMessage, request } from "node:http";
 import { request as requestSecurely, Agent as SecureAgent } from "node:https";
@@ -29,7 +29,7 @@ import {
   type PeerTls,
   REQUEST_PATH,
   type Receiver,
-  type RefusalReason,
+  type RejectionReason,
   type RequestHandler,
   startPeerServer,
 } from "./peer-server.ts";
@@ -46,10 +46,10 @@ export interface HttpTransportTelemetry {
   /** A message to a peer did not arrive, as far as is known. */
   lost?(reason: LossReason, peer: string): void;
   /**
-   * A request was refused before gossip read its message. `bytes` is 0 if its size is not known. `peer` is the address
+   * A request was rejected before gossip read its message. `bytes` is 0 if its size is not known. `peer` is the address
    * of an unlisted sender.
    */
-  refused?(reason: RefusalReason, bytes: number, peer?: string): void;
+  rejected?(reason: RejectionReason, bytes: number, peer?: string): void;
   /**
    * Lookups of `members.dns` began to fail, with this error, or succeed again, without one. `members` are those of the
    * last answer.
@@ -63,7 +63,7 @@ export interface HttpTransportOptions {
   readonly listen: string;
   /**
    * All nodes, as a list of addresses or as a DNS name that has the address of each: `{ dns: "tidegate-peers:8083" }`.
-   * The node itself may be among them. The default port is 8083. Other nodes are refused until a member lists them.
+   * The node itself may be among them. The default port is 8083. Other nodes are rejected until a member lists them.
    */
   readonly members: readonly string[] | { readonly dns: string };
   /**
@@ -75,7 +75,7 @@ export interface HttpTransportOptions {
   readonly tls?: PeerTls | undefined;
   /** For a program that limits the connections of all its ports together. Default: 4,096 connections at most. */
   readonly connections?: PeerConnections;
-  /** Hooks for lost and refused messages, and for DNS lookups. Default: none. */
+  /** Hooks for lost and rejected messages, and for DNS lookups. Default: none. */
   readonly telemetry?: HttpTransportTelemetry;
   /** Timer for timeouts and back-offs. Default: real time. */
   readonly timer?: Timer;
@@ -128,7 +128,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     name: () => name,
     allows: (sender) =>
       sender === name || known.members().includes(addressOf(sender)) || links.leadTo(sender),
-    refused: (...refusal) => telemetry?.refused?.(...refusal),
+    rejected: (...rejection) => telemetry?.rejected?.(...rejection),
   });
   const { port } = server;
   const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
@@ -163,7 +163,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     },
     members: () => known.members(),
     knowsMembers: () => Array.isArray(members) || known.members().length > 0,
-    isRefused: () => known.members().some((member) => links.isUnlistedBy(member)),
+    isRejected: () => known.members().some((member) => links.isUnlistedBy(member)),
     isListening: (peer) => links.isListening(peer),
     request: (peer, body) => links.request(peer, body),
     serve(given) {
@@ -241,7 +241,7 @@ class PeerLinks {
     const fits = Number(response.headers["content-length"]) <= MAX_REQUEST_BYTES;
     if (response.statusCode === 200 && fits) return Buffer.concat(await response.toArray());
     sent.destroy();
-    throw new Error(`the peer refused the request with HTTP status ${response.statusCode}`);
+    throw new Error(`the peer rejected the request with HTTP status ${response.statusCode}`);
   }
 
   whyUnreachable(address: string): string | undefined {

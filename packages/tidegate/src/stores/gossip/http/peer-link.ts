@@ -17,10 +17,10 @@ const BACK_OFF_MS_MIN = 100;
 const BACK_OFF_MS_MAX = 1_000;
 
 /**
- * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it refused the message,
- * the message was too large, or this node is not among the members of the peer.
+ * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it rejected the
+ * message, the message was too large, or this node is not among the members of the peer.
  */
-export type LossReason = "queue" | "unreachable" | "refused" | "too-large" | "unlisted";
+export type LossReason = "queue" | "unreachable" | "rejected" | "too-large" | "unlisted";
 
 export interface PeerLinkOptions {
   /** Opens a request to the peer, without its body. */
@@ -35,7 +35,7 @@ export class PeerLink {
   reason: string | undefined;
   /** The value of NODE_HEADER in the last response. */
   name: string | undefined;
-  /** Whether the peer refused the last message because this node is not among its members. */
+  /** Whether the peer rejected the last message because this node is not among its members. */
   isUnlisted = false;
   /**
    * Whether the peer took the last message, is starting, or keeps a connection open without an answer. The kernel
@@ -108,7 +108,7 @@ export class PeerLink {
       return;
     }
     this.reason = clip(`the peer answered with HTTP status ${statusCode}: ${statusMessage}`);
-    this.#options.lost(this.isUnlisted ? "unlisted" : "refused");
+    this.#options.lost(this.isUnlisted ? "unlisted" : "rejected");
   }
 
   /** Resolves to the answer, or to the reason why there is none. */

@@ -18,7 +18,7 @@ export const UNLISTED = 403;
 /** Size of the largest request of the application, and of the largest response. */
 export const MAX_REQUEST_BYTES = 16_777_216;
 
-/** Answers a request of the application on another node. If it rejects, the request is refused. */
+/** Answers a request of the application on another node. If it rejects, the request is rejected. */
 export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
 const INVALID = "the peer rejects the messages of this node: does it have the same secret?";
@@ -46,13 +46,13 @@ export interface PeerTls {
   readonly name?: string;
 }
 
-/** Why a request was refused before gossip read its message. */
-export type RefusalReason = "malformed" | "too-large" | "unlisted";
+/** Why a request was rejected before gossip read its message. */
+export type RejectionReason = "malformed" | "too-large" | "unlisted";
 
 /** Receives the messages of a server. */
 export interface Receiver {
   readonly maxBytes: number;
-  /** Returns false if it refuses the message. */
+  /** Returns false if it rejects the message. */
   receive(message: Uint8Array): unknown;
 }
 
@@ -76,8 +76,8 @@ export interface PeerServerOptions {
   readonly name: () => string;
   /** Whether the node with this value of NODE_HEADER belongs to the cluster. */
   readonly allows: (name: string) => boolean;
-  /** Called for each request that is refused. `bytes` is 0 if its size is not known. */
-  readonly refused: (reason: RefusalReason, bytes: number, peer?: string) => void;
+  /** Called for each request that is rejected. `bytes` is 0 if its size is not known. */
+  readonly rejected: (reason: RejectionReason, bytes: number, peer?: string) => void;
 }
 
 /**
@@ -148,7 +148,7 @@ export function addressOf(name: string): string {
 }
 
 function createListener(options: PeerServerOptions) {
-  const { receiver, handler, refused, connections, name, allows } = options;
+  const { receiver, handler, rejected, connections, name, allows } = options;
   let unfinishedBytes = 0;
   /** Returns undefined if the message did not arrive as a whole. */
   const read = async (request: IncomingMessage): Promise<Buffer | undefined> => {
@@ -160,7 +160,7 @@ function createListener(options: PeerServerOptions) {
         bytes += chunk.length;
         unfinishedBytes += chunk.length + PIECE_BYTES;
         if (unfinishedBytes <= MAX_UNFINISHED_BYTES || connections !== undefined) continue;
-        refused("too-large", bytes);
+        rejected("too-large", bytes);
         return undefined;
       }
       return Buffer.concat(chunks);
@@ -180,23 +180,23 @@ function createListener(options: PeerServerOptions) {
     response.setHeader(NODE_HEADER, name());
     // Any program can write the header, or leave it out. It keeps clusters apart; a secret or TLS stops attackers.
     if (sender !== undefined && !allows(sender)) {
-      refused("unlisted", 0, addressOf(sender));
+      rejected("unlisted", 0, addressOf(sender));
       answer(UNLISTED, "this node is not among the members of the peer");
     } else if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
       const body = await read(request);
       const result = body && (await handler()?.(body).catch(() => undefined));
-      if (result === undefined) answer(503, "the node is starting, or refuses the request");
+      if (result === undefined) answer(503, "the node is starting, or rejects the request");
       else {
         connections?.trust(socket);
         response.end(result);
       }
     } else if (method !== "POST" || url !== PATH || Number.isNaN(bytes)) {
-      refused("malformed", 0);
+      rejected("malformed", 0);
       answer(400, `only POST ${PATH} with a length`);
     } else if (target === undefined) {
       answer(503, "the node is starting or stopping");
     } else if (bytes > target.maxBytes) {
-      refused("too-large", bytes);
+      rejected("too-large", bytes);
       answer(413, `at most ${target.maxBytes} bytes`);
     } else {
       const message = await read(request);

@@ -102,6 +102,6 @@ export class Joining {
   #waitsToBeListed(now: number): boolean {
     const { transport, peers } = this.#options;
     const isAlone = peers.unreachable().length === peers.addresses().length;
-    return transport.isRefused?.() === true && (isAlone || now - this.#startedAt < MEMBERS_US);
+    return transport.isRejected?.() === true && (isAlone || now - this.#startedAt < MEMBERS_US);
   }
 }

@@ -140,7 +140,7 @@ export const MAX_REGION = 64;
 export const MAX_AGE_MS = 4_000_000_000_000;
 /** No node reaches this version: at 4,000 writes a second, that takes 2,000 years. */
 export const MAX_VERSION = 2 ** 48;
-/** Messages with higher versions are refused. */
+/** Messages with higher versions are rejected. */
 export const MAX_READ_VERSION = 2 ** 49;
 
 /** Most registers travel within a round or two. They have no age unless it is more than this, in microseconds. */

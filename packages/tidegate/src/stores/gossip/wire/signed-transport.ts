@@ -1,4 +1,4 @@
-// Signs outgoing messages if there is a secret, and refuses invalid incoming ones. The signature follows the message:
+// Signs outgoing messages if there is a secret, and rejects invalid incoming ones. The signature follows the message:
 // HMAC-SHA-256 (RFC 2104).
 
 import { createHmac, timingSafeEqual } from "node:crypto";
@@ -19,7 +19,7 @@ const OTHER_VERSION: Warning = {
 };
 
 export interface SignedTransport extends Pick<Transport, "send" | "close"> {
-  /** Starts to receive. If `read` throws, the message is refused as malformed. */
+  /** Starts to receive. If `read` throws, the message is rejected as malformed. */
   open(read: (message: Uint8Array) => void): void | Promise<void>;
 }
 
@@ -38,7 +38,7 @@ export function withSignatures(
   const sign = (message: Uint8Array) => createHmac("sha256", secret!).update(message).digest();
   let hasWarned = false;
 
-  /** Passes a valid message to `read`, or returns the reason to refuse it. */
+  /** Passes a valid message to `read`, or returns the reason to reject it. */
   function accept(bytes: Uint8Array, read: (message: Uint8Array) => void): GossipMessage["reason"] {
     if (bytes.length > maxBytes) return "too-large";
     const version = versionOf(bytes);
@@ -63,7 +63,7 @@ export function withSignatures(
       transport.open((bytes) => {
         const reason = accept(bytes, read);
         if (reason === undefined) return true;
-        telemetry?.gossiped?.({ direction: "refused", bytes: bytes.length, reason });
+        telemetry?.gossiped?.({ direction: "rejected", bytes: bytes.length, reason });
         if (reason === "version" && !hasWarned) telemetry?.onWarning?.(OTHER_VERSION);
         hasWarned ||= reason === "version";
         return false;

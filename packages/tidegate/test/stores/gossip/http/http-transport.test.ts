@@ -48,16 +48,16 @@ test("messages arrive in both directions, over connections that are kept", async
     await eventually(() => assert.equal(a.received.at(-1), `b${turn}`));
   }
   assert.ok(proxy.accepted <= MAX_IN_FLIGHT, `${proxy.accepted} connections for 20 messages`);
-  assert.deepEqual([...a.lost, ...b.lost, ...a.refused, ...b.refused], []);
+  assert.deepEqual([...a.lost, ...b.lost, ...a.rejected, ...b.rejected], []);
 });
 
-test("a message that is too large is not sent, or refused by the receiver, and counted", async (context) => {
+test("a message that is too large is not sent, or rejected by the receiver, and counted", async (context) => {
   const a = await startNode(context, { maxBytes: 5_000_000 });
   const b = await startNode(context, { maxBytes: 1_000 });
   b.transport.send(a.transport.address, new Uint8Array(1_001));
   assert.deepEqual(b.lost, ["too-large"]);
   a.transport.send(b.transport.address, new Uint8Array(5_000_000));
-  await eventually(() => assert.deepEqual([b.refused, a.lost], [["too-large"], ["refused"]]));
+  await eventually(() => assert.deepEqual([b.rejected, a.lost], [["too-large"], ["rejected"]]));
   assert.match(
     a.transport.whyUnreachable(b.transport.address)!,
     /HTTP status 413: at most 1000 bytes$/,
@@ -75,7 +75,7 @@ async function ask(port: number, options: RequestOptions, body = ""): Promise<nu
   return response.statusCode;
 }
 
-test("only a POST with a length is a message; other requests are refused and counted", async (context) => {
+test("only a POST with a length is a message; other requests are rejected and counted", async (context) => {
   const node = await startNode(context);
   const { port } = node.transport;
   const post = { method: "POST", path: "/gossip" };
@@ -84,7 +84,7 @@ test("only a POST with a length is a message; other requests are refused and cou
   assert.equal(await ask(port, { ...post, path: "/" }, "x"), 400);
   assert.equal(await ask(port, { ...post, headers: { "transfer-encoding": "chunked" } }, "x"), 400);
   assert.deepEqual(node.received, ["hello"]);
-  assert.deepEqual(node.refused, ["malformed", "malformed", "malformed"]);
+  assert.deepEqual(node.rejected, ["malformed", "malformed", "malformed"]);
 });
 
 /** Opens a connection that the node may reset. */
@@ -174,7 +174,7 @@ test("unfinished messages take 64 MiB at most", async (context) => {
   const sockets = await Promise.all(
     Array.from({ length: 18 }, () => call(node.transport.port, part)),
   );
-  await eventually(() => assert.deepEqual(node.refused, ["too-large"]));
+  await eventually(() => assert.deepEqual(node.rejected, ["too-large"]));
   assert.equal(sockets.length, 18);
   for (const socket of sockets) socket.destroy();
   const friend = await startNode(context, { maxBytes: 4_000_000 });
@@ -188,7 +188,7 @@ test("before gossip opens it, a transport answers that the node is starting", as
   const a = await startNode(context);
   const b = await startNode(context, { shut: true });
   a.transport.send(b.transport.address, bytes("early"));
-  await eventually(() => assert.deepEqual(a.lost, ["refused"]));
+  await eventually(() => assert.deepEqual(a.lost, ["rejected"]));
   assert.match(
     a.transport.whyUnreachable(b.transport.address)!,
     /status 503: the node is starting/,

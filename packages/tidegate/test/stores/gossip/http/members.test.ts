@@ -14,16 +14,16 @@ for (const [name, tls] of [
     const { address } = other.transport;
     other.transport.serve(async () => assert.fail("the request was served"));
     const node = await startNode(context, { members: [address], tls });
-    assert.equal(node.transport.isRefused!(), false);
+    assert.equal(node.transport.isRejected!(), false);
     node.transport.send(address, Buffer.from("hello"));
     await eventually(() => assert.deepEqual(node.lost, ["unlisted"]));
     await assert.rejects(node.transport.request(address, Buffer.from("block")), /status 403/);
-    assert.deepEqual([other.received, other.refused], [[], ["unlisted", "unlisted"]]);
-    assert.equal(node.transport.isRefused!(), true);
+    assert.deepEqual([other.received, other.rejected], [[], ["unlisted", "unlisted"]]);
+    assert.equal(node.transport.isRejected!(), true);
     await other.transport.close();
     await eventually(() => {
       node.transport.send(address, Buffer.from("hello"));
-      assert.equal(node.transport.isRefused!(), false, "a peer that has gone refuses nothing");
+      assert.equal(node.transport.isRejected!(), false, "a peer that has gone rejects nothing");
     });
   });
 }

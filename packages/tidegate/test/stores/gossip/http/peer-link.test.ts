@@ -199,7 +199,7 @@ test("an answer without an end counts as an answer, and frees its place after th
   // Only once: a second time would end the next request too.
   fire(TIMEOUT_MS);
   await eventually(() => assert.equal(answers.length, MAX_IN_FLIGHT + 1));
-  assert.deepEqual(new Set(lost), new Set(["refused"]), "200 is not 204");
+  assert.deepEqual(new Set(lost), new Set(["rejected"]), "200 is not 204");
   answers.at(-1)!.writeHead(204).end();
   await link.idle();
   assert.equal(link.reason, undefined);

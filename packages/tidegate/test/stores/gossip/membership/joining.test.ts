@@ -48,22 +48,22 @@ test("a node is ready two seconds after its state transfer has stalled", async (
   assert.ok(keys > 0 && keys < KEYS, `${keys} keys`);
 });
 
-test("a node that all members refuse waits until one lists it and has sent the counts", async () => {
+test("a node that all members reject waits until one lists it and has sent the counts", async () => {
   const cluster = await startSecond();
-  cluster.isRefused = true;
+  cluster.isRejected = true;
   cluster.weather.blocks = () => true;
   await cluster.pass(120_000);
   assert.equal(cluster.nodes[1]!.status().joined, false);
-  cluster.isRefused = false;
+  cluster.isRejected = false;
   cluster.weather.blocks = () => false;
   await untilJoined(cluster);
   for (let key = 0; key < KEYS; key += 1) assert.equal(await cluster.ask(1, "day", `k${key}`), 0);
 });
 
-test("nodes that reach each other wait a minute for a member that refuses them", async () => {
+test("nodes that reach each other wait a minute for a member that rejects them", async () => {
   const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const cluster = new Cluster({ policies, nodes: 3, random: createSeededRandom(5) });
-  cluster.isRefused = true;
+  cluster.isRejected = true;
   cluster.kill(2);
   const joined = () => [0, 1].map((node) => cluster.nodes[node]!.status().joined);
   await cluster.pass(60_000);

@@ -1,4 +1,4 @@
-// The encoding of messages: everything written can be read again, and invalid bytes are refused.
+// The encoding of messages: everything written can be read again, and invalid bytes are rejected.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

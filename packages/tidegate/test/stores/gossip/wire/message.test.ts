@@ -1,5 +1,5 @@
 // The layout of messages: every field can be read back, registers that do not fit wait for the next message, and
-// invalid messages are refused.
+// invalid messages are rejected.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -174,7 +174,7 @@ test("units above the maximum are sent as the maximum", () => {
 });
 
 test("invalid versions, addresses, regions and names are rejected", () => {
-  const refused = (make: () => Uint8Array) => {
+  const rejected = (make: () => Uint8Array) => {
     assert.throws(() => readMessage(make()), MalformedMessage);
   };
   const named = (policy: string, name: string) => () => {
@@ -184,17 +184,17 @@ test("invalid versions, addresses, regions and names are rejected", () => {
   };
   readMessage(named("p".repeat(64), "k".repeat(200))());
   readMessage(named(`${"p".repeat(64)}/${"u".repeat(64)}`, "k")());
-  refused(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
-  refused(named("api", "k".repeat(201)));
-  refused(() => messageOf([[nodeStateOf(one, "a".repeat(513)), 0]]));
-  refused(() => messageOf([[nodeStateOf(one, "a", "r".repeat(65)), 0]]));
-  refused(() => messageOf([], 0, headerOf({ to: "a".repeat(513) })));
-  refused(() => {
+  rejected(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
+  rejected(named("api", "k".repeat(201)));
+  rejected(() => messageOf([[nodeStateOf(one, "a".repeat(513)), 0]]));
+  rejected(() => messageOf([[nodeStateOf(one, "a", "r".repeat(65)), 0]]));
+  rejected(() => messageOf([], 0, headerOf({ to: "a".repeat(513) })));
+  rejected(() => {
     const node = nodeStateOf(one);
     node.version = 2 * MAX_VERSION + 1;
     return messageOf([[node, 0]]);
   });
-  refused(() => {
+  rejected(() => {
     const node = nodeStateOf(one);
     node.version = 2 * MAX_VERSION;
     writeRegister(node, { policy: "api", name: "k" });

@@ -1,4 +1,4 @@
-// Messages are signed if there is a secret. Invalid ones are refused and counted.
+// Messages are signed if there is a secret. Invalid ones are rejected and counted.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-// Calls that get no answer: those that the budget refuses, and those that fail at the provider.
+// Calls that get no answer: those that the budget denies, and those that fail at the provider.
 
 import type { Decision } from "../../decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
@@ -22,8 +22,8 @@ const MARKS = {
   [Symbol.for("vercel.ai.error.AI_APICallError")]: true,
 };
 
-/** A refusal, as an APICallError of the AI SDK. Its body has the fields of both OpenAI's and Anthropic's errors. */
-export class RefusedCall extends Error {
+/** A denial, as an APICallError of the AI SDK. Its body has the fields of both OpenAI's and Anthropic's errors. */
+export class DeniedCall extends Error {
   override readonly name = "AI_APICallError";
   readonly statusCode: number;
   readonly isRetryable: boolean;
@@ -65,9 +65,9 @@ export class RefusedCall extends Error {
   }
 }
 
-export function denialOf(decision: Decision): RefusedCall {
+export function denialOf(decision: Decision): DeniedCall {
   const { status, detail } = denialProblem(decision);
-  return new RefusedCall(status, detail, decision.retryAfterMs);
+  return new DeniedCall(status, detail, decision.retryAfterMs);
 }
 
 /** An error status of the provider, or any error that was thrown. */
@@ -105,8 +105,8 @@ export function isFree(failure: Failure | undefined): boolean {
 
 /** Returns the wait that a 429 of the provider states; 0 if there is none. */
 export function pauseMsOf(failure: Failure | undefined): number {
-  // A refusal of another budget, around the same model, is not the provider's.
-  if (failure?.statusCode !== 429 || failure instanceof RefusedCall) return 0;
+  // A denial of another budget, around the same model, is not the provider's.
+  if (failure?.statusCode !== 429 || failure instanceof DeniedCall) return 0;
   const { "retry-after-ms": ms, "retry-after": text } = failure.responseHeaders ?? {};
   const waitMs = readRetryAfter(Number(ms) || text, dateAfter(0).getTime());
   return Math.min(waitMs || 0, UP_TO_A_DAY.mostMs);

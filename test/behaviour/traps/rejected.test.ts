@@ -21,7 +21,7 @@ import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
 const limits = [fixedWindow({ limit: 5, window: "1h" })];
 
-test("trap 11: an option that nothing implements is refused as unknown at every level", () => {
+test("trap 11: an option that nothing implements is rejected as unknown at every level", () => {
   const extra = <Options extends object>(options: Options): Options => ({ ...options, extra: 1 });
   const table: Record<string, () => unknown> = {
     createLimiter: () => createLimiter(extra({ policies: { api: { limits } } })),
@@ -51,7 +51,7 @@ test("trap 11: an option that nothing implements is refused as unknown at every 
   }
 });
 
-test("trap 22: a limit that is zero, fractional or too large is refused", () => {
+test("trap 22: a limit that is zero, fractional or too large is rejected", () => {
   for (const limit of [
     0,
     -1,
@@ -114,16 +114,16 @@ inEveryWorld("invalid and impossible requests", (world) => {
     }
   });
 
-  test("trap 22: an empty key and one of 1 MB are refused; one with NUL or newline is a key", async () => {
+  test("trap 22: an empty key and one of 1 MB are rejected; one with NUL or newline is a key", async () => {
     const limiter = world.open({
       api: { limits },
       job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
     });
     for (const key of ["", "x".repeat(1_000_000)]) {
-      const refused = { code: "INVALID_REQUEST", field: "key" };
-      await assert.rejects(limiter.check({ policy: "api", key }), refused);
-      await assert.rejects(limiter.reserve({ policy: "api", key }), refused);
-      await assert.rejects(limiter.reserve({ policy: "job", key }), refused);
+      const rejected = { code: "INVALID_REQUEST", field: "key" };
+      await assert.rejects(limiter.check({ policy: "api", key }), rejected);
+      await assert.rejects(limiter.reserve({ policy: "api", key }), rejected);
+      await assert.rejects(limiter.reserve({ policy: "job", key }), rejected);
       await assert.rejects(limiter.check([{ policy: "api", key }]), {
         field: "requests[0].key",
       });

@@ -1,4 +1,4 @@
-// Every call refuses wrong arguments and names them. It refuses all requests if the signal was aborted before, or the
+// Every call rejects wrong arguments and names them. It rejects all requests if the signal was aborted before, or the
 // limiter is closed.
 
 import assert from "node:assert/strict";
@@ -36,7 +36,7 @@ function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => 
 
 test("a closed limiter rejects every call", async () => {
   const { limiter } = createTestLimiter(policies);
-  // The limiter caches the last request, and must refuse it all the same.
+  // The limiter caches the last request, and must reject it all the same.
   await limiter.check(a);
   await limiter.close();
   const calls = {
@@ -77,20 +77,20 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     const request = { policy: "api", key } as typeof a;
     const held = { policy: "job", key, id: "1" } as typeof job & { id: string };
     const message = `key must be a string of 1 to 65536 characters, got ${got}`;
-    const refused = { code: "INVALID_REQUEST", field: "key", message };
-    const inList = { ...refused, field: "requests[0].key", message: `requests[0].${message}` };
-    await assert.rejects(limiter.check(request), refused);
+    const rejected = { code: "INVALID_REQUEST", field: "key", message };
+    const inList = { ...rejected, field: "requests[0].key", message: `requests[0].${message}` };
+    await assert.rejects(limiter.check(request), rejected);
     await assert.rejects(limiter.checkEach([request]), inList);
     await assert.rejects(limiter.check([request]), inList);
-    await assert.rejects(limiter.peek(request), refused);
-    await assert.rejects(limiter.schedule(request), refused);
-    await assert.rejects(limiter.reserve(request), refused);
-    await assert.rejects(limiter.settle({ ...request, id: "1" }, 1), refused);
-    await assert.rejects(limiter.refund(request), refused);
-    await assert.rejects(limiter.reserve(held), refused);
-    await assert.rejects(limiter.settle(held), refused);
-    await assert.rejects(limiter.extend(held), refused);
-    await assert.rejects(limiter.reset(request), refused);
+    await assert.rejects(limiter.peek(request), rejected);
+    await assert.rejects(limiter.schedule(request), rejected);
+    await assert.rejects(limiter.reserve(request), rejected);
+    await assert.rejects(limiter.settle({ ...request, id: "1" }, 1), rejected);
+    await assert.rejects(limiter.refund(request), rejected);
+    await assert.rejects(limiter.reserve(held), rejected);
+    await assert.rejects(limiter.settle(held), rejected);
+    await assert.rejects(limiter.extend(held), rejected);
+    await assert.rejects(limiter.reset(request), rejected);
   }
   for (const key of ["\0", "\n", "\r\n", "a\0b", "x".repeat(65_536), "\ud800", "__proto__", " "]) {
     const request = { policy: "api", key, cost: 2 };
@@ -117,14 +117,14 @@ test("costs, refunds and settlements are whole numbers of units", async () => {
     });
   }
   for (const cost of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
-    const refused = { code: "INVALID_REQUEST", field: "cost" };
-    await assert.rejects(limiter.check({ ...a, cost }), refused);
-    await assert.rejects(limiter.check({ ...a, cost }, { id: "1" }), refused);
-    await assert.rejects(limiter.peek({ ...a, cost }), refused);
-    await assert.rejects(limiter.schedule({ ...a, cost }), refused);
-    await assert.rejects(limiter.reserve({ ...a, cost }), refused);
-    await assert.rejects(limiter.refund({ ...a, cost }), refused);
-    await assert.rejects(limiter.reserve({ ...job, cost }), refused);
+    const rejected = { code: "INVALID_REQUEST", field: "cost" };
+    await assert.rejects(limiter.check({ ...a, cost }), rejected);
+    await assert.rejects(limiter.check({ ...a, cost }, { id: "1" }), rejected);
+    await assert.rejects(limiter.peek({ ...a, cost }), rejected);
+    await assert.rejects(limiter.schedule({ ...a, cost }), rejected);
+    await assert.rejects(limiter.reserve({ ...a, cost }), rejected);
+    await assert.rejects(limiter.refund({ ...a, cost }), rejected);
+    await assert.rejects(limiter.reserve({ ...job, cost }), rejected);
   }
   assert.equal((await limiter.settle(reservation, 0)).remaining, 10);
 });

@@ -1,4 +1,4 @@
-// Writes the table of refused combinations in docs/calls.md, and fails if that changed it.
+// Writes the table of rejected combinations in docs/calls.md, and fails if that changed it.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -7,9 +7,9 @@ import { isLong } from "../../support/size.ts";
 import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
 
 const PAGE = new URL("../../../docs/calls.md", import.meta.url);
-const HEAD = "| refused | with | why |\n|---|---|---|\n";
+const HEAD = "| rejected | with | why |\n|---|---|---|\n";
 
-/** Each reason has the refusals that it explains, as describe() names them: the features, and their circumstances. */
+/** Each reason has the rejections that it explains, as describe() names them: the features, and their circumstances. */
 const REASONS: readonly (readonly [features: string[], circumstances: string[], reason: string])[] =
   [
     [
@@ -62,9 +62,11 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
     ],
   ];
 
-/** Names the refusals of single features, of calls, and of pairs. A refusal that a simpler one implies is left out. */
+/**
+ * Names the rejections of single features, of calls, and of pairs. A rejection that a simpler one implies is left out.
+ */
 function describe(tries: readonly Try[]): string[] {
-  const refused = tries.filter(({ isRefused }) => isRefused);
+  const rejected = tries.filter(({ isRejected }) => isRejected);
   const implies = (simple: Try, one: Try) =>
     simple !== one &&
     simple.other === "" &&
@@ -72,7 +74,7 @@ function describe(tries: readonly Try[]): string[] {
     (simple.frontend === "library" || simple.frontend === one.frontend) &&
     (simple.feature === "any policy" || [one.feature, one.other].includes(simple.feature)) &&
     (simple.call === "" || simple.call === (one.call || "check"));
-  const own = refused.filter((one) => !refused.some((simple) => implies(simple, one)));
+  const own = rejected.filter((one) => !rejected.some((simple) => implies(simple, one)));
   const groups = Map.groupBy(own, ({ feature, other, frontend, call }) => {
     const name = feature === "any policy" ? `the call \`${call}\`` : feature;
     return `${name} + ${other || (frontend === "library" ? "" : frontend)}`;
@@ -82,17 +84,17 @@ function describe(tries: readonly Try[]): string[] {
       some.some(({ coordination }) => coordination === one),
     );
     if (name.endsWith(" + ")) return found.map((one) => `${name}\`${one}\``);
-    // A pair or a frontend that is refused wherever it could be tried needs no coordination.
+    // A pair or a frontend that is rejected wherever it could be tried needs no coordination.
     const [{ feature, other, frontend }] = some as [Try];
     const tried = tries.filter(
       (one) => one.feature === feature && one.other === other && one.frontend === frontend,
     );
-    const isAll = tried.every((one) => one.isRefused || found.includes(one.coordination));
+    const isAll = tried.every((one) => one.isRejected || found.includes(one.coordination));
     return isAll ? name : found.map((one) => `${name} and \`${one}\``);
   });
 }
 
-test("the docs list the combinations that are refused, each with its reason", async (context) => {
+test("the docs list the combinations that are rejected, each with its reason", async (context) => {
   const explained = REASONS.flatMap(([features, circumstances]) =>
     features.flatMap((feature) => circumstances.map((one) => `${feature} + ${one}`)),
   );
