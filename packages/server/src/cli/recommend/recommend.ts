@@ -67,7 +67,8 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
 }
 
 function commandOf(policy: string, { limit }: Rung): string {
-  return `tidegate policy set ${policy}-trial --shadow --limit "${writeLimit(limit)}" --reason "recommended from a log"`;
+  const options = `--shadow --limit "${writeLimit(limit)}" --reason "recommended from a log"`;
+  return `tidegate policy set ${policy}-trial ${options}`;
 }
 
 function writeLadder(result: Recommendation, { algorithm, window, deny }: RecommendFlags): string {
@@ -94,7 +95,7 @@ function writeLadder(result: Recommendation, { algorithm, window, deny }: Recomm
       ? `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`
       : `${sayNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
         `Look at its share of requests: busy callers may be your best customers.\n` +
-        `To try it on live traffic, create a shadow policy, and add that to the list that your callers check:\n\n  ${command}`;
+        `To try it on live traffic, create a shadow policy, and add it to the lists of your callers:\n\n  ${command}`;
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");
   return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;

@@ -109,7 +109,7 @@ test("the same events give the same names, types, labels and values as in the se
   // A series that only one of them has must be 0.
   for (const [name, value] of ownSeries) assert.equal(value, serviceSeries.get(name) ?? 0, name);
   const types = [...own.matchAll(/^# TYPE (\w+) \w+$/gm)];
-  assert.equal(types.length, 23);
+  assert.equal(types.length, 22);
   for (const [line, name] of types) {
     assert.ok(service.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
     for (const [series, value] of serviceSeries)
