@@ -76,6 +76,8 @@ export class KeySpace {
   lastTable: KeyTable | undefined;
   /** Whether any policy has had tables of several widths. Until then, new keys need no search of the others. */
   hasWidths = false;
+  /** How often a key has moved to a table of another width. */
+  moves = 0;
 
   constructor(maxBytes: number, random: Random, sweepSlots: number, listener: RoomListener) {
     this.#maxBytes = maxBytes;
@@ -150,6 +152,7 @@ export class KeySpace {
     if (!other) return undefined;
     const state = carryOver(other.table.limitsOf(other.slot), stateAt(other, now), policy.limits);
     other.table.remove(other.slot);
+    this.moves += 1;
     return this.insert(policy, key, state);
   }
 
