@@ -1,0 +1,17 @@
+// The timeout of a request to Upstash. test/outside/runtimes has the real client.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import { CALL_TIMEOUT_MS } from "../../../src/stores/redis/open-ioredis.ts";
+import { adaptUpstash } from "../../../src/stores/redis/upstash.ts";
+
+test("an aborted request fails, although the client returns a result for it", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const request = ({ signal }: { signal: AbortSignal }) =>
+    once(signal, "abort").then(() => ({ result: null }));
+  const upstash = { readYourWritesSyncToken: undefined, client: { request } };
+  const reply = adaptUpstash(upstash).send("key", ["GET", "key"]);
+  t.mock.timers.tick(CALL_TIMEOUT_MS);
+  await assert.rejects(reply, /no answer within/);
+});
