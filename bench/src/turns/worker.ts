@@ -7,7 +7,7 @@ import { redisStore } from "tidegate/redis";
 import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 
-/** All processes measure between the same two dates. With 0 permits, a job waits only for the answer to a PING. */
+/** All processes measure between the same two instants. With 0 permits, a job waits only for the answer to a PING. */
 export type JobOrders = Readonly<
   Record<"permits" | "jobMs" | "callers" | "fromMs" | "untilMs", number> &
     Partial<Record<"cost" | "perSecond", number>>

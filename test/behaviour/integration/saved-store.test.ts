@@ -255,7 +255,7 @@ test("keys that were evicted do not take the room of limited keys in a restart",
   assert.ok(restarting.saved.size < limited.length - 1_500, "a smaller store still drops keys");
 });
 
-test("a change of the date needs a snapshot, which keeps the receipts valid", async () => {
+test("a change of the wall clock needs a snapshot, which keeps the receipts valid", async () => {
   const clock = manualClock();
   const limits = [tokenBucket({ capacity: 10, refill: "1/m" })];
   const { restarting, limiter, take } = open({ clock }, limits);

@@ -14,7 +14,7 @@ import { reasonOf, redactRedisUrl } from "tidegate/validation";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
-import { SharedDate } from "./cluster/shared-date.ts";
+import { SharedClock } from "./cluster/shared-clock.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { SavedCounts } from "./counts/saved-counts.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
@@ -42,7 +42,7 @@ export interface WatchedLimiter {
   /** The coordination of policies that set none. */
   readonly defaultCoordination: CoordinationName;
   readonly storeWatch: StoreWatch;
-  readonly date: SharedDate;
+  readonly sharedClock: SharedClock;
   readonly gossip: ServiceGossip | undefined;
   /** Resolves when gossip, if it is used, has the counts of the peers. */
   readonly joined: Promise<void>;
@@ -94,8 +94,12 @@ export async function openLimiter(
     // Loaded by the first scrape, so that the service starts sooner.
     yield* (await import("./traffic/metrics.ts")).trafficMetrics(telemetry, timers);
   });
-  const date = new SharedDate(timers);
-  const limiter = await createOrClose(configuration, { store, telemetry, gossip, date }, around);
+  const sharedClock = new SharedClock(timers);
+  const limiter = await createOrClose(
+    configuration,
+    { store, telemetry, gossip, sharedClock },
+    around,
+  );
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
   const storeWatch: StoreWatch = watchStore({
     // The ping of the limiter also waits for the peers.
@@ -124,7 +128,7 @@ export async function openLimiter(
     await within(CLOSE_TIMEOUT_MS, timers, closed);
   }
   const watched = { storeName, isShared, defaultCoordination, storeWatch, gossip, joined };
-  return { ...watched, readiness, limiter, date, telemetry, overload, close };
+  return { ...watched, readiness, limiter, sharedClock, telemetry, overload, close };
 }
 
 /** Without `saved`, a store in memory has no files. The section `redis` has options of `redisStore`. */
@@ -146,9 +150,9 @@ async function openStore(
 async function createOrClose(
   configuration: NodeSettings,
   {
-    date,
+    sharedClock,
     ...parts
-  }: Pick<WatchedLimiter, "telemetry" | "gossip" | "date"> & Pick<NodeSurroundings, "store">,
+  }: Pick<WatchedLimiter, "telemetry" | "gossip" | "sharedClock"> & Pick<NodeSurroundings, "store">,
   { clock, timer }: NodeSurroundings,
 ): Promise<Limiter> {
   const { coordination, defaultPolicy, expectedNodes, region } = configuration;
@@ -175,7 +179,7 @@ async function createOrClose(
       maxBytes: hasOwnBound ? undefined : configuration.maxMemory,
       ...parts,
       clock,
-      dateOffsetMs: () => date.offsetMs,
+      clockOffsetMs: () => sharedClock.offsetMs,
       timer,
       gossip: parts.gossip?.gossip,
     });

@@ -112,7 +112,7 @@ function createNode(options: NodeParts): ServiceNode {
   // A node gets no requests before it has the blocks and overrides of the others.
   const opened = Promise.all([joined.promise, options.joined]).then(async () => {
     await control.changes.catchUpFirst();
-    // Until now, the node had only its own date. A wrong one may have ended the blocks in its files.
+    // Until now, the node had only its own clock. A wrong one may have ended the blocks in its files.
     await control.policies.expire();
     readiness.opened();
   });

@@ -193,7 +193,7 @@ export class SimulatedNode {
     for (const callback of waiting) time.at(time.nowUs, callback);
   }
 
-  /** Changes the date by `stepUs`, which may be negative. */
+  /** Changes the wall clock by `stepUs`, which may be negative. */
   step(stepUs: number): void {
     this.steps += 1;
     this.steppedUs = this.#options.store.time.nowUs;

@@ -3,7 +3,7 @@
 import {
   type AdaptiveLimit,
   advanceAdaptive,
-  followDateAdaptive,
+  followClockAdaptive,
   limitAdaptive,
   remainingAdaptive,
   waitAdaptive,
@@ -16,7 +16,7 @@ import {
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
-  followDateConcurrency,
+  followClockConcurrency,
   resetAfterConcurrency,
   takeConcurrency,
   waitConcurrency,
@@ -26,7 +26,7 @@ import {
   advanceFairShare,
   chargeFairShare,
   type FairShareLimit,
-  followDateFairShare,
+  followClockFairShare,
   giveFairShare,
   remainingFairShare,
   resetAfterFairShare,
@@ -39,7 +39,7 @@ import { Permits } from "./permits.ts";
 import {
   advanceSlidingLog,
   chargeSlidingLog,
-  followDateSlidingLog,
+  followClockSlidingLog,
   giveSlidingLog,
   lastingSlidingLog,
   resetAfterSlidingLog,
@@ -320,20 +320,21 @@ export function lasting(limit: CompiledLimit, state: State): number {
   }
 }
 
-/** A change of the date by `us`. All numbers are microseconds. */
-export interface DateStep {
+/** A change of the wall clock by `us`. All numbers are microseconds. */
+export interface ClockStep {
   readonly us: number;
-  /** The date before the step. */
+  /** The time before the step. */
   readonly from: number;
   /** The end of the part of the step that only undoes earlier steps back; not after `from` if there is none. */
   readonly undoneTo: number;
 }
 
 /**
- * Adapts the state to a change of the date: buckets, logs and permits go by the time that passes. Windows keep to the
- * date, but take their counts along while a step back is undone. Otherwise each such step would open a new window.
+ * Adapts the state to a change of the wall clock: buckets, logs and permits go by the time that passes. Windows keep to
+ * the wall clock, but take their counts along while a step back is undone. Otherwise each such step would open a new
+ * window.
  */
-export function followDate(limit: CompiledLimit, state: State, step: DateStep): void {
+export function followClock(limit: CompiledLimit, state: State, step: ClockStep): void {
   const { numbers, at } = state;
   const { us, from, undoneTo } = step;
   switch (limit.algorithm) {
@@ -341,7 +342,7 @@ export function followDate(limit: CompiledLimit, state: State, step: DateStep): 
     case "sliding-window":
       if (undoneTo <= from || numbers[at]! > from) break;
       advance(limit, { ...state, now: from });
-      // A window that starts with its first request is tied to no date.
+      // A window that starts with its first request is not tied to the wall clock.
       if ((limit as FixedWindowLimit).gridUs === 1) numbers[at]! += undoneTo - from;
       else numbers[at] = undoneTo - (undoneTo % limit.windowUs);
       break;
@@ -356,17 +357,17 @@ export function followDate(limit: CompiledLimit, state: State, step: DateStep): 
       if (numbers[at] !== 0) numbers[at]! += us;
       break;
     case "concurrency":
-      followDateConcurrency(state, us);
+      followClockConcurrency(state, us);
       break;
     case "fair-share":
-      followDateFairShare(state, us);
+      followClockFairShare(state, us);
       break;
     case "adaptive":
-      followDateConcurrency(state, us);
-      followDateAdaptive(state, us);
+      followClockConcurrency(state, us);
+      followClockAdaptive(state, us);
       break;
     case "sliding-log":
-      followDateSlidingLog(state, us);
+      followClockSlidingLog(state, us);
       break;
   }
 }

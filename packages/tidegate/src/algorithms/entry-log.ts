@@ -5,7 +5,7 @@ const FIRST_ENTRIES = 4;
 /** A queue of entries, each with a time in microseconds and a number of units. */
 export class EntryLog {
   size = 0;
-  /** Sum of the changes of the date since the log was created. Marks leave it out, so that they stay valid. */
+  /** Sum of the changes of the wall clock since the log was created. Marks leave it out, so that they stay valid. */
   movedUs = 0;
   /** Two numbers per entry. Its capacity in entries is a power of two. */
   #ring = new Float64Array(2 * FIRST_ENTRIES);
@@ -42,7 +42,7 @@ export class EntryLog {
     this.#ring[slot + 1] = units;
   }
 
-  followDate(us: number): void {
+  followClock(us: number): void {
     this.movedUs += us;
     for (let index = 0; index < this.size; index += 1) this.setTime(index, this.timeAt(index) + us);
   }

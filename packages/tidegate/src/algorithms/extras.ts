@@ -3,9 +3,9 @@
 
 import { keptForPrevious } from "./calendar-window/arithmetic.ts";
 import {
+  type ClockStep,
   type CompiledLimit,
-  type DateStep,
-  followDate,
+  followClock,
   isPermits,
   lasting,
   resetAfterUs,
@@ -72,12 +72,12 @@ export function advanceExtras(extras: KeyExtras, now: number): KeyExtras {
   return blockedUntil > now + blockUs ? { ...next, blockedUntil: now + blockUs } : next;
 }
 
-/** Adapts extras to a change of the date. */
-export function followDateExtras(extras: KeyExtras, step: DateStep): KeyExtras {
+/** Adapts extras to a change of the wall clock. */
+export function followClockExtras(extras: KeyExtras, step: ClockStep): KeyExtras {
   const { us } = step;
   const { blockedUntil, absent, merged, absentUntil } = extras;
-  for (const count of absent) followDate(count.limit, stateOfCount(count, 0), step);
-  // Windows keep to the date, so no end of counts moves back.
+  for (const count of absent) followClock(count.limit, stateOfCount(count, 0), step);
+  // Windows keep to the wall clock, so no end of counts moves back.
   const later = (instant: number) => instant && instant + Math.max(us, 0);
   return {
     ...extras,

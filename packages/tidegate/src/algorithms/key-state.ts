@@ -92,7 +92,7 @@ function ownUnits(limit: CompiledLimit, state: State, units: number): number {
   return limit.soft && "periodUs" in limit ? Math.min(units, remainingOf(limit, state)) : units;
 }
 
-/** Returns how far the entries of a log have moved with the date; 0 for other limits. */
+/** Returns how far the entries of a log have moved with the wall clock; 0 for other limits. */
 function movedOf({ entries, index }: State): number {
   return (entries?.[index] as EntryLog | undefined)?.movedUs ?? 0;
 }

@@ -77,7 +77,7 @@ export class Permits {
   }
 
   /** Moves every expiry by `us`. */
-  followDate(us: number): void {
+  followClock(us: number): void {
     for (const held of this.held.values()) {
       held.expiresAt += us;
       held.startsAt &&= held.startsAt + us;

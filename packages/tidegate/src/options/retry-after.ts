@@ -5,7 +5,7 @@ import { MAX_DURATION_MS, readDuration } from "./duration.ts";
 /**
  * Returns whole milliseconds, from 0 to 100 years; NaN if the value is invalid.
  * @param value milliseconds, a duration such as "4s", or the text of a Retry-After: seconds or a date.
- * @param nowMs the date.
+ * @param nowMs the wall-clock time.
  */
 export function readRetryAfter(value: unknown, nowMs: number): number {
   const ms = millisecondsOf(value, nowMs);

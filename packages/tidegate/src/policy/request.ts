@@ -247,8 +247,8 @@ export function validateId(id: unknown): void {
 }
 
 /** Reads the duration of `block`, in whole milliseconds. */
-export function readBlockMs(duration: unknown, date: { now(): number }): number {
-  const ms = readRetryAfter(duration, date.now() / 1_000);
+export function readBlockMs(duration: unknown, clock: { now(): number }): number {
+  const ms = readRetryAfter(duration, clock.now() / 1_000);
   if (!Number.isNaN(ms)) return ms;
   throw requestError("duration", 'a duration such as "4s", or the text of a Retry-After', duration);
 }

@@ -1,16 +1,16 @@
 /** A source of time. Only runtime/ reads the real clock; tests advance one by hand. */
 export interface Clock {
-  /** Returns the date in whole microseconds since the Unix epoch. It jumps if the date of the machine is changed. */
+  /** Returns the wall-clock time in whole microseconds since the Unix epoch. It jumps if the machine's clock is set. */
   now(): number;
   /**
-   * Returns whole microseconds since an arbitrary instant, to measure durations. It ignores changes of the date, and
-   * never steps back. Default: now() without its steps back.
+   * Returns whole microseconds since an arbitrary instant, to measure durations. It ignores changes of the wall clock,
+   * and never steps back. Default: now() without its steps back.
    */
   steady?(): number;
 }
 
-/** A clock that measures durations, and tells them from changes of the date. */
+/** A clock that measures durations, and tells them from changes of the wall clock. */
 export interface SteadyClock extends Required<Clock> {
-  /** Sum of all changes of the date so far, in microseconds; below 0 if it was set back. Read it after now(). */
+  /** Sum of all changes of the wall clock so far, in microseconds; below 0 if it was set back. Read it after now(). */
   readonly steppedUs: number;
 }

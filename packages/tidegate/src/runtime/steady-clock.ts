@@ -3,7 +3,7 @@
 import { optionError } from "../options/options.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
 
-/** Smaller differences between now() and steady() are jitter, not changes of the date. */
+/** Smaller differences between now() and steady() are jitter, not changes of the wall clock. */
 const STEP_US = 50_000;
 
 /**
@@ -24,7 +24,7 @@ export function validateClock(field: string, clock: Clock | undefined): void {
 
 /**
  * Returns a clock with all parts. If `clock` has no steady(), all time that now() steps forward has passed, and each
- * step back is a change of the date.
+ * step back is a change of the wall clock.
  */
 export function withSteady(clock: Clock): SteadyClock {
   if ("steppedUs" in clock) return clock as SteadyClock;

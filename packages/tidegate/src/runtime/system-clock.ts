@@ -1,5 +1,5 @@
-// The clock of this machine. It tells time that passes from changes of the date, so that a changed date neither fills
-// nor empties a bucket, and notices if this process has paused.
+// The clock of this machine. It tells time that passes from changes of the wall clock, so that a changed wall clock
+// neither fills nor empties a bucket, and notices if this process has paused.
 
 import { nodeModule } from "../platform/node-module.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
@@ -10,7 +10,7 @@ const STEP_MS = 50;
 
 /**
  * Creates the clock of this machine. It runs on the monotonic clock. If the wall clock differs by more than 50 ms,
- * because the machine slept or its date was changed, the clock is set to it.
+ * because the machine slept or its wall clock was changed, the clock is set to it.
  */
 export function createSystemClock(): SteadyClock {
   // The global is a getter. Reading it on every call would take a tenth of the time of a check in memory.
@@ -56,20 +56,20 @@ function uptimeMs(): number {
 
 /**
  * Creates a clock on which all processes of a machine agree; those of createSystemClock() drift apart. It has the
- * date's milliseconds, and counts its readings within each, so that two events have an order.
+ * wall clock's milliseconds, and counts its readings within each, so that two events have an order.
  */
 export function createWallClock(): Clock {
   let last = 0;
   return {
     now() {
-      const dateUs = 1_000 * Date.now();
-      last = last >= dateUs && last < dateUs + 999 ? last + 1 : dateUs;
+      const wallUs = 1_000 * Date.now();
+      last = last >= wallUs && last < wallUs + 999 ? last + 1 : wallUs;
       return last;
     },
   };
 }
 
-/** Returns the date after a delay, for libraries that compare it with the wall clock. */
+/** Returns the Date after a delay, for libraries that compare it with the wall clock. */
 export function dateAfter(delayMs: number): Date {
   return new Date(Date.now() + delayMs);
 }
@@ -89,7 +89,7 @@ export interface PauseWatch {
  * It does not keep the process alive.
  */
 export function watchPauses(paused: () => void): PauseWatch {
-  // The date, because the monotonic clock may stand still in a virtual machine that is suspended.
+  // The wall clock, because the monotonic clock may stand still in a virtual machine that is suspended.
   let lastMs = Date.now();
   const check = () => {
     const nowMs = Date.now();

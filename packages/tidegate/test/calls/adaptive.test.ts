@@ -143,7 +143,7 @@ test("floor and max bound the limit, and an unused limit does not grow", async (
   assert.equal(idle.steps.at(-1)!.normal, 10);
 });
 
-test("a limit survives idle time, other keys, a reload and a new date, and then expires", async () => {
+test("a limit survives idle time, other keys, a reload and a clock step, and then expires", async () => {
   const { answer, limiter, clock } = create();
   await answer(1, OVERLOAD);
   clock.advanceMs(299_000);

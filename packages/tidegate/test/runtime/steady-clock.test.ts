@@ -11,7 +11,7 @@ test("a whole clock is used unchanged", () => {
   assert.equal(withSteady(clock), clock);
 });
 
-test("a clock without durations uses the date, without steps back", () => {
+test("a clock without durations uses the wall clock, without steps back", () => {
   const wall = manualClock();
   const clock = withSteady(wall);
   const began = clock.steady();
@@ -31,7 +31,7 @@ test("a clock without durations uses the date, without steps back", () => {
   }
 });
 
-test("a clock with durations shows changes of the date, but not its jitter", () => {
+test("a clock with durations shows changes of the wall clock, but not its jitter", () => {
   const wall = manualClock();
   const clock = withSteady({ now: wall.now, steady: () => 7 });
   for (const [changeUs, steppedUs] of [

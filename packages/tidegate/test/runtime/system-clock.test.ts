@@ -7,13 +7,13 @@ import { createSystemClock } from "../../src/runtime/system-clock.ts";
 
 const START_MS = Date.UTC(2026, 0, 1);
 
-/** Creates the clock of a machine that can sleep, and whose date can be changed. */
+/** Creates the clock of a machine that can sleep, and whose wall clock can be changed. */
 function createMachine(t: TestContext) {
   let monotonicMs = 1_000;
-  let dateMs = START_MS;
+  let wallMs = START_MS;
   let uptimeMs = 5_000;
   t.mock.method(performance, "now", () => monotonicMs);
-  t.mock.method(Date, "now", () => dateMs);
+  t.mock.method(Date, "now", () => wallMs);
   // macOS rounds it to seconds.
   t.mock.method(os, "uptime", () => Math.floor(uptimeMs / 1_000));
   const clock = createSystemClock();
@@ -22,51 +22,51 @@ function createMachine(t: TestContext) {
     clock,
     pass(milliseconds: number) {
       monotonicMs += milliseconds;
-      dateMs += milliseconds;
+      wallMs += milliseconds;
       uptimeMs += milliseconds;
     },
     sleep(milliseconds: number) {
-      dateMs += milliseconds;
+      wallMs += milliseconds;
       uptimeMs += milliseconds;
     },
-    changeDate(milliseconds: number) {
-      dateMs += milliseconds;
+    stepWallClock(milliseconds: number) {
+      wallMs += milliseconds;
     },
-    dateMs: () => clock.now() / 1_000 - START_MS,
+    wallMs: () => clock.now() / 1_000 - START_MS,
     passedMs: () => (clock.steady() - startUs) / 1_000,
   };
 }
 
-test("runs on the monotonic clock, and follows the date", (t) => {
-  const { clock, pass, changeDate, sleep, dateMs } = createMachine(t);
-  assert.equal(dateMs(), 0);
+test("runs on the monotonic clock, and follows the wall clock", (t) => {
+  const { clock, pass, stepWallClock, sleep, wallMs } = createMachine(t);
+  assert.equal(wallMs(), 0);
   pass(0.25);
-  assert.equal(dateMs(), 0.25, "in microseconds");
-  changeDate(40);
+  assert.equal(wallMs(), 0.25, "in microseconds");
+  stepWallClock(40);
   pass(10_000);
-  assert.equal(dateMs(), 10_000.25, "a little drift is not followed");
+  assert.equal(wallMs(), 10_000.25, "a little drift is not followed");
   pass(1_000.5);
-  assert.equal(dateMs(), 11_000.75);
-  changeDate(3_600_000);
+  assert.equal(wallMs(), 11_000.75);
+  stepWallClock(3_600_000);
   pass(900);
-  assert.equal(dateMs(), 11_900.75, "a step is not seen at once");
+  assert.equal(wallMs(), 11_900.75, "a step is not seen at once");
   pass(200);
-  assert.equal(dateMs(), 3_612_140.75, "but within a second");
-  changeDate(-7_200_000);
+  assert.equal(wallMs(), 3_612_140.75, "but within a second");
+  stepWallClock(-7_200_000);
   pass(1_001);
-  assert.equal(dateMs(), -3_586_858.25, "backwards too");
+  assert.equal(wallMs(), -3_586_858.25, "backwards too");
   sleep(86_400_000);
   pass(1_001);
-  assert.equal(dateMs(), 82_814_142.75);
+  assert.equal(wallMs(), 82_814_142.75);
   assert.ok(Number.isInteger(clock.now()));
 });
 
-test("durations include the time that the machine sleeps, but no change of the date", (t) => {
-  const { clock, pass, changeDate, sleep, passedMs } = createMachine(t);
+test("durations include the time that the machine sleeps, but no change of the wall clock", (t) => {
+  const { clock, pass, stepWallClock, sleep, passedMs } = createMachine(t);
   pass(0.25);
   assert.equal(passedMs(), 0.25, "in microseconds");
   for (const changeMs of [-3_600_000, 3_600_000, 11_000, -11_000]) {
-    changeDate(changeMs);
+    stepWallClock(changeMs);
     pass(1_500);
     clock.now();
   }

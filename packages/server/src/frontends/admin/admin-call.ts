@@ -41,5 +41,5 @@ export function policyNames({ node, caller }: AdminCall): string[] {
   return [...node.control.policies.byName.keys()].filter((name) => caller.may("read", name));
 }
 
-/** Returns the date by which changes end. */
-export const nowOf = ({ node }: AdminCall) => node.date.nowMs();
+/** Returns the time by which changes end. */
+export const nowOf = ({ node }: AdminCall) => node.sharedClock.nowMs();

@@ -47,7 +47,7 @@ export async function getExplanation(call: AdminCall): Promise<Explanation> {
     policy,
     key,
     fromMs: toMs(denial.at) - RECENT_MS,
-    toMs: Math.min(toMs(denial.at) + RECENT_MS, call.node.date.own().dateMs + 1),
+    toMs: Math.min(toMs(denial.at) + RECENT_MS, call.node.sharedClock.own().wallMs + 1),
   });
   return { ...(await explain(node, { policy, key, cost, plan }, history)), denial };
 }

@@ -41,7 +41,7 @@ export function readRange(
   { from, to = "now" }: Partial<Record<"from" | "to", string | undefined>>,
   spanMs: number,
 ) {
-  const endMs = to === "now" ? call.node.date.own().dateMs + 1 : readTime("to", to);
+  const endMs = to === "now" ? call.node.sharedClock.own().wallMs + 1 : readTime("to", to);
   const fromMs = from === undefined ? endMs - spanMs : readTime("from", from);
   if (fromMs >= endMs) throw requestError("from", `a time before ${to}`, from);
   return { fromMs, toMs: endMs };

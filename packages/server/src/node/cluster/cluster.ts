@@ -16,15 +16,15 @@ export interface LogHead {
   readonly lastAt: string;
 }
 
-/** The date of a machine. */
-export interface DateReading {
+/** The clock of a machine. */
+export interface ClockReading {
   /** In milliseconds since the epoch. */
-  readonly dateMs: number;
-  /** How long it has gone without a jump. Absent for Redis, whose date always wins. */
-  readonly dateAgeMs?: number;
+  readonly wallMs: number;
+  /** How long it has gone without a jump. Absent for Redis, whose clock always wins. */
+  readonly clockAgeMs?: number;
 }
 
-export interface LogPage extends LogHead, DateReading {
+export interface LogPage extends LogHead, ClockReading {
   /** Changes as JSON, in the order of their arrival at the copy. */
   readonly texts: readonly string[];
   /** The start of the next page. Positions may shift; the digest then shows that changes were skipped. */

@@ -183,7 +183,7 @@ export class ThroughRedis implements Cluster, LogReplica {
       texts,
       position: Number(rest || position),
       isLast: rest === "",
-      dateMs: 1_000 * Number(seconds) + Number(us) / 1_000,
+      wallMs: 1_000 * Number(seconds) + Number(us) / 1_000,
     };
   }
 

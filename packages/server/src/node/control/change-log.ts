@@ -141,7 +141,7 @@ export class ChangeLog {
   }
 
   /** Returns the changes after a position, or none if the digest is `known`. */
-  read(known: number, after: number): Omit<LogPage, "dateMs"> {
+  read(known: number, after: number): Omit<LogPage, "wallMs"> {
     const { digest, secret, compactedAt, lastAt, changes } = this;
     const texts: string[] = [];
     let position = known === digest ? changes.length : Math.min(after, changes.length);

@@ -32,7 +32,7 @@ const MAX_LINES = 20;
 
 /** @throws TidegateError INVALID_OPTION if the file of changes cannot be read. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
-  const { configuration, timers, date, logger } = options;
+  const { configuration, timers, sharedClock, logger } = options;
   const path = configuration.changes?.file;
   const file = path === undefined ? undefined : new ChangeFile(path);
   const problems = new Problems(logger, timers);
@@ -48,13 +48,15 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   const saved = await file?.read();
   reportUnknown(problems, saved?.changes ?? []);
   const { hasOutage } = options.readiness;
-  const changes = new SharedLog({ file, timers, date, problems, changed, hasOutage }, saved);
+  const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, saved);
   const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
   await policies.setFile(configuration, rules);
   options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
     logger.info({ file: path, revision: policies.revision }, "applied the saved changes of limits");
-  const repeatBatches = withoutOverlap(() => batches.repeat(changes, policies, date.nowMs()));
+  const repeatBatches = withoutOverlap(() =>
+    batches.repeat(changes, policies, sharedClock.nowMs()),
+  );
   const stopExpiry = timers.every(POLL_MS, () => {
     repeatBatches();
     policies.expire();

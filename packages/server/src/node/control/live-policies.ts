@@ -6,7 +6,7 @@ import { canonicalKey, optionError } from "tidegate/validation";
 import { createQueue } from "../../base/queue.ts";
 import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
 import type { TelemetrySettings } from "../../telemetry/telemetry-settings.ts";
-import type { SharedDate } from "../cluster/shared-date.ts";
+import type { SharedClock } from "../cluster/shared-clock.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
@@ -31,7 +31,7 @@ export interface LivePoliciesOptions {
   readonly limiter: Limiter;
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
-  readonly date: SharedDate;
+  readonly sharedClock: SharedClock;
   readonly problems: Problems;
   readonly log: ChangeLog;
 }
@@ -44,7 +44,7 @@ export interface PolicySet {
 }
 
 const MAX_PROBLEMS = 20;
-/** A smaller step of the date is not worth building all policies again. */
+/** A smaller step of the clock is not worth building all policies again. */
 const STEP_BACK_MS = 1_000;
 
 export class LivePolicies {
@@ -57,7 +57,7 @@ export class LivePolicies {
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
   #isStopped = false;
-  /** The latest date by which overrides may have ended. */
+  /** The latest time by which overrides may have ended. */
   #latestMs = 0;
   readonly #builds = new Map<string, PolicyBuild>();
   readonly #context: BuildContext;
@@ -71,7 +71,7 @@ export class LivePolicies {
     this.#context = {
       log: options.log,
       nowMs: () => {
-        const nowMs = options.date.nowMs();
+        const nowMs = options.sharedClock.nowMs();
         this.#latestMs = Math.max(this.#latestMs, nowMs);
         return nowMs;
       },
@@ -109,11 +109,11 @@ export class LivePolicies {
 
   /**
    * Removes overrides that have ended, so that an override of the file for the same key applies again. Resolves when
-   * the policies fit the present date.
+   * the policies fit the present time.
    */
   expire(): Promise<void> {
     const nowMs = this.#context.nowMs();
-    // The date was set back, so overrides that had ended may be in force again.
+    // The clock was set back, so overrides that had ended may be in force again.
     if (nowMs < this.#latestMs - STEP_BACK_MS) {
       this.#latestMs = nowMs;
       this.apply(Array.from(this.#builds.keys(), (policy) => ({ kind: "policy", policy })));

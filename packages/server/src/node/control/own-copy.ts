@@ -6,7 +6,7 @@ import { toMs } from "../../base/dates.ts";
 import { createQueue } from "../../base/queue.ts";
 import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
 import type { LogHead, LogPage, LogWrite } from "../cluster/cluster.ts";
-import type { SharedDate } from "../cluster/shared-date.ts";
+import type { SharedClock } from "../cluster/shared-clock.ts";
 import type { ChangeFile } from "./change-file.ts";
 import { type Change, type ChangeLog, parseChange } from "./change-log.ts";
 import type { Problems } from "./problems.ts";
@@ -15,7 +15,7 @@ export interface OwnCopyOptions {
   /** Undefined if this node keeps no file. */
   readonly file: ChangeFile | undefined;
   readonly timers: Timers;
-  readonly date: SharedDate;
+  readonly sharedClock: SharedClock;
   readonly problems: Problems;
   /** Gets the changes that were added, and those that were dropped as the last of their target. Never rejects. */
   readonly changed: (added: readonly Change[], dropped: readonly Change[]) => Promise<void>;
@@ -35,7 +35,7 @@ export class OwnCopy {
   read(known: number, after: number): Promise<LogPage> {
     return this.#queue(async () => ({
       ...this.#log.read(known, after),
-      ...this.#options.date.own(),
+      ...this.#options.sharedClock.own(),
     }));
   }
 

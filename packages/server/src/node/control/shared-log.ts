@@ -137,8 +137,9 @@ export class SharedLog implements LogReplica {
           .catch(reject("Nothing was changed"));
         const seen = this.#head();
         const changes = await this.#run(changesOf(this.log));
-        // An update without changes takes a time too, so that later changes follow it whatever their node's date is.
-        const lastAt = changes[0]?.at ?? this.log.nextTime(this.#options.date.nowMs());
+        // An update without changes takes a time too, so that later changes follow it whatever their node's clock
+        // shows.
+        const lastAt = changes[0]?.at ?? this.log.nextTime(this.#options.sharedClock.nowMs());
         const head = { ...seen, lastAt };
         const added = await this.#run(mapSteps(changes, entryOf));
         const outcome = primary === this || added.length === 0 ? "Nothing was changed" : UNCERTAIN;
@@ -213,15 +214,15 @@ export class SharedLog implements LogReplica {
       await replica.write({ head: this.#head(), added: [], removed: [] });
   }
 
-  /** A wrong date must not go unnoticed: the shared one may be the wrong one. */
-  #compareDates({ name }: LogReplica, page: LogPage, askedAtMs: number): void {
-    const { date, problems } = this.#options;
-    const aheadMs = date.note(name, page, askedAtMs);
+  /** A wrong clock must not go unnoticed: the shared one may be the wrong one. */
+  #compareClocks({ name }: LogReplica, page: LogPage, askedAtMs: number): void {
+    const { sharedClock, problems } = this.#options;
+    const aheadMs = sharedClock.note(name, page, askedAtMs);
     if (aheadMs === 0) return;
     const seconds = `${Math.round(Math.abs(aheadMs) / 1_000)} s`;
     const problem =
-      `the date of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}; blocks and ` +
-      "overrides end by the date of Redis, or of most peers; correct the wrong clock, for example by NTP";
+      `the clock of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}; blocks and ` +
+      "overrides end by the clock of Redis, or of most peers; correct the wrong clock, for example by NTP";
     problems.recur("clock", "", problem);
   }
 
@@ -238,7 +239,7 @@ export class SharedLog implements LogReplica {
     const parse = replica.discard ? tryParseChange : parseChange;
     const askedAtMs = this.#options.timers.now();
     let page = await replica.read(known, after);
-    this.#compareDates(replica, page, askedAtMs);
+    this.#compareClocks(replica, page, askedAtMs);
     for (;;) {
       const parsed = await this.#run(mapSteps(page.texts, parse));
       const changes = parsed.filter((one) => one !== undefined);
@@ -301,9 +302,9 @@ export class SharedLog implements LogReplica {
 
   async #chooseCut(): Promise<void> {
     const { log } = this;
-    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, date } = this.#options;
+    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, sharedClock } = this.#options;
     if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
-    const history = await this.#run(historyOf(log, date.nowMs()));
+    const history = await this.#run(historyOf(log, sharedClock.nowMs()));
     const untilMs = findCut(history, historyBytes);
     // Changes in force count for the size of the log too. Measure again only after it has grown.
     this.#compactAtBytes = untilMs === undefined ? log.bytes + historyBytes / 16 : 0;

@@ -78,7 +78,7 @@ export async function explain(
     summary:
       summarize(decision, reasonOf(decision, request.cost, override, isShare)) + block + note,
     ...outlook,
-    allowedAt: retryAfterMs === null ? null : toIso(node.date.nowMs() + retryAfterMs),
+    allowedAt: retryAfterMs === null ? null : toIso(node.sharedClock.nowMs() + retryAfterMs),
     onlyHeld: decision.onlyHeld,
     definitions: limits,
     override,

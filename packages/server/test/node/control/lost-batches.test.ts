@@ -92,7 +92,7 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrency: tru
     await settle({ a: "pro", c: "team" }, 4);
   });
 
-  test("also if it follows one from a node whose date is ahead", async (context) => {
+  test("also if it follows one from a node whose clock is ahead", async (context) => {
     const { send, settle } = await start(context, [0, 3_000]);
     await send(0, { set: onPlan("team", ["a"]) });
     assert.equal(await send(1, { set: onPlan("team", ["a"]) }), 0);

@@ -10,7 +10,7 @@ import { startRedis } from "../../../../../test/support/redis-server.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { singleNode } from "../../../src/node/cluster/cluster.ts";
-import { SharedDate } from "../../../src/node/cluster/shared-date.ts";
+import { SharedClock } from "../../../src/node/cluster/shared-clock.ts";
 import { throughPeers } from "../../../src/node/cluster/through-peers.ts";
 import { ThroughRedis } from "../../../src/node/cluster/through-redis.ts";
 import { ChangeFile } from "../../../src/node/control/change-file.ts";
@@ -60,7 +60,7 @@ function createLog(file?: ChangeFile, saved?: ChangeLog) {
     {
       file,
       timers,
-      date: new SharedDate(timers),
+      sharedClock: new SharedClock(timers),
       problems,
       changed,
       historyBytes: 4_000,

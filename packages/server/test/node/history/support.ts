@@ -5,7 +5,7 @@ import type { TestContext } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import { SharedDate } from "../../../src/node/cluster/shared-date.ts";
+import { SharedClock } from "../../../src/node/cluster/shared-clock.ts";
 import type { History } from "../../../src/node/history-resources.ts";
 import { ROTATE_EVERY_MS } from "../../../src/node/traffic/distinct-keys.ts";
 import { startNode } from "../../frontends/admin/support.ts";
@@ -39,8 +39,8 @@ export async function startRecording(
   settings: Partial<Configuration>,
   timers: Timers,
 ) {
-  // The date of Redis does not jump with this clock.
-  context.mock.method(SharedDate.prototype, "note", () => 0);
+  // The clock of Redis does not jump with this clock.
+  context.mock.method(SharedClock.prototype, "note", () => 0);
   const node = await startNode(context, settings, { timers });
   const history = (query: Record<string, string> = {}) =>
     node.call<History>("GET", `/history?${new URLSearchParams(query)}`);

@@ -110,8 +110,8 @@ export function keptAdaptive({ numbers, at, now }: State): number {
   return numbers[at + KEPT_UNTIL]! - now;
 }
 
-/** Moves the instants after the date was changed by `us`. */
-export function followDateAdaptive({ numbers, at }: State, us: number): void {
+/** Moves the instants after the wall clock was changed by `us`. */
+export function followClockAdaptive({ numbers, at }: State, us: number): void {
   for (let place = at + PAUSED_UNTIL; place <= at + KEPT_UNTIL; place += 1)
     if (numbers[place] !== 0) numbers[place]! += us;
 }
@@ -192,7 +192,7 @@ function beginDecrease(state: State, cost: number, current: number): void {
 /**
  * Collects evidence that the backend misses the target even without load, and returns true once that is certain. The
  * queue of other nodes is no evidence: they hold it at the target, or at 1.5 times that with high priority. The raised
- * target ends at the same date on all nodes, so that they drain the queue together before they measure again.
+ * target ends at the same time on all nodes, so that they drain the queue together before they measure again.
  */
 function raiseTarget(limit: AdaptiveLimit, state: State, latencyUs: number): boolean {
   const { numbers, at, now } = state;

@@ -38,10 +38,10 @@ export function viewOfPermits(state: State): Permits {
   return isCurrent ? permitsOf(state) : permitsOf(state).copy();
 }
 
-/** Keeps the rest of all ttls after the date was changed by `us`. */
-export function followDateConcurrency(state: State, us: number): void {
+/** Keeps the rest of all ttls after the wall clock was changed by `us`. */
+export function followClockConcurrency(state: State, us: number): void {
   const permits = permitsOf(state);
-  permits.followDate(us);
+  permits.followClock(us);
   settleEnds(state);
 }
 

@@ -231,8 +231,8 @@ export function keptForFairShare({ numbers, at, now }: State): number {
   return Math.max(numbers[at + EXPIRES_AT]! - now, 0);
 }
 
-/** Adapts the state after the date was changed by `us`. */
-export function followDateFairShare({ numbers, at }: State, us: number): void {
+/** Adapts the state after the wall clock was changed by `us`. */
+export function followClockFairShare({ numbers, at }: State, us: number): void {
   for (const instant of [FILLED_AT, RESERVED_UNTIL, CHANGED_AT, EXPIRES_AT])
     if (numbers[at + instant]) numbers[at + instant]! += us;
 }

@@ -112,9 +112,9 @@ export function giveSlidingLog(state: State, units: number, takenAt: number): vo
   settleEnds(state);
 }
 
-/** Moves all entries with the date, so that each lasts for one window. */
-export function followDateSlidingLog(state: State, us: number): void {
-  logOf(state).followDate(us);
+/** Moves all entries with the wall clock, so that each lasts for one window. */
+export function followClockSlidingLog(state: State, us: number): void {
+  logOf(state).followClock(us);
   settleEnds(state);
 }
 

@@ -4,7 +4,7 @@
 import {
   advanceFairShare,
   COMMON_WIDTH,
-  followDateFairShare,
+  followClockFairShare,
 } from "../../algorithms/fair-share/arithmetic.ts";
 import { createState, type State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -27,7 +27,7 @@ export class CommonBuckets {
     for (let index = 0; index < COMMON_WIDTH; index += 1) common[index] = numbers[at + index]!;
   }
 
-  followDate(us: number): void {
-    for (const common of this.byName.values()) followDateFairShare(createState(common, 0), us);
+  followClock(us: number): void {
+    for (const common of this.byName.values()) followClockFairShare(createState(common, 0), us);
   }
 }

@@ -23,7 +23,7 @@ const ENTRY_BYTES = 100;
 
 export class KeyHistories {
   readonly records: Records<KeyHistory>;
-  /** The sum of the refunds of a key that has had none: the changes of the date, reversed. */
+  /** The sum of the refunds of a key that has had none: the changes of the wall clock, reversed. */
   noRefundsUs = 0;
 
   constructor(maxBytes: number, sweeps: boolean) {
@@ -48,9 +48,11 @@ export class KeyHistories {
     };
   }
 
-  /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
-  followDate(us: number): void {
-    this.records.followDate(us);
+  /**
+   * Keeps the receipts of token buckets valid after the wall clock was changed by `us`, since their states move by it.
+   */
+  followClock(us: number): void {
+    this.records.followClock(us);
     this.noRefundsUs -= us;
     for (const { refunds, claims } of this.records.values()) {
       for (const refund of refunds) refund.passed -= us;

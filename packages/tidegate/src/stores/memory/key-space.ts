@@ -2,7 +2,7 @@
 // limits. A key is in one table at most: the table for the width of its state.
 
 import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
-import type { DateStep } from "../../algorithms/dispatch.ts";
+import type { ClockStep } from "../../algorithms/dispatch.ts";
 import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
@@ -98,9 +98,9 @@ export class KeySpace {
     return this.#maxBytes - this.usage.bytes;
   }
 
-  /** Adapts all states to a change of the date. */
-  followDate(step: DateStep): void {
-    for (const { table } of this.tables()) table.followDate(step);
+  /** Adapts all states to a change of the wall clock. */
+  followClock(step: ClockStep): void {
+    for (const { table } of this.tables()) table.followClock(step);
   }
 
   *tables(): Iterable<NamedTable> {

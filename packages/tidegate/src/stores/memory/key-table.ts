@@ -4,16 +4,16 @@
 import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
 import {
+  type ClockStep,
   type CompiledLimit,
-  type DateStep,
-  followDate,
+  followClock,
   isLimited,
 } from "../../algorithms/dispatch.ts";
 import {
   advanceExtras,
   bytesOfExtras,
   extrasOf,
-  followDateExtras,
+  followClockExtras,
   isLimiting,
   type KeyExtras,
   NO_EXTRAS,
@@ -230,13 +230,13 @@ export class KeyTable {
     this.#entryBytes[slot] = bytes;
   }
 
-  /** Adapts all states after the date was changed by `us`. */
-  followDate(step: DateStep): void {
+  /** Adapts all states after the wall clock was changed by `us`. */
+  followClock(step: ClockStep): void {
     for (let slot = 1; slot < this.keys.length; slot += 1) {
       if (this.keys[slot] === undefined) continue;
       const key = this.wholeOf(slot, 0);
-      mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, step));
-      this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), step));
+      mapLimits(this.limitsOf(slot), key, (limit, state) => followClock(limit, state, step));
+      this.#setExtras(slot, key.extras && followClockExtras(extrasOf(key), step));
     }
   }
 

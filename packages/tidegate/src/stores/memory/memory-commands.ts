@@ -60,11 +60,11 @@ export class MemoryCommands {
     return consume ? decision : withLimits(decision, policy, state, extrasOf(state).choice, cost);
   }
 
-  /** Keeps recorded answers and receipts valid after the date was changed by `us`. */
-  followDate(us: number): void {
-    this.records.followDate(us);
-    this.keys.histories.followDate(us);
-    this.keys.commons.followDate(us);
+  /** Keeps recorded answers and receipts valid after the wall clock was changed by `us`. */
+  followClock(us: number): void {
+    this.records.followClock(us);
+    this.keys.histories.followClock(us);
+    this.keys.commons.followClock(us);
   }
 
   run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {

@@ -46,8 +46,8 @@ export class Records<Value extends Remembered<Value>> {
     return this.#values.values();
   }
 
-  /** Keeps the time until each record expires after the date was changed by `us`. */
-  followDate(us: number): void {
+  /** Keeps the time until each record expires after the wall clock was changed by `us`. */
+  followClock(us: number): void {
     for (const value of this.values()) value.expiresAt += us;
   }
 

@@ -116,7 +116,7 @@ export type WaiterRow = [
   expiresAt: number,
 ];
 
-/** The numbers that belong to a whole store. They stay null and 0 unless it was full, or the date was changed. */
+/** The numbers that belong to a whole store. They stay null and 0 unless it was full, or the wall clock was changed. */
 export type StoreRow = [kind: "s", hashStart: number | null, noRefundsUs: number];
 
 /** Returns the key and the id in a name of recordName(). */

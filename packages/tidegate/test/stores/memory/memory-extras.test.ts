@@ -59,13 +59,13 @@ test("a block is not done if memory is full of limited keys", () => {
   assert.equal(block("new").done, false);
 });
 
-test("a block and an absent bucket keep their time if the date is changed", () => {
-  let dateUs = Date.UTC(2026, 0, 1) * 1_000;
-  const store = memoryStore({ clock: { now: () => dateUs, steady: () => 0 } });
+test("a block and an absent bucket keep their time if the wall clock is changed", () => {
+  let wallUs = Date.UTC(2026, 0, 1) * 1_000;
+  const store = memoryStore({ clock: { now: () => wallUs, steady: () => 0 } });
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] });
   store.decide(slow, "k", 1, true);
   store.run({ kind: "block", part: { policy: fast, key: "k", cost: 0 }, forUs: 60_000_000 });
-  dateUs += 86_400_000_000;
+  wallUs += 86_400_000_000;
   assert.equal(store.decide(fast, "k", 1, true).retryAfterMs, 60_000);
   assert.equal(store.decide(slow, "k", 1, true).retryAfterMs, 3_600_000);
 });

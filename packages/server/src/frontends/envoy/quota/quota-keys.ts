@@ -13,12 +13,12 @@ export function createQuotaKeys(
   const { policies } = node.control;
   const { region = "" } = node.configuration;
   const buckets = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
-  const nowUs = () => 1_000 * node.date.nowMs();
+  const nowUs = () => 1_000 * node.sharedClock.nowMs();
   const limitOf = (policy: string, key: string) => {
     const compiled = policies.byName.get(policy)?.compiled;
     if (compiled === undefined) return UNLIMITED;
     if (!buckets.has(compiled)) buckets.set(compiled, quotaLimits(compiled));
-    // Only overrides need the date.
+    // Only overrides need the time.
     return buckets.get(compiled)!(key, compiled.overrides.size > 0 ? nowUs() : 0);
   };
   let looks = 0;

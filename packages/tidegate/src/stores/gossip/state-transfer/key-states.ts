@@ -2,7 +2,7 @@
 // versions of a key's registers. So the receiver corrects each state by the differences, and then has exactly the
 // units of its own registers, beside those that the sender has compacted.
 
-import { type CompiledLimit, followDate, windowEnd } from "../../../algorithms/dispatch.ts";
+import { type CompiledLimit, followClock, windowEnd } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { mapLimits, type State, widthOf } from "../../../algorithms/state.ts";
 import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
@@ -25,7 +25,7 @@ export type Listing = readonly { readonly policy: string; readonly keys: readonl
 interface ApplyOptions {
   /** Whether the page replaces the states here. Otherwise each key gets the higher of the two counts. */
   readonly replaces: boolean;
-  /** How far the date here is ahead of the sender's, in microseconds. */
+  /** How far the wall clock here is ahead of the sender's, in microseconds. */
   readonly offsetUs: number;
 }
 
@@ -99,7 +99,7 @@ export class KeyStates {
     const { now } = moment;
     for (const state of states) {
       const { policy, key } = state;
-      if (state.count !== undefined && offsetUs !== 0) moveDate(state.count, offsetUs);
+      if (state.count !== undefined && offsetUs !== 0) shiftTimes(state.count, offsetUs);
       const own = store.countOf(policy, key, now);
       const count = state.count ?? (own && emptyCount(own.limits));
       if (count === undefined) continue;
@@ -153,9 +153,9 @@ function registersOf(key: CountedKey | undefined): readonly Register[] {
 }
 
 /** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
-function moveDate(count: KeyCount, us: number): void {
+function shiftTimes(count: KeyCount, us: number): void {
   mapLimits(count.limits, stateOfCount(count, 0), (limit, state) => {
-    if (!isWindow(limit)) followDate(limit, state, { us, from: 0, undoneTo: 0 });
+    if (!isWindow(limit)) followClock(limit, state, { us, from: 0, undoneTo: 0 });
     else if (Math.abs(us) > limit.windowUs / 2) moveWindow(limit, state, us);
   });
 }

@@ -173,7 +173,7 @@ export class SavedGossip implements SavedLines {
       return listing === undefined;
     };
     replica.writeDeltas(writer, this.#versions, isNeeded, this.#versions);
-    const head = { listing: 0, from: 0, date: wall(), forgottenAsOf };
+    const head = { listing: 0, from: 0, wallUs: wall(), forgottenAsOf };
     const page = listing === undefined ? states.readCounted(changed) : states.read(listing);
     writer.page(head, page, Number.POSITIVE_INFINITY);
     return writeLine(this.#lines++, mark, writer.bytes);

@@ -88,7 +88,7 @@ function loadRegisters(
   return lines.map((line) => {
     try {
       const message = readMessage(bytesOfLine(line), { skipsStates: true });
-      const writtenAt = steady() - Math.max(wall() - message.page!.date, 0);
+      const writtenAt = steady() - Math.max(wall() - message.page!.wallUs, 0);
       const received = replica.receive(message, writtenAt, writtenAt);
       replica.adoptForgotten(message.page!, writtenAt);
       for (const node of replica.nodes())

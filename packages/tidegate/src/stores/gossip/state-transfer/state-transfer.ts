@@ -135,7 +135,7 @@ export class StateTransfer {
       this.#listings.set(instance, own);
     }
     own.usedAt = now;
-    const head = { ...wanted, date: this.#context.wall(), forgottenAsOf: replica.forgottenAsOf };
+    const head = { ...wanted, wallUs: this.#context.wall(), forgottenAsOf: replica.forgottenAsOf };
     writer.page(head, states.read(own.listing, wanted.from));
   }
 
@@ -157,7 +157,7 @@ export class StateTransfer {
     transfer.askAt = now;
     if (!this.#isKnownTo(received.versions)) return false;
     transfer.replaces &&= header.hasAllCounts;
-    const offsetUs = Math.round(this.#context.wall() - page.date);
+    const offsetUs = Math.round(this.#context.wall() - page.wallUs);
     states.apply(received, { replaces: transfer.replaces, offsetUs });
     replica.adoptForgotten(page, now);
     this.pages += 1;

@@ -1,7 +1,7 @@
 // A page has the exact states of some keys in a node's store, and the registers that each state includes. Nodes copy
 // pages from each other, and save them in files. Layout, after the end of a message:
 //
-//   the sender's date, age of its `forgottenAsOf` in ms, listing, place of the first state; states; 0 (byte);
+//   the sender's wall clock, age of its `forgottenAsOf` in ms, listing, place of the first state; states; 0 (byte);
 //     place of the next page, or 0 after the last one
 //   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the place of its node in
 //     the digest, its id, units (signed) and resets; 0 if the key is unused, 1 for a count, 2 if it has extras
@@ -27,8 +27,8 @@ const MAX_CACHED_LIMITS = 1_000;
 const MAX_STATES = 2_000;
 
 export interface PageHead {
-  /** The sender's date, in microseconds. */
-  readonly date: number;
+  /** The sender's wall clock, in microseconds. */
+  readonly wallUs: number;
   readonly forgottenAgeMs: number;
   readonly listing: number;
   readonly from: number;
@@ -65,7 +65,7 @@ export function writePage(
   states: Iterator<KeyState>,
   fullAt: number,
 ): void {
-  for (const number of [head.date, head.forgottenAgeMs, head.listing, head.from])
+  for (const number of [head.wallUs, head.forgottenAgeMs, head.listing, head.from])
     writeWhole(writer, number);
   let count = 0;
   let next = states.next();
@@ -127,14 +127,14 @@ function writeWhole(writer: ByteWriter, number: number): void {
 
 /** @throws MalformedMessage if the page is invalid. */
 export function readPage(reader: ByteReader, skipsStates: boolean): StatePage {
-  const date = reader.number();
+  const wallUs = reader.number();
   const forgottenAgeMs = reader.number();
   const listing = reader.number();
   const from = reader.number();
   const states: KeyState[] = [];
-  if (skipsStates) return { date, forgottenAgeMs, listing, from, states, next: 0 };
+  if (skipsStates) return { wallUs, forgottenAgeMs, listing, from, states, next: 0 };
   while (reader.byte() === 1) states.push(readState(reader));
-  return { date, forgottenAgeMs, listing, from, states, next: reader.number() };
+  return { wallUs, forgottenAgeMs, listing, from, states, next: reader.number() };
 }
 
 function readState(reader: ByteReader): KeyState {

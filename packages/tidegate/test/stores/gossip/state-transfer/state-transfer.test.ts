@@ -37,7 +37,7 @@ for (const [name, limits] of Object.entries({
   window: month(1_000_000),
   bucket: [tokenBucket({ capacity: 1_000_000, refill: "2/h" })],
 })) {
-  test(`trap 46: ${name}: rolling restarts eat nothing, whatever the dates of the nodes`, async () => {
+  test(`trap 46: ${name}: rolling restarts eat nothing, whatever the wall clocks of the nodes`, async () => {
     const skewUs = (node: number) => node * 7_200_000_000;
     const cluster = await createCluster({ policies: { api: { limits } }, skewUs });
     for (const node of [0, 1, 2, 0]) await take(cluster, node, 1);

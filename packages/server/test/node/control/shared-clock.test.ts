@@ -1,36 +1,36 @@
-// Which date a node follows if those of Redis and its peers differ.
+// Which clock a node follows if those of Redis and its peers differ.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { toIso } from "../../../src/base/dates.ts";
-import { SharedDate } from "../../../src/node/cluster/shared-date.ts";
+import { SharedClock } from "../../../src/node/cluster/shared-clock.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2027, 0);
 
-/** The node has run for an hour. All dates are given in hours ahead of the right one. */
+/** The node has run for an hour. All clocks are given in hours ahead of the right one. */
 function createNode(hours: number) {
   const machine = { hours, ms: 0 };
-  const dateAt = (ahead: number) => START_MS + machine.ms + ahead * HOUR_MS;
-  const date = new SharedDate({
+  const wallAt = (ahead: number) => START_MS + machine.ms + ahead * HOUR_MS;
+  const clock = new SharedClock({
     now: () => machine.ms,
-    timestamp: () => toIso(dateAt(machine.hours)),
+    timestamp: () => toIso(wallAt(machine.hours)),
   });
   machine.ms = HOUR_MS;
   return {
     machine,
     note(name: string, ahead: number, ageHours = Infinity, delayMs = 0) {
-      const [askedAtMs, dateMs] = [machine.ms, dateAt(ahead)];
+      const [askedAtMs, wallMs] = [machine.ms, wallAt(ahead)];
       machine.ms += delayMs;
-      date.note(name, { dateMs, dateAgeMs: ageHours * HOUR_MS }, askedAtMs);
+      clock.note(name, { wallMs, clockAgeMs: ageHours * HOUR_MS }, askedAtMs);
     },
-    shared: () => (date.nowMs() - dateAt(0)) / HOUR_MS,
+    shared: () => (clock.nowMs() - wallAt(0)) / HOUR_MS,
   };
 }
 
 for (const [name, own, peers, shared] of [
-  ["a node alone keeps its date", 2, [], 2],
-  ["a new peer does not change the date", 0, [[2, 0]], 0],
+  ["a node alone keeps its clock", 2, [], 2],
+  ["a new peer does not change the clock", 0, [[2, 0]], 0],
   ["a new node follows an older one", -2, [[0, 5]], 0],
   [
     "two nodes outvote an older one",
@@ -58,7 +58,7 @@ for (const [name, own, peers, shared] of [
   });
 }
 
-test("a jump of the node's own date changes nothing, even before the next answer", () => {
+test("a jump of the node's own clock changes nothing, even before the next answer", () => {
   for (const age of [0.5, Infinity]) {
     const node = createNode(0);
     node.note("other", 0, age);
@@ -67,13 +67,13 @@ test("a jump of the node's own date changes nothing, even before the next answer
   }
 });
 
-test("a slow answer is no wrong date", () => {
+test("a slow answer is no wrong clock", () => {
   const node = createNode(0);
   node.note("Redis", 0, Infinity, 20_000);
   assert.equal(node.shared(), 0);
 });
 
-test("peers that have left lose their votes, but a node that is cut off keeps the date", () => {
+test("peers that have left lose their votes, but a node that is cut off keeps the clock", () => {
   const node = createNode(0);
   for (const name of ["a", "b"]) node.note(name, 2, 0);
   node.machine.ms += HOUR_MS;

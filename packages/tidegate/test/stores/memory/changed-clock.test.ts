@@ -1,4 +1,4 @@
-// Trap 15, the date of the machine is changed, forward or back: buckets, logs and permits go by the time that
+// Trap 15, the wall clock of the machine is changed, forward or back: buckets, logs and permits go by the time that
 // passes.
 
 import assert from "node:assert/strict";
@@ -21,7 +21,7 @@ import { splitId } from "../../support/split-id.ts";
 const START_US = Date.UTC(2026, 0, 1) * 1_000;
 const SECOND_US = 1_000_000;
 
-/** Creates a limiter on a clock whose date can be changed. */
+/** Creates a limiter on a clock that can be set. */
 function create(policies: LimiterOptions["policies"]) {
   const time = { passedUs: 0, changedUs: 0 };
   const clock = {
@@ -31,7 +31,7 @@ function create(policies: LimiterOptions["policies"]) {
   return { limiter: createLimiter({ policies, clock }), time };
 }
 
-test("trap 15: a date that jumps by 11 s does not change what a bucket allows", async () => {
+test("trap 15: a wall clock that jumps by 11 s does not change what a bucket allows", async () => {
   const policies = {
     token: { limits: [tokenBucket({ capacity: 10, refill: "1/s" })] },
     mixed: {
@@ -57,7 +57,7 @@ test("trap 15: a date that jumps by 11 s does not change what a bucket allows", 
   }
 });
 
-test("trap 15: a date set back does not empty a bucket", async () => {
+test("trap 15: a wall clock set back does not empty a bucket", async () => {
   const { limiter, time } = create({
     api: { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] },
   });
@@ -67,7 +67,7 @@ test("trap 15: a date set back does not empty a bucket", async () => {
   assert.equal((await limiter.check(api)).remaining, 98);
 });
 
-test("a permit lasts for its ttl after the date was changed", async () => {
+test("a permit lasts for its ttl after the wall clock was changed", async () => {
   const { limiter, time } = create({ job: { limits: [concurrency({ limit: 1, ttl: "30s" })] } });
   const job = { policy: "job", key: "a" };
   await limiter.reserve(job);
@@ -79,7 +79,7 @@ test("a permit lasts for its ttl after the date was changed", async () => {
   assert.equal((await limiter.reserve(job)).allowed, true);
 });
 
-test("a block lasts for its time after the date was changed", async () => {
+test("a block lasts for its time after the wall clock was changed", async () => {
   const limits = [fixedWindow({ limit: 1, window: "1s" })];
   const { limiter, time } = create({ login: { limits, blockFor: "15m" } });
   const login = { policy: "login", key: "a" };
@@ -92,7 +92,7 @@ test("a block lasts for its time after the date was changed", async () => {
   }
 });
 
-test("a reservation gives back what has not come back by itself, after the date was changed", async () => {
+test("a reservation gives back what has not come back by itself, after the wall clock was changed", async () => {
   for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
     const { limiter, time } = create({
       api: { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] },
@@ -107,7 +107,7 @@ test("a reservation gives back what has not come back by itself, after the date 
   }
 });
 
-test("an id and a reservation last for their time after the date was changed", async () => {
+test("an id and a reservation last for their time after the wall clock was changed", async () => {
   for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
     const { limiter, time } = create({
       api: { limits: [tokenBucket({ capacity: 100, refill: "1/h" })] },
@@ -130,7 +130,7 @@ test("an id and a reservation last for their time after the date was changed", a
   }
 });
 
-test("trap 15: a date that jumps by 11 s does not change what a log allows", async () => {
+test("trap 15: a wall clock that jumps by 11 s does not change what a log allows", async () => {
   const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "10s" })] } });
   let allowed = 0;
   for (let step = 0; step < 200; step += 1) {
@@ -141,7 +141,7 @@ test("trap 15: a date that jumps by 11 s does not change what a log allows", asy
   assert.equal(allowed, 20);
 });
 
-test("a reservation finds its entry of a log after the date was changed", async () => {
+test("a reservation finds its entry of a log after the wall clock was changed", async () => {
   const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "1m" })] } });
   const log = { policy: "log", key: "a" };
   const first = await limiter.reserve({ ...log, cost: 5 });
@@ -166,7 +166,7 @@ test("trap 15: a clock without steady() that steps back changes no bucket and no
   }
 });
 
-test("windows keep to the date, and logs do not", async () => {
+test("windows keep to the wall clock, and logs do not", async () => {
   const { limiter, time } = create({
     window: { limits: [fixedWindow({ limit: 1, window: "1h" })] },
     log: { limits: [slidingLog({ limit: 1, window: "1h" })] },
@@ -190,7 +190,7 @@ for (const [name, limit, seconds] of WINDOWS) {
   const windowUs = seconds * SECOND_US;
   const api = { policy: "api", key: "a" };
 
-  test(`trap 15: a date that jumps ahead and back four times opens one window: ${name}`, async () => {
+  test(`trap 15: a wall clock that jumps ahead and back four times opens one window: ${name}`, async () => {
     const { limiter, time } = create({ api: { limits: [limit] } });
     time.passedUs = (95 * windowUs) / 100;
     const answers: boolean[] = [];
@@ -205,7 +205,7 @@ for (const [name, limit, seconds] of WINDOWS) {
     assert.equal((await limiter.check(api)).allowed, true);
   });
 
-  test(`trap 15: a date that is set back and corrected opens no window, and closes none: ${name}`, async () => {
+  test(`trap 15: a wall clock that is set back and corrected opens no window, and closes none: ${name}`, async () => {
     const { limiter, time } = create({ api: { limits: [limit] } });
     time.changedUs = -100 * windowUs;
     await limiter.check({ ...api, key: "ended" });
@@ -215,6 +215,6 @@ for (const [name, limit, seconds] of WINDOWS) {
     assert.equal((await limiter.check(api)).allowed, false);
     assert.equal((await limiter.check({ ...api, key: "ended" })).allowed, true);
     time.changedUs = 2 * windowUs;
-    assert.equal((await limiter.check(api)).allowed, true, "a new date");
+    assert.equal((await limiter.check(api)).allowed, true, "a new time");
   });
 }

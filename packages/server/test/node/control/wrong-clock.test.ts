@@ -1,4 +1,4 @@
-// Trap 15: a node whose date is wrong reports that, and still holds each block for its duration.
+// Trap 15: a node whose clock is wrong reports that, and still holds each block for its duration.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -17,15 +17,15 @@ extendTimeouts();
 
 const HOUR_MS = 3_600_000;
 
-/** Returns the ports of a service whose date is ahead by `date.aheadMs`. */
-function portsWith(date: { aheadMs: number }) {
-  const timestamp = (agoMs = 0) => systemTimers.timestamp(agoMs - date.aheadMs);
-  const clock = { now: () => 1_000 * (Date.now() + date.aheadMs) };
+/** Returns the ports of a service whose clock is ahead by `skew.aheadMs`. */
+function portsWith(skew: { aheadMs: number }) {
+  const timestamp = (agoMs = 0) => systemTimers.timestamp(agoMs - skew.aheadMs);
+  const clock = { now: () => 1_000 * (Date.now() + skew.aheadMs) };
   return { timers: { ...systemTimers, timestamp }, clock };
 }
 
 const linesOf = ({ log }: Awaited<ReturnType<typeof startNode>>) =>
-  log.lines.flatMap(({ message }) => (message.startsWith("the date") ? message : []));
+  log.lines.flatMap(({ message }) => (message.startsWith("the clock") ? message : []));
 
 /** Each node blocks a key for an hour. Each must deny all of them for that long, and list the right end. */
 async function assertBlocksLast(nodes: Awaited<ReturnType<typeof startNode>>[]): Promise<void> {
@@ -39,7 +39,7 @@ async function assertBlocksLast(nodes: Awaited<ReturnType<typeof startNode>>[]):
   }
 }
 
-test("a node reports a date that differs from that of Redis once, and blocks last as long there", {
+test("a node reports a clock that differs from that of Redis once, and blocks last as long there", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
@@ -48,14 +48,14 @@ test("a node reports a date that differs from that of Redis once, and blocks las
     startNode(context, { policies, store: redis.url }, portsWith({ aheadMs }));
   const [right, ahead, behind] = await Promise.all([0, 2 * HOUR_MS, -2 * HOUR_MS].map(start));
   await eventually(() => {
-    assert.match(linesOf(ahead!).join(), /^the date .* 7\d{3} s ahead of that of Redis.* NTP/);
-    assert.match(linesOf(behind!).join(), /^the date .* 7\d{3} s behind that of Redis.* NTP/);
+    assert.match(linesOf(ahead!).join(), /^the clock .* 7\d{3} s ahead of that of Redis.* NTP/);
+    assert.match(linesOf(behind!).join(), /^the clock .* 7\d{3} s behind that of Redis.* NTP/);
   });
   assert.deepEqual([linesOf(right!).length, linesOf(ahead!).length], [0, 1]);
   await assertBlocksLast([right!, ahead!, behind!]);
 });
 
-test("peers report dates that differ, and blocks last as long on each", async (context) => {
+test("peers report clocks that differ, and blocks last as long on each", async (context) => {
   const [first, second, third] = await gossipOf(3);
   const right = await startNode(context, { policies, ...first });
   const ahead = await startNode(context, { policies, ...second }, portsWith({ aheadMs: HOUR_MS }));
@@ -69,7 +69,7 @@ test("peers report dates that differ, and blocks last as long on each", async (c
   await assertBlocksLast([right, ahead, behind]);
 });
 
-test("a node whose date is ahead has the blocks of its file as soon as it is ready", async (context) => {
+test("a node whose clock is ahead has the blocks of its file as soon as it is ready", async (context) => {
   const [first, second] = await gossipOf(2);
   const changes = { file: join(temporaryFolder("admin"), "changes.jsonl") };
   const right = await startNode(context, { policies, changes, ...first });
@@ -83,15 +83,15 @@ test("a node whose date is ahead has the blocks of its file as soon as it is rea
   assert.equal((await ahead.check("file", 0)).limitName, "blocked");
 });
 
-test("blocks that a wrong date has ended apply again once it is right", async (context) => {
-  const date = { aheadMs: 0 };
+test("blocks that a wrong clock has ended apply again once it is right", async (context) => {
+  const skew = { aheadMs: 0 };
   const overrides = [{ key: "file", blocked: true, until: Date.now() + HOUR_MS }] as const;
   const settings = { policies: { api: { ...policies.api!, overrides } } };
-  const node = await startNode(context, settings, portsWith(date));
+  const node = await startNode(context, settings, portsWith(skew));
   await node.override({ key: "change", blocked: true, for: "1h" });
-  date.aheadMs = 2 * HOUR_MS;
+  skew.aheadMs = 2 * HOUR_MS;
   await eventually(async () => assert.equal((await node.policies())[0]!.overrideCount, 0));
-  date.aheadMs = 0;
+  skew.aheadMs = 0;
   for (const key of ["file", "change"])
     await eventually(async () => assert.equal((await node.check(key, 0)).limitName, "blocked"));
 });
