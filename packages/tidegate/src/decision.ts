@@ -1,7 +1,7 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
-import { HELD_RETRY_US, takesBack } from "./algorithms/claims.ts";
 import { consumed, remainingOf, resetAfterUs, sizeOf, waitFor } from "./algorithms/dispatch.ts";
+import { HELD_RETRY_US, takesBack } from "./algorithms/holds.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
 import {

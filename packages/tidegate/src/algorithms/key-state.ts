@@ -58,8 +58,8 @@ export interface Receipt {
   readonly units: readonly number[];
   /** By limit: the mark that identifies its units. See markOf(). Negated if a guarantee paid. */
   readonly marks: readonly number[];
-  /** Only if a reservation holds the units: the `at` of its claim. */
-  readonly claimAt?: number | undefined;
+  /** Only if a reservation holds the units: the `at` of its hold. */
+  readonly holdAt?: number | undefined;
 }
 
 /**

@@ -1,22 +1,20 @@
 // Computes how many units a node is leased: a share of the available units, in proportion to the demand of all nodes.
 // Lua twin: stores/redis/lua/leases.lua.
 
-import { heldOf, type KeyClaim, MAX_CLAIMS } from "./claims.ts";
 import { type CompiledLimit, consumed, windowEnd } from "./dispatch.ts";
+import { heldOf, type KeyHold, MAX_HOLDS } from "./holds.ts";
 import { type State, stateOfLimit } from "./state.ts";
 
 /** How long the demand of a node counts, in microseconds. */
 export const DEMAND_US = 1_000_000;
 
 /**
- * Sums up the claims on a key besides that of a node. With too many, demand and held units are underestimated, but no
+ * Sums up the holds on a key besides that of a node. With too many, demand and held units are underestimated, but no
  * more is leased than available.
  */
-export function otherClaims(claims: readonly KeyClaim[], node: string, now: number) {
-  const kept = claims
-    .filter((one) => one.node !== node && one.until > now)
-    .slice(0, MAX_CLAIMS - 1);
-  const isRecent = ({ at }: KeyClaim) => at <= now && now - at < DEMAND_US;
+export function otherHolds(holds: readonly KeyHold[], node: string, now: number) {
+  const kept = holds.filter((one) => one.node !== node && one.until > now).slice(0, MAX_HOLDS - 1);
+  const isRecent = ({ at }: KeyHold) => at <= now && now - at < DEMAND_US;
   const demand = kept.filter(isRecent).reduce((sum, { want }) => sum + want, 0);
   return { kept, demand, held: heldOf(kept, now) };
 }

@@ -1,8 +1,8 @@
 // The usage of a key: its spent and its held units, by limit.
 
 import { HIGH } from "../algorithms/adaptive/arithmetic.ts";
-import { heldOf, type KeyClaim, startOf, takesBack } from "../algorithms/claims.ts";
 import { consumed, isPermits, remainingOf, sizeOf, windowEnd } from "../algorithms/dispatch.ts";
+import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
 import { mapLimits, type State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
@@ -38,12 +38,12 @@ export interface LimitUsage {
 export function usageOf(
   { limits, limitNames, unit }: Policy,
   key: State,
-  claims: readonly Pick<KeyClaim, "at" | "held" | "until">[],
+  holds: readonly Pick<KeyHold, "at" | "held" | "until">[],
 ): LimitUsage[] {
   return mapLimits(limits, key, (limit, state) => {
     const taken = consumed(limit, state);
     const start = startOf(limit, state);
-    const claimed = takesBack(limit) ? Math.min(heldOf(claims, key.now, start), taken) : 0;
+    const onHold = takesBack(limit) ? Math.min(heldOf(holds, key.now, start), taken) : 0;
     // The state of an adaptive limit weighs its permits of high priority.
     const permits = (taken % HIGH) + Math.floor(taken / HIGH);
     const hasPeriod =
@@ -52,8 +52,8 @@ export function usageOf(
       name: limitNames[state.index]!,
       ...(unit && { unit }),
       limit: sizeOf(limit, state, 0),
-      used: isPermits(limit) ? 0 : taken - claimed,
-      held: isPermits(limit) ? permits : claimed,
+      used: isPermits(limit) ? 0 : taken - onHold,
+      held: isPermits(limit) ? permits : onHold,
       remaining: remainingOf(limit, state),
       ...(hasPeriod && { periodStart: dateOf(start), periodEnd: dateOf(windowEnd(limit, state)) }),
       ...(limit.keepsPrevious && { previous: state.numbers[state.at + 3]! }),

@@ -4,7 +4,7 @@
 // Format: the flags, then the numbers of the key's state. With DETAILS, the wait of the part and the rest of its block
 // follow, and for each limit its wait before the take, the units taken and their mark. Waits are in microseconds; -1
 // means never. Without DETAILS nothing had a wait, each limit gave the whole cost, and the marks are in the state.
-// With CLAIM, one more number follows: if the cost was taken, the `at` of its claim; else the key's held units.
+// With HAS_HOLD, one more number follows: if the cost was taken, the `at` of its hold; else the key's held units.
 
 import { markOf } from "../algorithms/dispatch.ts";
 import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
@@ -15,11 +15,11 @@ import { crossingsOf, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
-/** Flags: the cost was taken; details follow; the part holds a permit; a number on claims follows. */
+/** Flags: the cost was taken; details follow; the part holds a permit; a number about holds follows. */
 const TAKEN = 1;
 const DETAILS = 2;
-const HOLDS = 4;
-const CLAIM = 8;
+const HAS_PERMIT = 4;
+const HAS_HOLD = 8;
 
 /** A list of numbers, and the position of the next one. */
 export interface NumberReader {
@@ -55,15 +55,15 @@ export function writePart(numbers: number[], { limits, width }: Policy, answer: 
       receipt.marks[index] === markOf(limits[index]!, stateOfLimit(limits, state, index)));
   const hasDetails = wait > 0 || !limits.every((_, index) => isUsual(index));
   const taken = receipt === undefined ? 0 : TAKEN;
-  const claim = receipt?.claimAt ?? (answer.held || undefined);
-  const more = (hasDetails ? DETAILS : 0) + (claim === undefined ? 0 : CLAIM);
-  numbers.push(taken + more + (answer.holdsPermit ? HOLDS : 0));
+  const hold = receipt?.holdAt ?? (answer.held || undefined);
+  const more = (hasDetails ? DETAILS : 0) + (hold === undefined ? 0 : HAS_HOLD);
+  numbers.push(taken + more + (answer.holdsPermit ? HAS_PERMIT : 0));
   for (let index = 0; index < width; index += 1) numbers.push(state.numbers[state.at + index]!);
   if (hasDetails) numbers.push(wait, answer.blockedUs);
   for (const index of hasDetails ? limits.keys() : []) {
     numbers.push(waits[index]!, receipt?.units[index] ?? 0, receipt?.marks[index] ?? 0);
   }
-  if (claim !== undefined) numbers.push(claim);
+  if (hold !== undefined) numbers.push(hold);
 }
 
 /** @param now the instant of the state. */
@@ -89,11 +89,11 @@ export function readPart(
       ? next(reader)
       : markOf(limits[index]!, stateOfLimit(limits, state, index));
   }
-  const claimAt = flags & CLAIM ? next(reader) : undefined;
-  const taken = claimAt === undefined ? { cost, units, marks } : { cost, units, marks, claimAt };
+  const holdAt = flags & HAS_HOLD ? next(reader) : undefined;
+  const taken = holdAt === undefined ? { cost, units, marks } : { cost, units, marks, holdAt };
   const receipt = flags & TAKEN ? taken : undefined;
-  const held = receipt === undefined ? (claimAt ?? 0) : 0;
-  return { state, wait, waits, blockedUs, receipt, held, holdsPermit: (flags & HOLDS) !== 0 };
+  const held = receipt === undefined ? (holdAt ?? 0) : 0;
+  return { state, wait, waits, blockedUs, receipt, held, holdsPermit: (flags & HAS_PERMIT) !== 0 };
 }
 
 function nextWait(reader: NumberReader): number {

@@ -4,8 +4,8 @@ import type { RequestListener, ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
 import { type Account, ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
-import { http, watchHttp } from "./http-connection.ts";
 import { FastPath, type FastPathOptions } from "./fast-path.ts";
+import { http, watchHttp } from "./http-connection.ts";
 
 /**
  * Forward auth gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB.
@@ -34,7 +34,8 @@ export function createWebServer(
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
-  const front = fastPath && ((account: Account, toHttp: () => void) => new FastPath(account, fastPath, toHttp));
+  const front =
+    fastPath && ((account: Account, toHttp: () => void) => new FastPath(account, fastPath, toHttp));
   const connections = watchHttp(server, budget, access, front);
   return Object.assign(server, {
     /** Spares connections whose whole request has arrived and waits for its response. */

@@ -95,7 +95,10 @@ export function openMemoryPort(
     ENDPOINTS.get(name),
   );
   const { listener, answer } = recording(createHttpRouter(options));
-  const { server, drain } = createServer(options, hasFastPath ? { listener, answer } : { listener });
+  const { server, drain } = createServer(
+    options,
+    hasFastPath ? { listener, answer } : { listener },
+  );
   const connect = () => {
     const socket = new MemorySocket();
     server.emit("connection", socket);

@@ -3,7 +3,7 @@
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
-import { DEMAND_US, grantOf, leftOf, otherClaims, windowLeft } from "../../algorithms/lease.ts";
+import { DEMAND_US, grantOf, leftOf, otherHolds, windowLeft } from "../../algorithms/lease.ts";
 import { createDecision } from "../../decision.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
@@ -21,15 +21,15 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   peek(policy.limits, state, 0, waits);
   const history = keys.historyOf(part, now);
   const { node, want, held: unspent = 0, waiting = 0 } = ask;
-  const others = otherClaims(history.claims, node, now);
+  const others = otherHolds(history.holds, node, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
   const units = want > 0 ? grantOf(room, ask, least, others.demand + want) : 0;
   const held = unspent + units - (unspent + units < waiting ? 0 : waiting);
-  // The claim lasts while units may be given back, or else while the demand counts.
+  // The hold lasts while units may be given back, or else while the demand counts.
   const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;
   if (keepUs > 0) others.kept.push({ node, want, held, at: now, until: now + keepUs });
-  keys.histories.remember({ ...history, claims: others.kept }, keepUs, now);
+  keys.histories.remember({ ...history, holds: others.kept }, keepUs, now);
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
   if (units > 0) place.table.choose(place.slot, policy.choice);

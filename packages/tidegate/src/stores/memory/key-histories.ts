@@ -1,7 +1,7 @@
-// The history of each key in memory: data besides its state. It has the last reset, the claims of leases and
+// The history of each key in memory: data besides its state. It has the last reset, the holds of leases and
 // reservations, and the refunds: units given back to a token bucket. Lua twin: history.lua.
 
-import type { KeyClaim } from "../../algorithms/claims.ts";
+import type { KeyHold } from "../../algorithms/holds.ts";
 import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
@@ -14,10 +14,10 @@ export interface KeyHistory extends Remembered<KeyHistory> {
   readonly rules: string;
   readonly refunds: readonly Refunds[];
   /** The latest comes last. */
-  readonly claims: readonly KeyClaim[];
+  readonly holds: readonly KeyHold[];
 }
 
-/** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or claim. */
+/** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or hold. */
 const HISTORY_BYTES = 350;
 const ENTRY_BYTES = 100;
 
@@ -54,16 +54,16 @@ export class KeyHistories {
   followClock(us: number): void {
     this.records.followClock(us);
     this.noRefundsUs -= us;
-    for (const { refunds, claims } of this.records.values()) {
+    for (const { refunds, holds } of this.records.values()) {
       for (const refund of refunds) refund.passed -= us;
-      for (const claim of claims) Object.assign(claim, { until: claim.until + us });
+      for (const hold of holds) Object.assign(hold, { until: hold.until + us });
     }
   }
 
   /** Stores a key's history for `us` microseconds or longer. */
   remember(history: KeyHistory, us: number, now: number): void {
-    const { name, claims, refunds } = history;
-    const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, claims.length);
+    const { name, holds, refunds } = history;
+    const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, holds.length);
     const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
     const own = bytes === history.bytes ? history : { ...history, bytes };
     own.expiresAt = Math.max(history.expiresAt, now + us);
@@ -74,7 +74,7 @@ export class KeyHistories {
 const NONE = {
   expiresAt: 0,
   resetAt: 0,
-  claims: [],
+  holds: [],
   bytes: 0,
   before: undefined,
   after: undefined,

@@ -3,8 +3,8 @@
 
 import { type AdaptiveLimit, adapt, HIGH } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
-import { HELD_RETRY_US } from "../../algorithms/claims.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
+import { HELD_RETRY_US } from "../../algorithms/holds.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
 import { usageOf } from "../../decisions/usage.ts";
@@ -100,7 +100,7 @@ export class MemoryCommands {
       throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
     const answer = this.keys.look(part, 0, now);
     const { state } = answer;
-    const limits = usageOf(policy, state, this.keys.claimsOf(part, now));
+    const limits = usageOf(policy, state, this.keys.holdsOf(part, now));
     const chosen = policy.choice === "" ? extrasOf(state).choice : "";
     const usage = { limits, chosen, source: "local" } as const;
     return { ...standingOf([part], [answer], { done: true, at: now, source: "local" }), usage };
@@ -216,7 +216,7 @@ export class MemoryCommands {
       done = true;
       if (record.status === "settled") continue;
       record.status = "settled";
-      this.#claim(reserved, -1, now);
+      this.#hold(reserved, -1, now);
       for (let index = 0; index < taken.length; index += 1) {
         const { policy, cost, answer } = taken[index]!;
         const part = present[index];
@@ -253,9 +253,9 @@ export class MemoryCommands {
         done = false;
         continue;
       }
-      this.#claim(one, -1, now);
+      this.#hold(one, -1, now);
       record.expiresAt = now + record.ttlUs;
-      this.#claim(one, 1, now);
+      this.#hold(one, 1, now);
       this.records.set(record, now);
       for (const [index, part] of present.entries()) {
         if (part === undefined) continue;
@@ -270,16 +270,16 @@ export class MemoryCommands {
     return held.size > 0 && parts.every((part) => hasOnlyPermits(part.policy) && isKept(part));
   }
 
-  /** Adds the estimates of a reservation to the claims of its keys, or removes them. */
-  #claim({ record, taken, present }: Reserved, sign: 1 | -1, now: number): void {
+  /** Adds the estimates of a reservation to the holds of its keys, or removes them. */
+  #hold({ record, taken, present }: Reserved, sign: 1 | -1, now: number): void {
     const { expiresAt: ends, ttlUs } = record;
     for (const [index, part] of present.entries()) {
       const { cost, answer } = taken[index]!;
-      const at = answer.receipt?.claimAt;
+      const at = answer.receipt?.holdAt;
       if (part === undefined || at === undefined) continue;
       // As in Redis, where a key and its history are one value.
       this.keys.advance(part, now);
-      this.keys.claim(part, { at, ends, ttlUs, held: sign * cost }, record.at, now);
+      this.keys.changeHold(part, { at, ends, ttlUs, held: sign * cost }, record.at, now);
     }
   }
 

@@ -2,16 +2,16 @@
 // redis/lua/key-state.lua.
 
 import { sameRules } from "../../algorithms/changed-limits.ts";
-import {
-  type ClaimChange,
-  changeClaims,
-  heldOf,
-  type KeyClaim,
-  startOf,
-} from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { consumed } from "../../algorithms/dispatch.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
+import {
+  changeHolds,
+  type HoldChange,
+  heldOf,
+  type KeyHold,
+  startOf,
+} from "../../algorithms/holds.ts";
 import {
   chargeTo,
   findPermit,
@@ -82,27 +82,27 @@ export class MemoryKeys {
     return this.histories.find(policy, key, now) ?? this.histories.create(policy, key);
   }
 
-  claimsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyClaim[] {
-    return this.histories.find(policy, key, now)?.claims ?? [];
+  holdsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyHold[] {
+    return this.histories.find(policy, key, now)?.holds ?? [];
   }
 
   /** Returns the units of a key that are held, if a request for it has a wait. */
   heldFor(part: Pick<Part, "policy" | "key">, wait: number, now: number): number {
-    return wait > 0 ? heldOf(this.claimsOf(part, now), now) : 0;
+    return wait > 0 ? heldOf(this.holdsOf(part, now), now) : 0;
   }
 
-  /** Changes the claim of a reservation, unless the key was reset after `takenAt`. */
-  claim(part: Part, change: ClaimChange, takenAt: number, now: number): void {
+  /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
+  changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
     const history = this.historyOf(part, now);
-    const claims =
-      takenAt > history.resetAt ? changeClaims(history.claims, change, now) : history.claims;
-    this.histories.remember({ ...history, claims }, change.held > 0 ? change.ends - now : 0, now);
+    const holds =
+      takenAt > history.resetAt ? changeHolds(history.holds, change, now) : history.holds;
+    this.histories.remember({ ...history, holds }, change.held > 0 ? change.ends - now : 0, now);
   }
 
   /** Lua twin: levels.lua. */
   levelsOf(part: Part, now: number): KeyLevels {
     if (part.policy.thresholds === undefined) return [];
-    const reserved = this.claimsOf(part, now).filter(({ node }) => node === "");
+    const reserved = this.holdsOf(part, now).filter(({ node }) => node === "");
     return mapLimits(part.policy.limits, this.look(part, 0, now).state, (limit, state) => {
       return Math.max(consumed(limit, state) - heldOf(reserved, now, startOf(limit, state)), 0);
     });
@@ -141,7 +141,7 @@ export class MemoryKeys {
   reset(part: Part, now: number): void {
     const history = this.historyOf(part, now);
     this.space.remove(part.policy, part.key);
-    this.histories.remember({ ...history, resetAt: now, claims: [] }, 1_000 * MAX_RECORD_MS, now);
+    this.histories.remember({ ...history, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
   }
 
   /** Blocks a key. Returns false if there is no room for it: a shared place belongs to many keys. */
@@ -209,12 +209,12 @@ export class MemoryKeys {
       place === undefined || sameRules(place.table.limitsOf(place.slot), policy.limits);
     // Under other limits, the permit must outlast the conversion.
     const state = isSame ? place && stateAt(place, now) : this.space.look(policy, key, now);
-    const holds = (one: unknown) =>
+    const hasPermit = (one: unknown) =>
       one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =
       state !== undefined &&
-      (state.entries?.some(holds) ||
-        extrasOf(state).absent.some(({ entries }) => holds(entries?.[0])));
+      (state.entries?.some(hasPermit) ||
+        extrasOf(state).absent.some(({ entries }) => hasPermit(entries?.[0])));
     const mayHold = isHeld || (policy.hasPermits && this.space.hasShared(policy, key));
     return mayHold && this.#visitPermit(part, permit, change, now) === true;
   }

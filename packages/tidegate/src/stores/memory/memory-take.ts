@@ -1,9 +1,9 @@
 // Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
 
-import { latestStart } from "../../algorithms/claims.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
+import { latestStart } from "../../algorithms/holds.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
@@ -82,8 +82,13 @@ function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now
   if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
     const at = latestStart(policy.limits, state);
     const { ttlUs } = record;
-    one.receipt = { ...one.receipt, claimAt: at };
-    keys.claim(part, { at, ends: now + ttlUs, ttlUs, held: cost }, Number.POSITIVE_INFINITY, now);
+    one.receipt = { ...one.receipt, holdAt: at };
+    keys.changeHold(
+      part,
+      { at, ends: now + ttlUs, ttlUs, held: cost },
+      Number.POSITIVE_INFINITY,
+      now,
+    );
   }
   place.table.weigh(place.slot);
   return isCharged;

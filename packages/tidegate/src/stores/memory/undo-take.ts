@@ -14,8 +14,8 @@ export function undoTake(commands: MemoryCommands, command: Command, now: number
     undone.expiresAt = Math.min(undone.expiresAt, now + undoes.deniedUs);
   }
   const isRepeated = record && commands.findRecord(part, record.id, now);
-  if (isRepeated || receipt?.claimAt === undefined) return;
+  if (isRepeated || receipt?.holdAt === undefined) return;
   const { ttlUs } = undoes;
-  const change = { at: receipt.claimAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
-  commands.keys.claim(part, change, takenAt, now);
+  const change = { at: receipt.holdAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
+  commands.keys.changeHold(part, change, takenAt, now);
 }

@@ -60,7 +60,7 @@ function readLevels(
   return [read(), read()];
 }
 
-/** Returns the crossings of a plain check that took `cost` units. Without claims, the state has the levels. */
+/** Returns the crossings of a plain check that took `cost` units. Without holds, the state has the levels. */
 export function readCrossed(part: Part, state: State, reply: NumberReader): Crossing[] {
   const { policy, key, cost } = part;
   const levels = readLevels([part], reply);
@@ -83,13 +83,13 @@ function readOutcome(
   if (kind === "take") return outcomeOf(parts, answers, now, "store");
   const outcome = standingOf(parts, answers, { done: status === DONE, at: now, source: "store" });
   if (kind === "usage") {
-    const claims = Array.from({ length: next(reply) }, () => {
+    const holds = Array.from({ length: next(reply) }, () => {
       return { at: next(reply), held: next(reply), until: Number.POSITIVE_INFINITY };
     });
     return {
       ...outcome,
       usage: {
-        limits: usageOf(parts[0]!.policy, answers[0]!.state, claims),
+        limits: usageOf(parts[0]!.policy, answers[0]!.state, holds),
         chosen,
         source: "store",
       },

@@ -111,7 +111,7 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
         receipt?.units.map((units) => receipt.cost - units) ?? false,
         undoes === undefined ? false : recordOf(undoes.first, undoes.id),
         undoes?.deniedUs ?? 0,
-        undoes && receipt?.claimAt !== undefined ? [receipt.claimAt, undoes.ttlUs] : false,
+        undoes && receipt?.holdAt !== undefined ? [receipt.holdAt, undoes.ttlUs] : false,
         ...writeRecord(command, recordOf),
       ];
     }

@@ -2,7 +2,7 @@
 // text of JSON. Each of its rows replaces one key, history, record or common bucket as a
 // whole, so the last row wins, and a row that is read twice counts nothing twice.
 
-import type { KeyClaim } from "../../algorithms/claims.ts";
+import type { KeyHold } from "../../algorithms/holds.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import type { CountName } from "../memory/key-table.ts";
 import type { Recorded } from "../memory/recorded-answers.ts";
@@ -83,7 +83,7 @@ export type SavedHistory = [
   resetAt: number,
   rules: string,
   refunds: readonly Refunds[],
-  claims: readonly KeyClaim[],
+  holds: readonly KeyHold[],
 ];
 
 /** Without `record`, it was removed. */

@@ -184,9 +184,9 @@ export class RowReader {
     const { histories } = this.#memory.commands.keys;
     remove(histories.records, name);
     if (saved === undefined) return;
-    const [expiresAt, resetAt, rules, refunds, claims] = saved;
+    const [expiresAt, resetAt, rules, refunds, holds] = saved;
     const unstored = { bytes: 0, before: undefined, after: undefined };
-    const history = { name, expiresAt, resetAt, rules, refunds, claims, ...unstored };
+    const history = { name, expiresAt, resetAt, rules, refunds, holds, ...unstored };
     histories.remember(history, 0, 0);
   }
 

@@ -156,8 +156,8 @@ export class RowWriter {
     else this.history(history);
   }
 
-  history({ name, expiresAt, resetAt, rules, refunds, claims }: KeyHistory): void {
-    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, claims]], 8);
+  history({ name, expiresAt, resetAt, rules, refunds, holds }: KeyHistory): void {
+    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds]], 8);
   }
 
   /** Adds a record, or its absence. */

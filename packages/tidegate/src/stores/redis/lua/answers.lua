@@ -1,6 +1,6 @@
 -- The answers of commands that take nothing: the state of keys, a recorded answer, a permit that is held already.
 
-local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HOLDS, peek, onPermit, append,
+local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HAS_PERMIT, peek, onPermit, append,
   readRecord, readPart, unpackNumbers, values = ...
 
 -- A part takes three places in the list: for the part at index i, list[i] is the position of its key in KEYS, and
@@ -42,7 +42,7 @@ local function repeatAnswer(number, first, last, permit, asked, hash)
     if position >= to then break end
     local after, _, _, _, flags = readPart(number, position)
     position = after
-    if permit ~= '' and flags % (2 * HOLDS) >= HOLDS and policyOf[list[i]].hasPermits then
+    if permit ~= '' and flags % (2 * HAS_PERMIT) >= HAS_PERMIT and policyOf[list[i]].hasPermits then
       local own, its = onPermit(stateOf(list[i]), 'find', permit)
       if not own then isOver = true elseif its < ends then units, ends = own, its end
     end

@@ -1,8 +1,8 @@
 -- All commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps the two equal,
 -- so change both sides.
 
-local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherClaims,
-  FIRST_POLICY, grantOf, claimOf, changeClaim, heldOf, reply, NEVER, blockedFor, block, placeTaken, historyOf, states,
+local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
+  FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, placeTaken, historyOf, states,
   stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
   settle, extend, addLevels, pushLevels, values = ...
@@ -34,13 +34,13 @@ local function checkAny(position, costs)
 end
 
 -- Gives units back, once under the id of its record. `undone` is the record of their take, which then answers a denial.
-local function give(i, _, takenAt, marks, lacking, undone, deniedUs, claim, number, ttlUs, asked, hash)
+local function give(i, _, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash)
   local status, ends = readRecord(undone)
   if status then changeRecord(undone, 'U', min(ends, now + deniedUs)) end
   if number and repeatAnswer(number, i, i, '', asked, hash) then return end
   local state, from = stateOf(list[i]), filled + 2
   local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking)
-  if done and claim then changeClaim(state, claim[1], takenAt + claim[2], claim[2], -list[i + 1]) end
+  if done and hold then changeHold(state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end
   answerStanding(done and 1 or 0, i, i)
   local parts = number and partText(state.key, state.policy.rules, 0, from)
   if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, parts) end
@@ -60,10 +60,10 @@ local function lease(state, text, owed, returned)
     room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
   end
   local history = historyOf(state)
-  local demand, held, claims = otherClaims(history.claims, 1, #history.claims, request)
+  local demand, held, holds = otherHolds(history.holds, 1, #history.holds, request)
   local granted = grantOf(room, request, demand)
-  local claim, ends = claimOf(request, granted)
-  history.claims, history.ends = claims .. claim, max(history.ends, ends)
+  local hold, ends = holdOf(request, granted)
+  history.holds, history.ends = holds .. hold, max(history.ends, ends)
   local refunds = granted > 0 and history.refunds
   if granted > 0 then takeFrom(state, granted) end
   pushNote(state, false, 0)
@@ -82,7 +82,7 @@ end
 -- Clears a key. Its history stays, so that units taken before cannot be given back.
 local function reset(i)
   local history = historyOf(stateOf(list[i]))
-  history.resetAt, history.claims, history.ends = now, '', max(history.ends, now + RECORD_US)
+  history.resetAt, history.holds, history.ends = now, '', max(history.ends, now + RECORD_US)
   -- Reading the key as missing also deletes its logs and permits.
   values[list[i]], states[list[i]] = false, nil
   stateOf(list[i]).history = history

@@ -4,7 +4,7 @@ local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTak
   readRefunds, heldOf, publish = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
-local TAKEN, DETAILS, HOLDS, CLAIMED = 1, 2, 4, 8
+local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD = 1, 2, 4, 8
 
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
@@ -129,8 +129,8 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
     reply[filled + 3] = units and units.isCovered and -mark or mark
     filled = filled + 3
   end
-  if held > 0 then reply[n], reply[filled + 1], filled = reply[n] + CLAIMED, held, filled + 1 end
+  if held > 0 then reply[n], reply[filled + 1], filled = reply[n] + HAS_HOLD, held, filled + 1 end
   return held > 0
 end
 
-return TAKEN, DETAILS, HOLDS, CLAIMED, peek, takeFrom, charge, giveBack, keepRefunds, onPermit, append
+return TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, peek, takeFrom, charge, giveBack, keepRefunds, onPermit, append

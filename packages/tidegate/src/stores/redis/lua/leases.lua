@@ -1,7 +1,7 @@
 -- Shares out leases: units that a node may spend from its memory. They are debited at once, and divided by the demand
 -- of all nodes in the last second. Twin of algorithms/lease.ts.
 
-local floor, pack, unpackNumbers, match, sub, LARGEST, now, CLAIM, CLAIM_SIZE, MAX_CLAIMS = ...
+local floor, pack, unpackNumbers, match, sub, LARGEST, now, HOLD, HOLD_SIZE, MAX_HOLDS = ...
 
 -- Time for which a node's demand counts, in microseconds.
 local DEMAND_US = 1000000
@@ -29,19 +29,19 @@ local function readLeaseRequest(text)
   return request
 end
 
--- Reads the claims in value[first..last] besides the node's own. Returns the demand of all nodes, the units that others
--- hold, and the stored form of their claims.
-local function otherClaims(value, first, last, request)
+-- Reads the holds in value[first..last] besides the node's own. Returns the demand of all nodes, the units that others
+-- hold, and the stored form of their holds.
+local function otherHolds(value, first, last, request)
   local total, others, count, kept, from = request.want, 0, 0, '', first
-  for at = first, last, CLAIM_SIZE do
-    local instant, units, own, ends, name = unpackNumbers(CLAIM, value, at)
+  for at = first, last, HOLD_SIZE do
+    local instant, units, own, ends, name = unpackNumbers(HOLD, value, at)
     local isKept = name ~= request.node and ends > now and units >= 0 and units < LARGEST and own >= 0 and own < LARGEST
-    if isKept and count < MAX_CLAIMS - 1 then
+    if isKept and count < MAX_HOLDS - 1 then
       others, count = others + own, count + 1
       if instant <= now and now - instant < DEMAND_US then total = total + units end
     else
       if from < at then kept = kept .. sub(value, from, at - 1) end
-      from = at + CLAIM_SIZE
+      from = at + HOLD_SIZE
     end
   end
   if from < last then kept = kept .. sub(value, from, last) end
@@ -58,14 +58,14 @@ local function grantOf(room, request, demand)
   return granted < request.smallest and request.smallest or granted
 end
 
--- Returns the node's claim after a grant, and its end: it lasts while units may be given back, or else while the demand
+-- Returns the node's hold after a grant, and its end: it lasts while units may be given back, or else while the demand
 -- counts. Returns '' and 0 if the node has none.
-local function claimOf(request, granted)
+local function holdOf(request, granted)
   local units = request.held + granted
   if units == 0 and request.want == 0 then return '', 0 end
   local last = now + (units > 0 and request.keepUs > DEMAND_US and request.keepUs or DEMAND_US)
   if units >= request.waiting then units = units - request.waiting end
-  return pack(CLAIM, now, request.want, units, last, request.node), last
+  return pack(HOLD, now, request.want, units, last, request.node), last
 end
 
-return readLeaseRequest, otherClaims, grantOf, claimOf
+return readLeaseRequest, otherHolds, grantOf, holdOf

@@ -31,7 +31,7 @@
 --         c                                                                 takes units, or charges them if denied
 --         p                                                                                                  looks
 --         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, position of a record
---            that answers a denial from then on, for how many us, the instant and ttl of its claim, record   gives back
+--            that answers a denial from then on, for how many us, the instant and ttl of its hold, record   gives back
 --         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
 --         l  lease request, units owed, returned leases                                                     leases
@@ -49,7 +49,7 @@
 --       Lease request: twice the granted units, plus 1 if marks follow; the units that others hold; the numbers of each
 --         limit after the grant, the first relative to now; and, if refunds have moved the marks, the mark of each
 --         limit minus its first number.
---       Usage: as below, then the number of claims, and the instant and the units of each.
+--       Usage: as below, then the number of holds, and the instant and the units of each.
 --       All others: a status, then the answer for each part, see stores/part-answer.ts. Status: 0 denied or not done.
 --         1 allowed or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
 --         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.
@@ -71,7 +71,7 @@ local mayPack, endHour = given[1], given[2]
 local leftUs = endHour and endHour * 3600e6 - now
 if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then return { now } end
 link('leases')
-link('claims')
+link('holds')
 link('records')
 local nextKey, nextCommand = link('plain-checks')
 if nextKey or list and list[nextCommand] then

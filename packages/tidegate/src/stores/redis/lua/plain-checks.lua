@@ -1,9 +1,9 @@
 -- The first stage: checks, takes, reservations and leases of plain limits, as long as the values of their keys are
 -- missing or of the same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
-local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, CLAIM_SIZE,
-  FIRST_POLICY, readLeaseRequest, otherClaims, grantOf, claimOf, readClaims, withClaim, partText, writeRecord, TAKEN,
-  CLAIMED = ...
+local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, HOLD_SIZE,
+  FIRST_POLICY, readLeaseRequest, otherHolds, grantOf, holdOf, readHolds, withHold, partText, writeRecord, TAKEN,
+  HAS_HOLD = ...
 
 -- Brings the limits of the policy at given[from] to now, and takes the cost from each that allows it, if `isTaking`.
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
@@ -79,7 +79,7 @@ local function checkKey(from, position, costs)
   while true do
     local start = filled
     local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
-    -- Claims follow the first 24 bytes of a history.
+    -- Holds follow the first 24 bytes of a history.
     if not new or value and #value >= offset + 24
       and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
       filled, value = begin, nil
@@ -107,10 +107,10 @@ local function leaseKey(from, position, text)
   local request = readLeaseRequest(text)
   filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
   local new, _, before, unused, room, offset = decideKey(from, value, 0, false, false, true, false)
-  local ends, resetAt, first, last = readClaims(value, offset)
+  local ends, resetAt, first, last = readHolds(value, offset)
   if not (new and ends) then filled = start return false end
   if ends > before then before = ends end
-  local demand, held, claims = otherClaims(value, first, last, request)
+  local demand, held, holds = otherHolds(value, first, last, request)
   reply[start + 2] = held
   local granted = grantOf(room, request, demand)
   if granted > 0 then
@@ -119,10 +119,10 @@ local function leaseKey(from, position, text)
     if not isAllowed then filled = start return false end
     new, unused, reply[start + 1] = taken, later, 2 * granted
   end
-  local claim, lasts = claimOf(request, granted)
-  claims = claims .. claim
+  local hold, lasts = holdOf(request, granted)
+  holds = holds .. hold
   if ends > lasts then lasts = ends end
-  if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #claims / CLAIM_SIZE) .. claims end
+  if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #holds / HOLD_SIZE) .. holds end
   if lasts > unused then unused = lasts end
   if new ~= value and (value or unused > now) then
     write(KEYS[position], new, unused, before, value)
@@ -142,14 +142,14 @@ local function takeParts(first, last, starts, number)
     local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
     local new, isAllowed, old, later, _, offset, since = decideKey(from, value, cost, true, false, false, number)
     if number and new and isAllowed then
-      local ends, resetAt, begin, finish = readClaims(value, offset)
+      local ends, resetAt, begin, finish = readHolds(value, offset)
       if not ends then filled = start break end
       local ttlUs, head = list[last + 7], value and string.sub(new, 1, offset - 1) or new
-      local claims, isAdded = withClaim(value, begin, finish, since, now + ttlUs, ttlUs, cost)
+      local holds, isAdded = withHold(value, begin, finish, since, now + ttlUs, ttlUs, cost)
       if ends < now + ttlUs then ends = now + ttlUs end
       if ends > later then later = ends end
-      new = isAdded and head .. pack('<ddd', ends, resetAt, #claims / CLAIM_SIZE) .. claims
-      reply[flags], reply[filled + 1], filled = TAKEN + CLAIMED, since, filled + 1
+      new = isAdded and head .. pack('<ddd', ends, resetAt, #holds / HOLD_SIZE) .. holds
+      reply[flags], reply[filled + 1], filled = TAKEN + HAS_HOLD, since, filled + 1
       local rules = string.sub(given[from + 1], (find(given[from + 1], '@', 1, true) or 0) + 1, -2)
       local text = partText(KEYS[list[i]], rules, cost, flags)
       parts = parts .. text

@@ -1,11 +1,11 @@
 -- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
 
-local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN, HOLDS, charge,
-  giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, CLAIMED, changeClaim,
+local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN, HAS_PERMIT, charge,
+  giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, HAS_HOLD, changeHold,
   unpackNumbers, values = ...
 
 -- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
--- for the parts that an open record took. Their claims end, or with `isExtended` move to the new end of the record.
+-- for the parts that an open record took. Their holds end, or with `isExtended` move to the new end of the record.
 -- Returns its letter and its ttl; nil if it took nothing or was undone.
 local function eachReserved(number, first, last, work, isExtended)
   local status, ends, ttlUs, at, position, to = readRecord(number)
@@ -21,11 +21,11 @@ local function eachReserved(number, first, last, work, isExtended)
     if flags % 2 == TAKEN then
       local own = not indexes and i or indexes[key]
       if own and status == 'A' then
-        local state = flags >= CLAIMED and stateOf(list[own])
+        local state = flags >= HAS_HOLD and stateOf(list[own])
         if state and at > (state.history and state.history.resetAt or 0) then
           local since = unpackNumbers('<d', values[number], after - 8)
-          changeClaim(state, since, ends, ttlUs, -cost)
-          if isExtended then changeClaim(state, since, now + ttlUs, ttlUs, cost) end
+          changeHold(state, since, ends, ttlUs, -cost)
+          if isExtended then changeHold(state, since, now + ttlUs, ttlUs, cost) end
         end
         work(own, number, at, ttlUs, rules, cost, flags, from)
       end
@@ -114,7 +114,7 @@ local function extend(first, last, permit, hasOnlyPermits)
   end
   local function extendPart(i, _, _, ttlUs, _, _, flags)
     if policyOf[list[i]].hasBucket then keepRefunds(stateOf(list[i]), ttlUs) end
-    if flags % (2 * HOLDS) >= HOLDS and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
+    if flags % (2 * HAS_PERMIT) >= HAS_PERMIT and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
   end
   for i = first, last, 3 do
     local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart, true)

@@ -3,7 +3,7 @@
 -- `before` that its expiry covers, or 0; its `extras`; and its `history`, if it has one.
 
 local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, headOf, carryOver,
-  CLAIM_SIZE, loadHistory, refundsText, reply = ...
+  HOLD_SIZE, loadHistory, refundsText, reply = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for looks.
 local states, looks = { nil }, {}
@@ -89,9 +89,9 @@ local function writeState(state)
   local head, ends, tail, unused = policy.header, now, not history and state.ended or '', unusedFrom(policy, s)
   if state.extras ~= policy.extras then head, ends = headOf(state) end
   if history and now < history.ends then
-    local claims, refunds = history.claims, history.refunds or ''
+    local holds, refunds = history.holds, history.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, policy) end
-    tail = pack('<ddd', history.ends, history.resetAt, #claims / CLAIM_SIZE) .. claims .. refunds
+    tail = pack('<ddd', history.ends, history.resetAt, #holds / HOLD_SIZE) .. holds .. refunds
     if ends < history.ends then ends = history.ends end
   end
   if unused < now then unused = now end

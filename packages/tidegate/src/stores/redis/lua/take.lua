@@ -1,13 +1,13 @@
 -- Takes the costs of several parts, all or nothing. Twin of memory/memory-take.ts.
 
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
-  policyOf, states, looks, stateOf, TAKEN, HOLDS, peek, takeFrom, charge, keepRefunds, append, commons, publish,
-  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, noteWaiter, CLAIMED, changeClaim,
+  policyOf, states, looks, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
+  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, noteWaiter, HAS_HOLD, changeHold,
   latestStart = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
--- The same while units are held. Twin of algorithms/claims.ts.
+-- The same while units are held. Twin of algorithms/holds.ts.
 local HELD_RETRY_US = 1000000
 
 -- Lets the units of a key share a denial. Twin of joinUnits() in memory-take.ts, which says how.
@@ -85,11 +85,11 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
       local units = (waits or refunds or commons and state.limits[1].guaranteed) and {}
       local isHeld = permit and cost > 0 and state.policy.hasPermits
       takeFrom(state, cost, isHeld and permit, units)
-      append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
+      append(state, isHeld and TAKEN + HAS_PERMIT or TAKEN, 0, waits, units, refunds)
       if isReserved and cost > 0 and state.policy.hasCounts then
-        reply[from], filled = reply[from] + CLAIMED, filled + 1
+        reply[from], filled = reply[from] + HAS_HOLD, filled + 1
         reply[filled] = latestStart(state)
-        changeClaim(state, reply[filled], now + ttlUs, ttlUs, cost)
+        changeHold(state, reply[filled], now + ttlUs, ttlUs, cost)
       end
     elseif append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then
       denialUs = HELD_RETRY_US

@@ -1,11 +1,11 @@
-// Claims: the units of a key that are held, and may come back. A node has one for its lease, and reservations that end
-// at about the same time share one. So a key needs no list of its reservations. Lua twin: stores/redis/lua/claims.lua.
+// Holds: the units of a key that are held, and may come back. A node has one for its lease, and reservations that end
+// at about the same time share one. So a key needs no list of its reservations. Lua twin: stores/redis/lua/holds.lua.
 
 import { type CompiledLimit, isPermits } from "./dispatch.ts";
 import { mapLimits, type State } from "./state.ts";
 
 /** All instants are in microseconds. */
-export interface KeyClaim {
+export interface KeyHold {
   /** The node with the lease; "" for reservations. */
   readonly node: string;
   /** Units that the node has requested. */
@@ -17,39 +17,39 @@ export interface KeyClaim {
   readonly until: number;
 }
 
-/** The claim of a reservation, and the units by which it changes. */
-export interface ClaimChange extends Pick<KeyClaim, "at" | "held"> {
-  /** When the reservation ends. Its claim ends less than one ttl later. */
+/** The hold of a reservation, and the units by which it changes. */
+export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
+  /** When the reservation ends. Its hold ends less than one ttl later. */
   readonly ends: number;
   readonly ttlUs: number;
 }
 
-/** Maximum number of claims of a key. The units of further ones count as spent. */
-export const MAX_CLAIMS = 128;
+/** Maximum number of holds of a key. The units of further ones count as spent. */
+export const MAX_HOLDS = 128;
 
 /** Time to retry for a request that lacks only held units or permits, in microseconds. Lua twin: take.lua. */
 export const HELD_RETRY_US = 1_000_000;
 
-/** Returns the claims after units of reservations were added or removed. */
-export function changeClaims(
-  claims: readonly KeyClaim[],
-  { at, ends, ttlUs, held: units }: ClaimChange,
+/** Returns the holds after units of reservations were added or removed. */
+export function changeHolds(
+  holds: readonly KeyHold[],
+  { at, ends, ttlUs, held: units }: HoldChange,
   now: number,
-): KeyClaim[] {
+): KeyHold[] {
   const until = ends + ((ttlUs - (ends % ttlUs)) % ttlUs);
   let held = units;
-  const kept = claims.filter((one) => {
+  const kept = holds.filter((one) => {
     const isOwn = one.node === "" && one.at === at && one.until === until;
     if (isOwn) held += one.held;
     return !isOwn && one.until > now;
   });
-  if (held > 0 && kept.length < MAX_CLAIMS) kept.push({ node: "", want: 0, held, at, until });
+  if (held > 0 && kept.length < MAX_HOLDS) kept.push({ node: "", want: 0, held, at, until });
   return kept;
 }
 
 /** Returns the units that are held. @param since leaves out those of windows that ended before. */
-export function heldOf(claims: readonly Omit<KeyClaim, "node" | "want">[], now: number, since = 0) {
-  return claims.reduce((sum, one) => sum + (one.until > now && one.at >= since ? one.held : 0), 0);
+export function heldOf(holds: readonly Omit<KeyHold, "node" | "want">[], now: number, since = 0) {
+  return holds.reduce((sum, one) => sum + (one.until > now && one.at >= since ? one.held : 0), 0);
 }
 
 /** Whether held units can come back to a limit. */
