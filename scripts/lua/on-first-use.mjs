@@ -14,7 +14,7 @@ const GROUPS = [
   "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
   "take peekAll takeFrom",
   "partText writeRecord keepRefunds latestStart",
-  "loadHistory historyOf changeHold withHold",
+  "loadLedger ledgerOf changeHold withHold",
   "settle eachReserved settlePart release readPart changeRecord receiptOf readRecord",
   "tokenBucket takeBucket consumedOfBucket",
   "answerStanding lookAt",

@@ -248,7 +248,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     assert.equal((await reserve()).done, true, "other types too");
   });
 
-  test("a malformed history is ignored, and the units in use count", async () => {
+  test("a malformed ledger is ignored, and the units in use count", async () => {
     const limits = [LIMITS[0]!, LIMITS[2]!, LIMITS[3]!, LIMITS[5]!];
     for (const policy of limits.map((own) => createPolicy("api", { limits: own }))) {
       const name = redisKey("tidegate", "api", "k");
@@ -260,7 +260,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       const demand = (at: number, units: number, held = 0, until = SOON) => {
         return Buffer.concat([doubles(at, units, held, until), Buffer.from("letters!")]);
       };
-      const history = (count: number, ...rest: Buffer[]) => {
+      const ledger = (count: number, ...rest: Buffer[]) => {
         return Buffer.concat([doubles(SOON, 0, count), ...rest]);
       };
       await server.client.flushdb();
@@ -272,30 +272,30 @@ describe("foreign values", { skip: withoutRedis }, () => {
       const written = (await server.client.getBuffer(name))!.subarray(state.length);
       assert.equal(written.length, 3 * 8 + 40);
       const id = Buffer.from("rules id");
-      const histories = [
+      const ledgers = [
         ...FOREIGN,
         doubles(Number.NaN, 0, 0),
         doubles(SOON, Number.NaN, 0),
-        history(Number.NaN, demand(NOW_US, 5)),
-        history(2, demand(NOW_US, 5)),
-        history(0.5, demand(NOW_US, 5)),
-        history(1, demand(1, 5)),
-        history(1, demand(SOON, 5)),
-        history(1, demand(Number.NaN, 5)),
-        history(1, demand(NOW_US, Number.NaN)),
-        history(1, demand(NOW_US, -5)),
-        history(1, demand(NOW_US, 1e300)),
-        ...[Number.NaN, -5, 1e300].map((held) => history(1, demand(1, 0, held))),
-        history(1, demand(NOW_US, 5, 5, Number.NaN)),
+        ledger(Number.NaN, demand(NOW_US, 5)),
+        ledger(2, demand(NOW_US, 5)),
+        ledger(0.5, demand(NOW_US, 5)),
+        ledger(1, demand(1, 5)),
+        ledger(1, demand(SOON, 5)),
+        ledger(1, demand(Number.NaN, 5)),
+        ledger(1, demand(NOW_US, Number.NaN)),
+        ledger(1, demand(NOW_US, -5)),
+        ledger(1, demand(NOW_US, 1e300)),
+        ...[Number.NaN, -5, 1e300].map((held) => ledger(1, demand(1, 0, held))),
+        ledger(1, demand(NOW_US, 5, 5, Number.NaN)),
         // Refunds that no version writes.
         ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, SOON, 5], MANY].map(
           (numbers) => {
-            return history(0, id, doubles(...numbers));
+            return ledger(0, id, doubles(...numbers));
           },
         ),
         ...[1, 2, 10].map((cut) => written.subarray(0, written.length - cut)),
       ];
-      for (const one of histories) {
+      for (const one of ledgers) {
         await server.client.flushdb();
         await setRedisClock(server, NOW_US);
         await server.client.set(name, Buffer.concat([state, one]), "PX", 3_600_000);

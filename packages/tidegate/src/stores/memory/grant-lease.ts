@@ -11,7 +11,7 @@ import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
 export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: number): Outcome {
   const { policy, key, cost: least } = part;
   for (const back of ask.backs) {
-    // Later than that, the history may have lost the refunds that the marks depend on.
+    // Later than that, the ledger may have lost the refunds that the marks depend on.
     if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
     keys.give(part, back, now);
   }
@@ -19,9 +19,9 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const [located] = keys.locate([part], now);
   const { state, waits, place, inserted } = located!;
   peek(policy.limits, state, 0, waits);
-  const history = keys.historyOf(part, now);
+  const ledger = keys.ledgerOf(part, now);
   const { node, want, held: unspent = 0, waiting = 0 } = ask;
-  const others = otherHolds(history.holds, node, now);
+  const others = otherHolds(ledger.holds, node, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
   const units = want > 0 ? grantOf(room, ask, least, others.demand + want) : 0;
@@ -29,9 +29,9 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   // The hold lasts while units may be given back, or else while the demand counts.
   const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;
   if (keepUs > 0) others.kept.push({ node, want, held, at: now, until: now + keepUs });
-  keys.histories.remember({ ...history, holds: others.kept }, keepUs, now);
+  keys.ledgers.remember({ ...ledger, holds: others.kept }, keepUs, now);
   const receipt =
-    units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
+    units > 0 ? takeFrom(policy.limits, state, { cost: units }, ledger.refunds) : undefined;
   if (units > 0) place.table.choose(place.slot, policy.choice);
   // The decision shows the wait for the request's cost, after the grant.
   const wait = Math.max(peek(policy.limits, state, least, waits), blockedUs);

@@ -63,7 +63,7 @@ export class MemoryCommands {
   /** Keeps recorded answers and receipts valid after the wall clock was changed by `us`. */
   followClock(us: number): void {
     this.records.followClock(us);
-    this.keys.histories.followClock(us);
+    this.keys.ledgers.followClock(us);
     this.keys.commons.followClock(us);
   }
 
@@ -277,7 +277,7 @@ export class MemoryCommands {
       const { cost, answer } = taken[index]!;
       const at = answer.receipt?.holdAt;
       if (part === undefined || at === undefined) continue;
-      // As in Redis, where a key and its history are one value.
+      // As in Redis, where a key and its ledger are one value.
       this.keys.advance(part, now);
       this.keys.changeHold(part, { at, ends, ttlUs, held: sign * cost }, record.at, now);
     }

@@ -31,7 +31,7 @@ import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { CommonBuckets } from "./common-buckets.ts";
-import { KeyHistories, type KeyHistory } from "./key-histories.ts";
+import { type KeyLedger, KeyLedgers } from "./key-ledgers.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
 
@@ -54,7 +54,7 @@ export interface Located extends PartAnswer {
 
 export class MemoryKeys {
   readonly space: KeySpace;
-  readonly histories: KeyHistories;
+  readonly ledgers: KeyLedgers;
   readonly waiters: OldestWaiters;
   readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
@@ -62,28 +62,28 @@ export class MemoryKeys {
   /** Measures the units that were given back, for `onCharge`. */
   usedOf: ((policy: Policy, key: State) => number) | undefined;
 
-  /** @param maxBytes maximum size of all histories and waiters. */
+  /** @param maxBytes maximum size of all ledgers and waiters. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
     this.space = keys;
-    this.histories = new KeyHistories((7 * maxBytes) / 8, sweeps);
+    this.ledgers = new KeyLedgers((7 * maxBytes) / 8, sweeps);
     this.waiters = new OldestWaiters(maxBytes / 8, sweeps);
   }
 
   /** Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if it has a token bucket. */
   keepRefunds(part: Part, us: number, now: number): readonly Refunds[] | undefined {
     if (!hasBucket(part.policy)) return undefined;
-    const history = this.historyOf(part, now);
-    this.histories.remember(history, us, now);
-    return history.refunds;
+    const ledger = this.ledgerOf(part, now);
+    this.ledgers.remember(ledger, us, now);
+    return ledger.refunds;
   }
 
-  /** Finds a key's history, or creates one. Remember it afterwards. */
-  historyOf({ policy, key }: Part, now: number): KeyHistory {
-    return this.histories.find(policy, key, now) ?? this.histories.create(policy, key);
+  /** Finds a key's ledger, or creates one. Remember it afterwards. */
+  ledgerOf({ policy, key }: Part, now: number): KeyLedger {
+    return this.ledgers.find(policy, key, now) ?? this.ledgers.create(policy, key);
   }
 
   holdsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyHold[] {
-    return this.histories.find(policy, key, now)?.holds ?? [];
+    return this.ledgers.find(policy, key, now)?.holds ?? [];
   }
 
   /** Returns the units of a key that are held, if a request for it has a wait. */
@@ -93,10 +93,9 @@ export class MemoryKeys {
 
   /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
   changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
-    const history = this.historyOf(part, now);
-    const holds =
-      takenAt > history.resetAt ? changeHolds(history.holds, change, now) : history.holds;
-    this.histories.remember({ ...history, holds }, change.held > 0 ? change.ends - now : 0, now);
+    const ledger = this.ledgerOf(part, now);
+    const holds = takenAt > ledger.resetAt ? changeHolds(ledger.holds, change, now) : ledger.holds;
+    this.ledgers.remember({ ...ledger, holds }, change.held > 0 ? change.ends - now : 0, now);
   }
 
   /** Lua twin: levels.lua. */
@@ -111,15 +110,15 @@ export class MemoryKeys {
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
   give(part: Part, returned: Returned, now: number): boolean {
     const { policy, key } = part;
-    const history = this.histories.find(policy, key, now);
+    const ledger = this.ledgers.find(policy, key, now);
     const state = this.advance(part, now);
-    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
+    if (ledger !== undefined && returned.takenAt <= ledger.resetAt) return false;
     const before = this.usedOf?.(policy, state);
     if (policy.fairShare) this.commons.join(policy, state);
-    giveBack(policy.limits, state, returned, history?.refunds);
+    giveBack(policy.limits, state, returned, ledger?.refunds);
     if (policy.fairShare) this.commons.publish(policy, state);
     this.onCharge?.(policy, key, this.usedOf!(policy, state) - before!);
-    if (history !== undefined) this.histories.remember(history, 0, now);
+    if (ledger !== undefined) this.ledgers.remember(ledger, 0, now);
     return true;
   }
 
@@ -139,9 +138,9 @@ export class MemoryKeys {
 
   /** Removes a key. Units taken before can no longer be given back. */
   reset(part: Part, now: number): void {
-    const history = this.historyOf(part, now);
+    const ledger = this.ledgerOf(part, now);
     this.space.remove(part.policy, part.key);
-    this.histories.remember({ ...history, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
+    this.ledgers.remember({ ...ledger, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
   }
 
   /** Blocks a key. Returns false if there is no room for it: a shared place belongs to many keys. */

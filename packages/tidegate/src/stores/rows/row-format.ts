@@ -1,5 +1,5 @@
 // The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
-// text of JSON. Each of its rows replaces one key, history, record or common bucket as a
+// text of JSON. Each of its rows replaces one key, ledger, record or common bucket as a
 // whole, so the last row wins, and a row that is read twice counts nothing twice.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
@@ -16,7 +16,7 @@ export type Page = [version: number, limits: string[], rows: SavedRow[], piecesB
 export type SavedRow =
   | KeyRow
   | PlainKeysRow
-  | HistoryRow
+  | LedgerRow
   | RecordRow
   | CommonRow
   | WaiterRow
@@ -75,10 +75,10 @@ export type SavedExtras = [
   absent: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
 ];
 
-/** Without `history`, it was removed. */
-export type HistoryRow = [kind: "h", name: string, history?: SavedHistory];
+/** Without `ledger`, it was removed. */
+export type LedgerRow = [kind: "h", name: string, ledger?: SavedLedger];
 
-export type SavedHistory = [
+export type SavedLedger = [
   expiresAt: number,
   resetAt: number,
   rules: string,

@@ -14,8 +14,8 @@ import type { Records, Remembered } from "../memory/records.ts";
 import { readPart } from "../part-answer.ts";
 import { readLimits, storedPolicy } from "./limit-text.ts";
 import {
-  type HistoryRow,
   type KeyRow,
+  type LedgerRow,
   type Page,
   type PlainKeysRow,
   type RecordRow,
@@ -64,19 +64,19 @@ export class RowReader {
     if (piecesBefore !== this.#pieces.length) return;
     this.#limits = limits.map((one) => cached(this.#limitsByText, one, readLimits));
     const now = this.#memory.now();
-    const { commons, histories } = this.#memory.commands.keys;
+    const { commons, ledgers } = this.#memory.commands.keys;
     for (const row of rows) {
       if (row[0] === "k") this.#key(row, now);
       else if (row[0] === "p") this.#plainKeys(row, now);
       else if (row[0] === "e")
         this.#pieces.push(typeof row[1] === "string" ? [...unpackNumbers(row[1])] : row[1]);
-      else if (row[0] === "h") this.#history(row);
+      else if (row[0] === "h") this.#ledger(row);
       else if (row[0] === "r") this.#record(row);
       else if (row[0] === "w") this.#waiter(row);
       else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
       else if (row[0] === "s") {
         this.#memory.keys.hashStart = row[1] ?? undefined;
-        histories.noRefundsUs = row[2];
+        ledgers.noRefundsUs = row[2];
       } else throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);
     }
   }
@@ -180,14 +180,14 @@ export class RowReader {
     return { choice, blockedUntil, blockUs, absent, merged: { units, from, until }, absentUntil };
   }
 
-  #history([, name, saved]: HistoryRow): void {
-    const { histories } = this.#memory.commands.keys;
-    remove(histories.records, name);
+  #ledger([, name, saved]: LedgerRow): void {
+    const { ledgers } = this.#memory.commands.keys;
+    remove(ledgers.records, name);
     if (saved === undefined) return;
     const [expiresAt, resetAt, rules, refunds, holds] = saved;
     const unstored = { bytes: 0, before: undefined, after: undefined };
-    const history = { name, expiresAt, resetAt, rules, refunds, holds, ...unstored };
-    histories.remember(history, 0, 0);
+    const ledger = { name, expiresAt, resetAt, rules, refunds, holds, ...unstored };
+    ledgers.remember(ledger, 0, 0);
   }
 
   #waiter([, name, id, since, headStartUs, expiresAt]: WaiterRow): void {

@@ -7,7 +7,7 @@ import type { LinkedPermit, Permits } from "../../algorithms/permits.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Part } from "../../ports/store.ts";
-import type { KeyHistory } from "../memory/key-histories.ts";
+import type { KeyLedger } from "../memory/key-ledgers.ts";
 import type { KeyPlace } from "../memory/key-space.ts";
 import type { CountName, KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
@@ -148,15 +148,15 @@ export class RowWriter {
     this.#add(row);
   }
 
-  /** Adds the history of a key, or its absence. */
-  historyOf(policy: Policy, key: string): void {
+  /** Adds the ledger of a key, or its absence. */
+  ledgerOf(policy: Policy, key: string): void {
     const name = recordName(policy.name, key, "");
-    const history = this.#memory.commands.keys.histories.records.find(name, 0);
-    if (history === undefined) this.#add(["h", name]);
-    else this.history(history);
+    const ledger = this.#memory.commands.keys.ledgers.records.find(name, 0);
+    if (ledger === undefined) this.#add(["h", name]);
+    else this.ledger(ledger);
   }
 
-  history({ name, expiresAt, resetAt, rules, refunds, holds }: KeyHistory): void {
+  ledger({ name, expiresAt, resetAt, rules, refunds, holds }: KeyLedger): void {
     this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds]], 8);
   }
 
@@ -195,7 +195,7 @@ export class RowWriter {
 
   store(): void {
     const { keys, commands } = this.#memory;
-    this.#add(["s", keys.hashStart ?? null, commands.keys.histories.noRefundsUs]);
+    this.#add(["s", keys.hashStart ?? null, commands.keys.ledgers.noRefundsUs]);
   }
 
   #add(row: SavedRow, weight = 4): void {

@@ -1,4 +1,4 @@
-// Reservations in memory: their records, and the refunds in the history of their key.
+// Reservations in memory: their records, and the refunds in the ledger of their key.
 
 import assert from "node:assert/strict";
 import { it } from "node:test";

@@ -2,7 +2,7 @@
 -- so change both sides.
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
-  FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, placeTaken, historyOf, states,
+  FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, placeTaken, ledgerOf, states,
   stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
   settle, extend, addLevels, pushLevels, values = ...
@@ -23,7 +23,7 @@ local function checkAny(position, costs)
     local state = (cost > 0 and stateOf or lookAt)(position)
     local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and addLevels(nil, position)
     local isTaken = peek(state, cost) == 0 and cost >= 0
-    pushNote(state, cost < 0, not isTaken and state.history and heldOf(state) or 0)
+    pushNote(state, cost < 0, not isTaken and state.ledger and heldOf(state) or 0)
     if isTaken then takeFrom(state, cost) end
     for i, limit in ipairs(state.limits) do
       push(2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0))
@@ -50,7 +50,7 @@ end
 local function lease(state, text, owed, returned)
   local request, limits = readLeaseRequest(text), state.limits
   for _, back in ipairs(returned or {}) do
-    -- Later than that, the history may have lost the refunds that the marks depend on.
+    -- Later than that, the ledger may have lost the refunds that the marks depend on.
     if now - back[2] <= request.keepUs or not state.policy.hasBucket then giveBack(state, unpack(back)) end
   end
   if (owed or 0) > 0 then charge(state, owed) end
@@ -59,12 +59,12 @@ local function lease(state, text, owed, returned)
     kinds[i].advance(limits[i], state.s, ats[i])
     room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
   end
-  local history = historyOf(state)
-  local demand, held, holds = otherHolds(history.holds, 1, #history.holds, request)
+  local ledger = ledgerOf(state)
+  local demand, held, holds = otherHolds(ledger.holds, 1, #ledger.holds, request)
   local granted = grantOf(room, request, demand)
   local hold, ends = holdOf(request, granted)
-  history.holds, history.ends = holds .. hold, max(history.ends, ends)
-  local refunds = granted > 0 and history.refunds
+  ledger.holds, ledger.ends = holds .. hold, max(ledger.ends, ends)
+  local refunds = granted > 0 and ledger.refunds
   if granted > 0 then takeFrom(state, granted) end
   pushNote(state, false, 0)
   push(2 * granted + (refunds and 1 or 0))
@@ -79,13 +79,13 @@ local function lease(state, text, owed, returned)
   end
 end
 
--- Clears a key. Its history stays, so that units taken before cannot be given back.
+-- Clears a key. Its ledger stays, so that units taken before cannot be given back.
 local function reset(i)
-  local history = historyOf(stateOf(list[i]))
-  history.resetAt, history.holds, history.ends = now, '', max(history.ends, now + RECORD_US)
+  local ledger = ledgerOf(stateOf(list[i]))
+  ledger.resetAt, ledger.holds, ledger.ends = now, '', max(ledger.ends, now + RECORD_US)
   -- Reading the key as missing also deletes its logs and permits.
   values[list[i]], states[list[i]] = false, nil
-  stateOf(list[i]).history = history
+  stateOf(list[i]).ledger = ledger
   -- Also if the key is missing: a full Redis accepts the write that follows.
   call('DEL', KEYS[list[i]])
   answerStanding(1, i, i)

@@ -5,8 +5,8 @@ local pack, unpackNumbers, sub, LARGEST, now, HOLD, HOLD_SIZE, MAX_HOLDS = ...
 -- Stands for reservations in the place of a node's id.
 local NO_NODE = '        '
 
--- Returns the end and the last reset of the history at `offset` of a value, and the first and last position of its
--- holds; nil if it has refunds or is malformed. See history.lua.
+-- Returns the end and the last reset of the ledger at `offset` of a value, and the first and last position of its
+-- holds; nil if it has refunds or is malformed. See ledger.lua.
 local function readHolds(value, offset)
   if not value or #value < offset then return 0, 0, 1, 0 end
   if #value < offset + 23 then return nil end
@@ -35,7 +35,7 @@ end
 
 -- Returns the units of a key that are held. Calls `each`, if there is one, with instant, units and node of each hold.
 local function heldOf(state, each)
-  local holds, total = state.history and state.history.holds or '', 0
+  local holds, total = state.ledger and state.ledger.holds or '', 0
   for position = 1, #holds, HOLD_SIZE do
     local at, _, held, ends, node = unpackNumbers(HOLD, holds, position)
     if ends > now and held > 0 and held < LARGEST then

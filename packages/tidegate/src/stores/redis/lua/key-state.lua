@@ -1,6 +1,6 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
-local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, historyOf,
+local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, ledgerOf,
   readRefunds, heldOf, publish = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
@@ -60,22 +60,22 @@ end
 -- A receipt has, by limit, the marks and optionally the units that it gave less than the cost. Returns false if the key
 -- was reset after the units were taken.
 local function giveBack(state, units, takenAt, marks, lacking)
-  local history = state.history and historyOf(state)
-  if history and takenAt <= history.resetAt then return false end
+  local ledger = state.ledger and ledgerOf(state)
+  if ledger and takenAt <= ledger.resetAt then return false end
   local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     local limit, kind, at = limits[i], kinds[i], ats[i]
     local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
     kind.advance(limit, s, at)
-    if own > 0 and history and limit.isBucket then
-      local refunds, full = history.refunds and history.refunds[i], s[at] > now and s[at] or now
+    if own > 0 and ledger and limit.isBucket then
+      local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
       local last = refunds and placeOf(refunds, full) or full
       local size = kind.give(limit, s, at, own, mark and (refunds and instantOf(refunds, mark) or mark) or takenAt)
       -- See isLast in key-state.ts.
       local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
       if size > 0 and not isLast then
-        history.refunds = history.refunds or readRefunds(state, '')
-        addRefund(history.refunds[i], mark or last - size, size)
+        ledger.refunds = ledger.refunds or readRefunds(state, '')
+        addRefund(ledger.refunds[i], mark or last - size, size)
       end
     elseif own > 0 then
       kind.give(limit, s, at, own, mark or takenAt)
@@ -88,9 +88,9 @@ end
 -- Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if there are any.
 local function keepRefunds(state, us)
   if not state.policy.hasBucket then return nil end
-  local history = historyOf(state)
-  if now + us > history.ends then history.ends = now + us end
-  return history.refunds
+  local ledger = ledgerOf(state)
+  if now + us > ledger.ends then ledger.ends = now + us end
+  return ledger.refunds
 end
 
 -- Advances a key, and calls `find`, `release` or `extend` on its limits with permits. Returns the units of the permit
@@ -118,7 +118,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   for i = 1, width do reply[n + i] = s[i] end
   filled = n + width
   if not hasDetails then return end
-  local held = wait > 0 and state.history and heldOf(state) or 0
+  local held = wait > 0 and state.ledger and heldOf(state) or 0
   reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2
   for i, limit in ipairs(policy.limits) do

@@ -9,7 +9,7 @@ local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply
 -- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
 -- allow; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
 -- a block, another choice or other limits, or if it is malformed. With `isLease`, the reply has the form for leases,
--- and the new value no history. Also returns the units that were left (for a lease), the position of the old history,
+-- and the new value no ledger. Also returns the units that were left (for a lease), the position of the old ledger,
 -- and the start of the newest period (with `isHeld`).
 local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
   -- Each limit has several values, so a single one at the end is "watch".
@@ -61,7 +61,7 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
     end)
   end
   if not isLease and value and size >= offset and new then
-    -- A history stays as it is. It begins with its end, see history.lua.
+    -- A ledger stays as it is. It begins with its end, see ledger.lua.
     local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
     new = ends and ends >= 0 and ends < LARGEST and new .. string.sub(value, offset)
     if new and ends > old then old = ends end
@@ -79,7 +79,7 @@ local function checkKey(from, position, costs)
   while true do
     local start = filled
     local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
-    -- Holds follow the first 24 bytes of a history.
+    -- Holds follow the first 24 bytes of a ledger.
     if not new or value and #value >= offset + 24
       and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
       filled, value = begin, nil
@@ -101,7 +101,7 @@ local function checkKey(from, position, costs)
 end
 
 -- Grants a lease, as lease() in commands.lua does. Returns false, and does nothing, if decideKey() cannot read the key,
--- or if its history has refunds.
+-- or if its ledger has refunds.
 local function leaseKey(from, position, text)
   local value, start = values[position], filled
   local request = readLeaseRequest(text)

@@ -60,7 +60,7 @@ end
 
 -- Reads the refunds of a key by limit. Stored are the id of the rules, then for each limit the sum of old refunds, the
 -- number of separate ones, and the place and size of each. A limit without readable refunds gets none. Under other
--- rules each limit gets the largest sum; carry() in memory/key-histories.ts says why.
+-- rules each limit gets the largest sum; carry() in memory/key-ledgers.ts says why.
 local function readRefunds(state, value)
   local width = (#value - 8) / 8
   local numbers, all, n, most = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0

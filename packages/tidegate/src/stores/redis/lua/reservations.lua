@@ -22,7 +22,7 @@ local function eachReserved(number, first, last, work, isExtended)
       local own = not indexes and i or indexes[key]
       if own and status == 'A' then
         local state = flags >= HAS_HOLD and stateOf(list[own])
-        if state and at > (state.history and state.history.resetAt or 0) then
+        if state and at > (state.ledger and state.ledger.resetAt or 0) then
           local since = unpackNumbers('<d', values[number], after - 8)
           changeHold(state, since, ends, ttlUs, -cost)
           if isExtended then changeHold(state, since, now + ttlUs, ttlUs, cost) end

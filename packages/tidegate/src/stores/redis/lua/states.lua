@@ -1,9 +1,9 @@
 -- Reads and writes the states of keys, of any limits and values. A state has its `policy`, `key` and `limits`; in `s`
 -- the numbers of all limits, those of limit i from policy.ats[i] on; its `value` in Redis, if there is any; an instant
--- `before` that its expiry covers, or 0; its `extras`; and its `history`, if it has one.
+-- `before` that its expiry covers, or 0; its `extras`; and its `ledger`, if it has one.
 
 local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, headOf, carryOver,
-  HOLD_SIZE, loadHistory, refundsText, reply = ...
+  HOLD_SIZE, loadLedger, refundsText, reply = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for looks.
 local states, looks = { nil }, {}
@@ -29,7 +29,7 @@ local function readUnusual(state)
   else
     state.s = readNumbers(policy.width, value, offset)
   end
-  if state.s and after <= #value then loadHistory(state, after) end
+  if state.s and after <= #value then loadLedger(state, after) end
   return state.s
 end
 
@@ -48,10 +48,10 @@ local function readState(position, isLook)
   local s = isUsual and readNumbers(policy.width, value, #policy.header + 1, policy.format)
   local state = {
     policy = policy, key = key, limits = limits, s = s, value = value, before = s and unusedFrom(policy, s) or 0,
-    extras = s and policy.extras or NO_EXTRAS, history = nil,
+    extras = s and policy.extras or NO_EXTRAS, ledger = nil,
   }
   if s then
-    local ends = #value > policy.length and loadHistory(state, policy.length + 1) or 0
+    local ends = #value > policy.length and loadLedger(state, policy.length + 1) or 0
     if ends > state.before then state.before = ends end
     return state
   end
@@ -83,16 +83,16 @@ end
 
 -- Writes a key if it has changed. A new key that is still unused is not written, and a vacant one is deleted.
 local function writeState(state)
-  local policy, s, old, history = state.policy, state.s, state.value, state.history
+  local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
   -- A key does not store its copy of the common numbers, so a denial writes nothing.
   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
-  local head, ends, tail, unused = policy.header, now, not history and state.ended or '', unusedFrom(policy, s)
+  local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', unusedFrom(policy, s)
   if state.extras ~= policy.extras then head, ends = headOf(state) end
-  if history and now < history.ends then
-    local holds, refunds = history.holds, history.refunds or ''
+  if ledger and now < ledger.ends then
+    local holds, refunds = ledger.holds, ledger.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, policy) end
-    tail = pack('<ddd', history.ends, history.resetAt, #holds / HOLD_SIZE) .. holds .. refunds
-    if ends < history.ends then ends = history.ends end
+    tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / HOLD_SIZE) .. holds .. refunds
+    if ends < ledger.ends then ends = ledger.ends end
   end
   if unused < now then unused = now end
   if ends < unused then ends = unused end

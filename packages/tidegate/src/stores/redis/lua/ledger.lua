@@ -1,7 +1,7 @@
--- The history of a key: its last reset, its holds (see holds.lua) and its refunds (see refunds.lua).
+-- The ledger of a key: its last reset, its holds (see holds.lua) and its refunds (see refunds.lua).
 -- It follows the numbers in the key's value, and most keys have none.
 --
--- Format: doubles: the end of the history, the instant of the last reset, and the number of holds. For each hold, the
+-- Format: doubles: the end of the ledger, the instant of the last reset, and the number of holds. For each hold, the
 -- latest last: its instant, the units wanted, the units held, its end, and the node's id of eight characters. Then, if
 -- there are refunds, the id of the rules that they belong to and the refunds of all limits.
 
@@ -12,9 +12,9 @@ local HOLD = '<ddddc8'
 local HOLD_SIZE = 40
 local MAX_HOLDS = 128
 
--- Reads the history that follows the numbers of a state at `position`, unless it has ended. Returns its end; 0 if it is
+-- Reads the ledger that follows the numbers of a state at `position`, unless it has ended. Returns its end; 0 if it is
 -- malformed.
-local function loadHistory(state, position)
+local function loadLedger(state, position)
   local value, from = state.value, position + 24
   if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
   local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
@@ -27,27 +27,27 @@ local function loadHistory(state, position)
     return ends
   end
   local holds = from < to and sub(value, from, to - 1) or ''
-  -- The refunds stay a text until historyOf() is called.
-  state.history = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and sub(value, to) }
+  -- The refunds stay a text until ledgerOf() is called.
+  state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and sub(value, to) }
   return ends
 end
 
--- Returns the history of a key, to change it. If there is none, creates one.
-local function historyOf(state)
-  local history = state.history or { ends = 0, resetAt = 0, holds = '', refunds = false }
-  if history.refunds and type(history.refunds) == 'string' then
-    history.refunds = readRefunds(state, history.refunds)
+-- Returns the ledger of a key, to change it. If there is none, creates one.
+local function ledgerOf(state)
+  local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
+  if ledger.refunds and type(ledger.refunds) == 'string' then
+    ledger.refunds = readRefunds(state, ledger.refunds)
   end
-  state.history = history
-  return history
+  state.ledger = ledger
+  return ledger
 end
 
 -- Like withHold(), for the state of a key.
 local function changeHold(state, since, ends, ttlUs, units)
-  local history = state.history or historyOf(state)
-  local holds, isAdded = withHold(history.holds, 1, #history.holds, since, ends, ttlUs, units)
-  history.holds = holds
-  if isAdded and ends > history.ends then history.ends = ends end
+  local ledger = state.ledger or ledgerOf(state)
+  local holds, isAdded = withHold(ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units)
+  ledger.holds = holds
+  if isAdded and ends > ledger.ends then ledger.ends = ends end
 end
 
-return HOLD, HOLD_SIZE, MAX_HOLDS, loadHistory, historyOf, changeHold
+return HOLD, HOLD_SIZE, MAX_HOLDS, loadLedger, ledgerOf, changeHold

@@ -1,12 +1,12 @@
-// The history of each key in memory: data besides its state. It has the last reset, the holds of leases and
-// reservations, and the refunds: units given back to a token bucket. Lua twin: history.lua.
+// The ledger of each key in memory: data besides its state. It has the last reset, the holds of leases and
+// reservations, and the refunds: units given back to a token bucket. Lua twin: ledger.lua.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
 import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
-export interface KeyHistory extends Remembered<KeyHistory> {
+export interface KeyLedger extends Remembered<KeyLedger> {
   readonly name: string;
   /** Instant of the last reset. Units taken before it cannot be given back. */
   readonly resetAt: number;
@@ -17,12 +17,12 @@ export interface KeyHistory extends Remembered<KeyHistory> {
   readonly holds: readonly KeyHold[];
 }
 
-/** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or hold. */
-const HISTORY_BYTES = 350;
+/** Sizes in memory, in bytes, as measured: of a ledger without its name, and of each refund or hold. */
+const LEDGER_BYTES = 350;
 const ENTRY_BYTES = 100;
 
-export class KeyHistories {
-  readonly records: Records<KeyHistory>;
+export class KeyLedgers {
+  readonly records: Records<KeyLedger>;
   /** The sum of the refunds of a key that has had none: the changes of the wall clock, reversed. */
   noRefundsUs = 0;
 
@@ -30,15 +30,15 @@ export class KeyHistories {
     this.records = new Records(maxBytes, sweeps);
   }
 
-  /** Finds a key's history. Of one written under other rules, only a sum of the refunds is kept. */
-  find(policy: Policy, key: string, now: number): KeyHistory | undefined {
+  /** Finds a key's ledger. Of one written under other rules, only a sum of the refunds is kept. */
+  find(policy: Policy, key: string, now: number): KeyLedger | undefined {
     if (this.records.size === 0) return undefined;
     const found = this.records.find(recordName(policy.name, key, ""), now);
     return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
   }
 
-  /** Returns an empty history, which is not stored yet. */
-  create(policy: Policy, key: string): KeyHistory {
+  /** Returns an empty ledger, which is not stored yet. */
+  create(policy: Policy, key: string): KeyLedger {
     const name = recordName(policy.name, key, "");
     return {
       ...NONE,
@@ -60,13 +60,13 @@ export class KeyHistories {
     }
   }
 
-  /** Stores a key's history for `us` microseconds or longer. */
-  remember(history: KeyHistory, us: number, now: number): void {
-    const { name, holds, refunds } = history;
+  /** Stores a key's ledger for `us` microseconds or longer. */
+  remember(ledger: KeyLedger, us: number, now: number): void {
+    const { name, holds, refunds } = ledger;
     const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, holds.length);
-    const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
-    const own = bytes === history.bytes ? history : { ...history, bytes };
-    own.expiresAt = Math.max(history.expiresAt, now + us);
+    const bytes = LEDGER_BYTES + ENTRY_BYTES * entries + 2 * name.length;
+    const own = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
+    own.expiresAt = Math.max(ledger.expiresAt, now + us);
     this.records.set(own, now);
   }
 }
@@ -81,12 +81,12 @@ const NONE = {
 };
 
 /**
- * Adapts a history to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a
+ * Adapts a ledger to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a
  * sum that is too small would let a receipt give back units that have returned already.
  */
-function carry(history: KeyHistory, policy: Policy): KeyHistory {
-  const refunds = refundsOf(policy, Math.max(...history.refunds.map(totalOf)));
-  return { ...history, rules: policy.rules, refunds };
+function carry(ledger: KeyLedger, policy: Policy): KeyLedger {
+  const refunds = refundsOf(policy, Math.max(...ledger.refunds.map(totalOf)));
+  return { ...ledger, rules: policy.rules, refunds };
 }
 
 /** Returns refunds for each limit, with this sum in microseconds. */
