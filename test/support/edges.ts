@@ -1,7 +1,8 @@
 // Moves the steps of random histories to the edges: to the microsecond in which a window, a block or a record ends,
 // and to the cost that just fits. Independent random numbers hardly ever hit them.
 
-import type { Decision, Store } from "tidegate";
+import type { Decision } from "tidegate";
+import type { StoreProtocol } from "tidegate/internal";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import type { Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
@@ -51,13 +52,13 @@ export function withSomeEdges(histories: fc.Arbitrary<History>): fc.Arbitrary<Hi
 /** Finds edges by looks at the memory store, and moves the clock. */
 export class EdgeFinder {
   readonly #history: History;
-  readonly #store: Store;
+  readonly #store: StoreProtocol;
   readonly #clock: ManualClock;
   /** The instants of the steps so far, the latest first. */
   readonly #instants: number[];
   #recorded: { readonly step: Step; readonly endUs: number } | undefined;
 
-  constructor(history: History, store: Store, clock: ManualClock) {
+  constructor(history: History, store: StoreProtocol, clock: ManualClock) {
     this.#history = history;
     this.#store = store;
     this.#clock = clock;

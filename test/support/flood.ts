@@ -2,8 +2,7 @@
 // time, so the result does not depend on the machine.
 
 import assert from "node:assert/strict";
-import { memoryStore, type Store } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import { InMemory, type StoreProtocol, shareStore } from "tidegate/internal";
 import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer, settled } from "../../packages/tidegate/test/support/manual-timer.ts";
 
@@ -25,7 +24,7 @@ export type PacedStore = ReturnType<typeof createPacedStore>;
 export function createPacedStore({ slots = 1 } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
-  const memory = memoryStore({ clock });
+  const memory = new InMemory({ clock });
   const calls: (() => void)[] = [];
   const seen = new Set<string>();
   let isPaced = true;
@@ -33,7 +32,7 @@ export function createPacedStore({ slots = 1 } = {}) {
     new Promise<Answer>((resolve) =>
       isPaced ? calls.push(() => resolve(work())) : resolve(work()),
     );
-  const store: Store = {
+  const store: StoreProtocol = {
     decide: (...check) => later(() => ({ ...memory.decide(...check), source: "store" as const })),
     run: (command) => later(() => memory.run(command)),
     split: (parts) => (slots === 1 ? [parts] : parts.map((part) => [part])),

@@ -75,11 +75,14 @@ export async function startNode(
   const transport = await httpTransport({
     listen: unused.shift() ?? "127.0.0.1:0",
     members,
-    telemetry: {
-      rejected: (reason) => rejected.push(reason),
-      lost: (reason) => lost.push(reason),
-    },
     ...options,
+    internal: {
+      ...options.internal,
+      telemetry: {
+        rejected: (reason) => rejected.push(reason),
+        lost: (reason) => lost.push(reason),
+      },
+    },
   });
   context.after(() => transport.close());
   const open = () => {

@@ -2,6 +2,7 @@
 // a restarted process.
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import { withoutUnit } from "../../packages/tidegate/src/ports/parts.ts";
 import type {
@@ -9,7 +10,7 @@ import type {
   LeaseBack,
   Outcome,
   Part,
-  Store,
+  StoreProtocol,
 } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
@@ -35,7 +36,7 @@ interface Lent {
 export class Side {
   readonly #history: History;
   readonly #clock: ManualClock;
-  readonly #openStore: () => Store;
+  readonly #openStore: () => StoreProtocol;
   /** The last group that took units, to be given back. */
   #taken: { readonly parts: Part[]; readonly outcome: Outcome } | undefined;
   #whole: Whole | undefined;
@@ -46,14 +47,14 @@ export class Side {
   #restarts = 0;
 
   /** @param openStore opens the store, opens another one on the same data, or returns the existing one. */
-  constructor(history: History, clock: ManualClock, openStore: () => Store) {
+  constructor(history: History, clock: ManualClock, openStore: () => StoreProtocol) {
     this.#history = history;
     this.#clock = clock;
     this.#openStore = openStore;
     this.#node = openNode(history, openStore());
   }
 
-  get store(): Store {
+  get store(): StoreProtocol {
     return this.#node.store;
   }
 
@@ -154,7 +155,7 @@ export class Side {
         both.map((one) => [withoutUnit(one.name), optionsOf(one)]),
       );
       const own = bareStore(inSlots ? splitByKey(store) : store);
-      limiters.set(name, createLimiter({ store: own, clock: this.#clock, policies }));
+      limiters.set(name, createLimiter({ store: wrapStore(own), clock: this.#clock, policies }));
     }
     return limiters.get(name)!;
   }
@@ -162,14 +163,14 @@ export class Side {
 
 /** The state of a history in a process' memory. */
 interface Node {
-  readonly store: Store;
+  readonly store: StoreProtocol;
   /** The history's policies, as this process parsed them. */
   readonly policies: readonly Policy[];
   readonly other: Policy;
   readonly limiters: Map<string, Limiter>;
 }
 
-function openNode(history: History, store: Store): Node {
+function openNode(history: History, store: StoreProtocol): Node {
   const again = (policy: Policy) =>
     withChoice(createPolicy(withoutUnit(policy.name), optionsOf(policy)), policy.choice);
   return {
@@ -181,7 +182,7 @@ function openNode(history: History, store: Store): Node {
 }
 
 /** Wraps a store so that no two keys can be taken in one step, as in a Cluster. */
-function splitByKey(store: Store): Store {
+function splitByKey(store: StoreProtocol): StoreProtocol {
   return {
     ...bareStore(store),
     split: (parts) => [...Map.groupBy(parts, ({ key }) => key).values()],

@@ -1,7 +1,8 @@
 // Runs random histories through the memory store and a real Redis or a database, and compares every result.
 
 import assert from "node:assert/strict";
-import { type Decision, memoryStore, type Store, tokenBucket } from "tidegate";
+import { type Decision, tokenBucket } from "tidegate";
+import { InMemory, type StoreProtocol } from "tidegate/internal";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import {
@@ -20,7 +21,7 @@ export type Ask = (side: Side) => Promise<unknown>;
 
 /** A store that is compared with the memory store. */
 export interface ComparedStore {
-  open(): Store;
+  open(): StoreProtocol;
   /** Passes the time of the clock on, before the calls that follow. */
   setClock?(): Promise<unknown>;
   clear(): Promise<unknown>;
@@ -52,7 +53,7 @@ async function onRedis(server: RedisServer, clock: ManualClock): Promise<Compare
 }
 
 async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
-  const kept = memoryStore({ clock, sweepSlots: 0 });
+  const kept = new InMemory({ clock, sweepSlots: 0 });
   const memory = new Side(history, clock, () => kept);
   const other = new Side(history, clock, store.open);
   let answers = 0;

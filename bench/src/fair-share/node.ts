@@ -18,7 +18,11 @@ export type Orders = {
 
 const node = Number(process.argv[2]);
 const store = redisStore({ url: process.argv[3]! });
-const limiter = createLimiter({ store, policies: patient(POLICIES), telemetry: {} });
+const limiter = createLimiter({
+  store,
+  policies: patient(POLICIES),
+  telemetry: { onWarning() {} },
+});
 await limiter.ping();
 
 /**

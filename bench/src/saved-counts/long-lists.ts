@@ -1,6 +1,7 @@
 // Measures the longest page of a store whose only key has a long sliding log, or many permits.
 
 import { concurrency, createLimiter, manualClock, slidingLog } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { SavedStore } from "tidegate/internal/saved-store";
 import { threadMs } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
@@ -18,7 +19,11 @@ export async function measureLongLists(most: number): Promise<Section> {
     const limits = [
       isLog ? slidingLog({ limit, window: "1d" }) : concurrency({ limit, ttl: "1h" }),
     ];
-    const limiter = createLimiter({ policies: { api: { limits } }, store, clock });
+    const limiter = createLimiter({
+      policies: { api: { limits } },
+      store: wrapStore(store),
+      clock,
+    });
     for (let entry = 0; entry < limit; entry += 1) {
       await limiter[isLog ? "check" : "reserve"]({ policy: "api", key: "a" });
       clock.advanceMs(1);

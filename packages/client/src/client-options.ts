@@ -1,7 +1,8 @@
 // The options of createClient(), and their checks.
 
-import type { OnStoreFailure, PolicyOptions, Telemetry, Timer } from "tidegate";
-import { positiveInteger, validateOptions, validatePort } from "tidegate/internal";
+import type { OnStoreFailure, PolicyOptions, Telemetry } from "tidegate";
+import type { Timer } from "tidegate/internal";
+import { positiveInteger, validateOptions, validateTelemetry } from "tidegate/internal";
 import {
   FAILURE_ANSWERS,
   invalid,
@@ -34,15 +35,15 @@ export interface ClientOptions {
   readonly expectedClients?: number;
   /** Policies for the fallback, until the service has sent its own. They matter if it is down from the start. */
   readonly initialPolicies?: Readonly<Record<string, PolicyOptions>>;
-  /** Default: warnings when an address becomes unavailable, and when it is back. */
-  readonly telemetry?: Pick<
-    Telemetry,
-    "onDecision" | "onThreshold" | "onCircuitChange" | "shed" | "onWarning"
-  >;
+  /** Hooks for your metrics, logs and notifications, or the result of openTelemetry(). Default: none. */
+  readonly telemetry?: Telemetry | undefined;
   /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
-  /** Timer for schedule() and for pending settlements. Timeouts always run on real time. */
-  readonly timer?: Timer;
+  /**
+   * For the tests of Tidegate: the timer of schedule() and of pending settlements. Any release may change it.
+   * @internal
+   */
+  readonly internal?: { readonly timer?: Timer };
 }
 
 /** Checked options. */
@@ -61,7 +62,7 @@ const OPTIONS = [
   "initialPolicies",
   "telemetry",
   "fetch",
-  "timer",
+  "internal",
 ];
 const TIMEOUT = { range: "from 1ms to 1m", mostMs: 60_000 };
 const MAX_URLS = 16;
@@ -83,11 +84,10 @@ export function readSettings(options: ClientOptions): ClientSettings {
   positiveInteger("expectedClients", expectedClients, 10_000);
   if (fetch !== undefined && typeof fetch !== "function")
     throw optionError("fetch", "a function", fetch);
-  for (const field of ["initialPolicies", "telemetry"] as const) {
-    const { [field]: value = {} } = options;
-    if (typeof value !== "object" || value === null) throw optionError(field, "an object", value);
-  }
-  validatePort("timer", options.timer, "after");
+  const { initialPolicies = {} } = options;
+  if (typeof initialPolicies !== "object" || initialPolicies === null)
+    throw optionError("initialPolicies", "an object", initialPolicies);
+  validateTelemetry(options.telemetry);
   validateFallback(options);
   return { ...options, urls, timeoutMs: validateDuration("timeout", timeout, TIMEOUT) };
 }

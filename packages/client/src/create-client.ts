@@ -27,7 +27,7 @@ import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
  * @throws TidegateError INVALID_OPTION naming the option and the expected value.
  */
 export function createClient<Name extends string = string>(options: ClientOptions): Limiter<Name> {
-  const { timer = systemTimer } = options ?? {};
+  const { timer = systemTimer } = options?.internal ?? {};
   const remote = new Remote(readSettings(options), timer);
   const { mirror } = remote;
   const reads = new PatientReads();

@@ -1,6 +1,6 @@
 // One address of the service, behind a circuit breaker.
 
-import type { Telemetry } from "tidegate";
+import type { InternalTelemetry } from "tidegate/internal";
 import { Circuit, systemRandom, type Timing } from "tidegate/internal";
 import { messageOf } from "tidegate/validation";
 import type { ClientSettings } from "./client-options.ts";
@@ -26,7 +26,7 @@ export class Endpoint {
   readonly #transport: BatchTransport;
   readonly #inFlight = new Set<AbortController>();
 
-  constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: Telemetry) {
+  constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: InternalTelemetry) {
     this.url = url;
     this.#timeoutMs = settings.timeoutMs;
     this.#timing = timing;

@@ -8,9 +8,9 @@ import {
   type LimitChoice,
   type Limiter,
   type PolicyDescription,
-  type Telemetry,
   TidegateError,
 } from "tidegate";
+import type { InternalTelemetry } from "tidegate/internal";
 import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/validation";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
@@ -30,10 +30,10 @@ export class Mirror {
   readonly #createLimiter: ReturnType<LocalFallback> | undefined;
   #limiter: Limiter | undefined;
   readonly #settings: ClientSettings;
-  readonly #telemetry: Telemetry;
+  readonly #telemetry: InternalTelemetry;
   readonly #overrides = new Map<string, PolicyDescription>();
 
-  constructor(settings: ClientSettings, telemetry: Telemetry) {
+  constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
     this.#createLimiter = settings.localFallback?.(settings.expectedClients ?? 1);

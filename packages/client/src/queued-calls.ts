@@ -1,7 +1,14 @@
 // Keeps a burst of calls from making the service seem unavailable: beyond some hundred in flight, calls wait here.
 
-import { type CheckRequest, type Telemetry, TidegateError } from "tidegate";
-import { CallQueue, isUnavailable, type QueuedKind, Timeout, type Timing } from "tidegate/internal";
+import { type CheckRequest, TidegateError } from "tidegate";
+import {
+  CallQueue,
+  type InternalTelemetry,
+  isUnavailable,
+  type QueuedKind,
+  Timeout,
+  type Timing,
+} from "tidegate/internal";
 import type { Batches } from "./batches.ts";
 import { CONNECT_MS } from "./endpoint.ts";
 import type { BatchAnswer } from "./protocol.ts";
@@ -29,7 +36,7 @@ export class QueuedCalls {
   /** For the others. Their batch has a timeout, which is longer for a new address. */
   readonly #backstop: Timeout;
 
-  constructor(batches: Batches, timeoutMs: number, timing: Timing, telemetry: Telemetry) {
+  constructor(batches: Batches, timeoutMs: number, timing: Timing, telemetry: InternalTelemetry) {
     this.#batches = batches;
     this.#queue = new CallQueue({
       shortestTimeoutMs: () => timeoutMs / TIMEOUT_RATIO,

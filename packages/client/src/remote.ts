@@ -9,21 +9,20 @@ import {
   type Limiter,
   type PolicyDescription,
   type Requests,
-  type Telemetry,
   TidegateError,
-  type Timer,
 } from "tidegate";
 import {
   combineDecisions,
   createSystemClock,
-  createWarningTelemetry,
-  emitWarning,
+  type InternalTelemetry,
   isUnavailable,
   OVERLOADED,
   Resender,
   reportCrossed,
   SERVICE_TEXTS,
+  type Timer,
   withDegraded,
+  withWarnings,
 } from "tidegate/internal";
 import { Batches, UnavailableError } from "./batches.ts";
 import type { ClientSettings } from "./client-options.ts";
@@ -55,7 +54,7 @@ export interface CallHandlers<Result> {
 
 export class Remote {
   readonly mirror: Mirror;
-  readonly telemetry: Telemetry;
+  readonly telemetry: InternalTelemetry;
   readonly resender: Resender;
   /** Whether the fallback has decided a call, and so may hold units. */
   #hasFallenBack = false;
@@ -72,7 +71,7 @@ export class Remote {
     const timing = createTiming();
     // One for each address: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
-      settings.telemetry ?? createWarningTelemetry(this.#clock, emitWarning, SERVICE_TEXTS);
+      withWarnings(settings.telemetry ?? {}, this.#clock, SERVICE_TEXTS);
     const endpoints = settings.urls.map(
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );

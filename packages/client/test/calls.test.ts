@@ -15,6 +15,7 @@ import {
   slidingWindow,
   type TidegateError,
 } from "tidegate";
+import { unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { eventually } from "../../../test/support/eventually.ts";
 import { PERMISSIONS } from "../../server/src/access/caller.ts";
@@ -105,7 +106,7 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
     const { url } = await serve(
       t,
       { access, socket },
-      { store: memoryStore({ clock: manualClock() }) },
+      { store: unwrapStore(memoryStore({ clock: manualClock() })) },
     );
     const client = connect(t, {
       url: transport === "a Unix socket" ? `unix:${socket}` : url,

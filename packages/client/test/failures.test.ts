@@ -132,7 +132,10 @@ test("a settlement is sent again until the service answers, and only the first o
   const network = createNetwork();
   const timer = createManualTimers();
   const { url } = await serve(t);
-  const [client, direct] = [connect(t, { url, fetch: network.fetch, timer }), connect(t, { url })];
+  const [client, direct] = [
+    connect(t, { url, fetch: network.fetch, internal: { timer } }),
+    connect(t, { url }),
+  ];
   const reservation = await client.reserve(AI);
   network.isDown = true;
   const { settled, pending } = await client.settle(reservation, { tokens: 10 });
@@ -171,7 +174,11 @@ test("a burst of which the service answers only a part is overload, also with a 
 test("close() gives a pending settlement a last try", async (t) => {
   const network = createNetwork();
   const { url } = await serve(t);
-  const client = connect(t, { url, fetch: network.fetch, timer: createManualTimers() });
+  const client = connect(t, {
+    url,
+    fetch: network.fetch,
+    internal: { timer: createManualTimers() },
+  });
   const reservation = await client.reserve(JOB);
   network.isDown = true;
   await client.settle(reservation);
@@ -274,7 +281,7 @@ for (const [onServiceFailure, tokens] of [
     let isDown = false;
     const client = connect(t, {
       url,
-      timer,
+      internal: { timer },
       onServiceFailure,
       async fetch(to, init) {
         const response = isDown ? undefined : await fetch(to, init);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
-import { systemTimer } from "tidegate/internal";
+import { systemTimer, unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { ALL_PERMISSIONS, startFrontends } from "../../server/test/frontend-support.ts";
 import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
@@ -25,7 +25,10 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
     const context = { after: (stop: unknown) => stops.push(stop as () => unknown) };
     const { url, access } = await startFrontends(context, { limiter }, options);
     access.update(ALL_PERMISSIONS);
-    clients.set(limiter, createClient({ url, timeout: "1m", timer: options.timer! }));
+    clients.set(
+      limiter,
+      createClient({ url, timeout: "1m", internal: { timer: options.internal!.timer! } }),
+    );
   }
   return clients.get(limiter)!;
 }
@@ -49,7 +52,11 @@ function request(limiter: Limiter): Promise<Response> {
 test("the first request of a key waits in the queue of its override", async (t) => {
   const overrides = [{ key: "ada", limits: [leakyBucket({ rate: "1/37ms", queue: 1 })] }];
   const policies = { api: { limits: upTo(9), overrides } };
-  const { url } = await serve(t, { policies }, { store: memoryStore({ clock: manualClock() }) });
+  const { url } = await serve(
+    t,
+    { policies },
+    { store: unwrapStore(memoryStore({ clock: manualClock() })) },
+  );
   await request(connect(t, { url }));
   const timers = t.mock.method(systemTimer, "after");
   assert.equal((await request(connect(t, { url }))).status, 200);

@@ -1,7 +1,7 @@
 // Runs the jobs of a node one after the other, and pauses every few milliseconds so that other work can run. No job
 // sees the half-done work of another.
 
-import type { Timer } from "tidegate";
+import type { Timer } from "tidegate/internal";
 
 /** Work that yields wherever it may pause. */
 export type QuotaJob = Generator<undefined, void, undefined>;

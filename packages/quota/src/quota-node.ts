@@ -1,7 +1,7 @@
 // One node of the quota service. It appends its claims to the log, reads those of the other nodes, and then assigns
 // shares to its own Envoys. If two nodes claim the same room, the earlier entry of the log wins.
 
-import type { Timer } from "tidegate";
+import type { Timer } from "tidegate/internal";
 import type { ClaimLog } from "./claim-log.ts";
 import { type Claim, DividedLimit, WHOLE } from "./divided-limit.ts";
 import { JobQueue, type QuotaJob } from "./job-queue.ts";

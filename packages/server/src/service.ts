@@ -1,7 +1,8 @@
 // The service: opens the node, and then each frontend. It starts even if the store does not answer yet, and lets calls
 // in flight finish before it stops.
 
-import type { Clock, Store, Timer } from "tidegate";
+import type { Clock } from "tidegate";
+import type { StoreProtocol, Timer } from "tidegate/internal";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { createQueue } from "./base/queue.ts";
@@ -47,7 +48,7 @@ export interface ServicePorts {
   readonly logger?: Logger;
   readonly timers?: Timers;
   /** Replaces the store of the configuration. */
-  readonly store?: Store;
+  readonly store?: StoreProtocol;
   /** The clock of the limiter. */
   readonly clock?: Clock;
   /** The timer of the limiter. */

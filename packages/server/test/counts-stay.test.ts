@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
+import { unwrapStore } from "tidegate/internal";
 import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
 import { runHere } from "./cli/support.ts";
 import { adminOf } from "./frontends/admin/support.ts";
@@ -18,7 +19,9 @@ const policies = {
 async function start(context: TestContext) {
   const clock = manualClock();
   const settings = { policies, resp: { throttlePolicy: "cell" } };
-  const started = await startResp(context, settings, { store: memoryStore({ clock }) });
+  const started = await startResp(context, settings, {
+    store: unwrapStore(memoryStore({ clock })),
+  });
   await started.service.ready();
   const url = `http://127.0.0.1:${started.service.addresses.admin.port}`;
   const run = async (...words: string[]) => {

@@ -6,8 +6,8 @@ import { createRequire } from "node:module";
 import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
-import { type Decision, fixedWindow, type Policy, type Store, tokenBucket } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import { type Decision, fixedWindow, tokenBucket } from "tidegate";
+import { type Policy, type StoreProtocol, shareStore } from "tidegate/internal";
 import { systemTimers, type Timers } from "../src/base/timers.ts";
 import { type Configuration, createConfiguration } from "../src/configuration.ts";
 import { type Service, type ServicePorts, startService } from "../src/service.ts";
@@ -204,7 +204,7 @@ export function decisionWith(fields: Partial<Decision> = {}): Decision {
 }
 
 /** A shared store whose results the test sets. */
-export interface ManualStore extends Store {
+export interface ManualStore extends StoreProtocol {
   /** Decisions that wait, oldest first. */
   readonly waiting: {
     readonly key: string;

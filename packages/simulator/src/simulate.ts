@@ -1,7 +1,7 @@
 // Runs a scenario. Each configuration gets real limiters over a simulated store and network, in virtual time. An ideal
 // limiter that sees every request runs beside them, for comparison.
 
-import type { Random } from "tidegate";
+import type { Random } from "tidegate/internal";
 import { invalid } from "tidegate/validation";
 import { Checkers } from "./checks/checkers.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";

@@ -44,6 +44,8 @@ export interface FieldProblem {
   readonly remedy?: string | undefined;
 }
 
+const BRAND = Symbol.for("tidegate.error");
+
 /** An error with a `code` from a closed list. If it is `transient`, a retry may succeed. */
 export class TidegateError extends Error {
   /** The cause. Test it instead of the message. */
@@ -67,6 +69,17 @@ export class TidegateError extends Error {
     this.transient = code === "STORE_UNAVAILABLE";
     this.problem = field === undefined ? problem : { path: [field], sentence: message };
     this.field = this.problem && formatPath(this.problem.path);
+    Object.defineProperty(this, BRAND, { value: true });
+  }
+
+  /**
+   * Lets `instanceof` recognise the errors of another copy of the library, such as those of a store.
+   * @internal
+   */
+  static override [Symbol.hasInstance](this: object, value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this method, and needs the usual test.
+    if (this !== TidegateError) return Function.prototype[Symbol.hasInstance].call(this, value);
+    return BRAND in Object(value);
   }
 }
 

@@ -43,7 +43,7 @@ export const said = (content: string) => ({ choices: [{ delta: { content } }] })
 export function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
   const clock = manualClock();
   const timer = createManualTimer(clock);
-  const { limiter = createLimiter({ policies, clock, timer }) } = options;
+  const { limiter = createLimiter({ policies, clock, internal: { timer } }) } = options;
   t.after(() => limiter.close());
   const reports: string[] = [];
   const onWarning = ({ code }: { code: string }) => void reports.push(code);

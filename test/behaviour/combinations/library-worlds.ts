@@ -1,8 +1,8 @@
 // Worlds of one or several limiters on a manual clock, for each coordination.
 
-import { type CoordinationName, createLimiter, manualClock, type Store } from "tidegate";
+import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
-import { shareStore } from "tidegate/redis";
+import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
 import { type RowDatabase, sqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
@@ -18,7 +18,7 @@ import type { World, WorldKind } from "./world.ts";
 
 /** A store, and a function that waits until it has answered every call. */
 interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
-  readonly store: Store | undefined;
+  readonly store: StoreProtocol | undefined;
   readonly idle: () => Promise<void>;
 }
 
@@ -57,7 +57,7 @@ export function inRedis(server: () => RedisServer) {
     };
     // The ping that opens a connection writes a key of its own, and must not count as the write of a look.
     await send(() => redis.connecting());
-    const store = shareStore<Store>({
+    const store = shareStore<StoreProtocol>({
       decide: (policy, key, cost, consume) => send(() => redis.decide(policy, key, cost, consume)),
       run: (command) => send(() => redis.run(command)),
       split: (parts) => [parts],
@@ -147,10 +147,9 @@ export function libraryWorld(
       return createLimiter({
         policies,
         coordination,
-        store,
+        store: store && wrapStore(store),
         clock,
-        timer,
-        random: { next },
+        internal: { timer, random: { next } },
         telemetry: { onWarning() {} },
         gossip: coordination === "gossip" ? gossip({ transport, interval: "250ms" }) : undefined,
       });

@@ -1,7 +1,8 @@
 // A running service on a manual clock. Its policies change by a reload of its file, and through its admin API.
 
 import { hash } from "node:crypto";
-import { type CoordinationName, manualClock, type Timer } from "tidegate";
+import { type CoordinationName, manualClock } from "tidegate";
+import type { Timer } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startService } from "../../../packages/server/src/service.ts";

@@ -2,9 +2,14 @@
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
-import { createLimiter, manualClock, type Store, type Telemetry } from "tidegate";
+import { createLimiter, manualClock } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import { shareStore } from "tidegate/redis";
+import {
+  type InternalTelemetry,
+  type StoreProtocol,
+  shareStore,
+  wrapStore,
+} from "tidegate/internal";
 import { readMessage } from "../../../packages/tidegate/src/stores/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/sql/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
@@ -29,10 +34,15 @@ export const SECRET = "the secret of the samples";
 const NOW_US = 1_000 * Date.parse(START);
 
 /** No call times out, however busy the machine is. */
-export function limiterOn(store: Store) {
+export function limiterOn(store: StoreProtocol) {
   const [clock, timer] = [manualClock(new Date(START)), { after: () => () => {} }];
-  const options = { clock, timer, telemetry: {}, coordination: "central" } as const;
-  return createLimiter({ ...options, store: shareStore(store), policies: POLICIES });
+  const options = {
+    clock,
+    internal: { timer },
+    telemetry: { onWarning() {} },
+    coordination: "central",
+  } as const;
+  return createLimiter({ ...options, store: wrapStore(shareStore(store)), policies: POLICIES });
 }
 
 /** By key: the command that writes it, and its arguments in Base64. */
@@ -131,7 +141,7 @@ export function openPeer(
   context: TestContext,
   address: string,
   send: (message: Uint8Array) => void = () => {},
-  telemetry?: Telemetry,
+  telemetry?: InternalTelemetry,
 ) {
   const { promise: opened, resolve } = Promise.withResolvers<(message: Uint8Array) => void>();
   const transport = {
@@ -168,7 +178,8 @@ export const gossipMessages: StoredFormat<string[]> = {
   },
   async read(context, messages) {
     const rejected: unknown[] = [];
-    const gossiped: Telemetry["gossiped"] = ({ reason }) => void (reason && rejected.push(reason));
+    const gossiped: InternalTelemetry["gossiped"] = ({ reason }) =>
+      void (reason && rejected.push(reason));
     const b = openPeer(context, "b", undefined, { gossiped });
     for (const message of messages) await b.receive(Buffer.from(message, "base64"));
     assert.deepEqual(rejected, []);

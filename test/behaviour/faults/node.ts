@@ -6,13 +6,8 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
-import {
-  createLimiter,
-  type Limiter,
-  type PolicyOptions,
-  type Telemetry,
-  tokenBucket,
-} from "tidegate";
+import { createLimiter, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
+import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -88,7 +83,7 @@ function openStore(connection: Connection) {
   return { store: redisStore({ client }), disconnect: () => client.destroy() };
 }
 
-function createNode(setup: Setup, telemetry: Telemetry) {
+function createNode(setup: Setup, telemetry: InternalTelemetry) {
   const { store, disconnect } = openStore(setup.connection);
   const limiter = createLimiter({
     store,
@@ -105,7 +100,7 @@ function open(setup: Setup): void {
   namesResolve = true;
   const circuits: CircuitEvent[] = [];
   const calls: Record<string, number> = {};
-  const telemetry: Telemetry = {
+  const telemetry: InternalTelemetry = {
     leased({ kind, units }) {
       opened!.unitsLeased += kind === "granted" ? units : -units;
     },

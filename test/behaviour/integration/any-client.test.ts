@@ -204,7 +204,11 @@ describe("any client", { skip: withoutRedis }, () => {
       },
     };
     const policies = { api: { ...api, onStoreFailure: "local" } } as const;
-    const { limiter, warnings, request, check } = open(t, { client }, { timer, policies });
+    const { limiter, warnings, request, check } = open(
+      t,
+      { client },
+      { internal: { timer }, policies },
+    );
     const reservation = await limiter.reserve(request);
     isDown = true;
     for (let times = 0; times < 30; times += 1) assert.notEqual((await check()).source, "store");

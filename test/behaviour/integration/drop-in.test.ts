@@ -15,6 +15,7 @@ import {
   fastifyRateLimitStore,
   nestThrottlerStorage,
 } from "tidegate/drop-in";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import {
@@ -177,9 +178,9 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
 });
 
 test("express-rate-limit: middlewares with other numbers count apart", async (t) => {
-  const store = memoryStore({ clock: manualClock() });
+  const store = new InMemory({ clock: manualClock() });
   const limits = [9, 1].map((limit) =>
-    rateLimit({ limit, store: expressRateLimitStore({ store }) }),
+    rateLimit({ limit, store: expressRateLimitStore({ store: wrapStore(store) }) }),
   );
   const url = await serve(
     t,
@@ -299,9 +300,9 @@ describe("@nestjs/throttler", () => {
   }
 
   test("a hit that is shed does not start a new count, as a short block would", async () => {
-    const memory = memoryStore({ clock: manualClock() });
+    const memory = new InMemory({ clock: manualClock() });
     const { decide } = memory;
-    const storage = nestThrottlerStorage({ store: memory });
+    const storage = nestThrottlerStorage({ store: wrapStore(memory) });
     const hit = () => storage.increment("k", 60_000, 3, 1_000, "default");
     await hit();
     await hit();

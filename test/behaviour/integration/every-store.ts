@@ -1,9 +1,15 @@
 // The memory store and a real Redis, both on a manual clock, for tests of the Store interface.
 
 import { after, before, beforeEach, describe } from "node:test";
-import { type Limit, memoryStore, type PolicyOptions } from "tidegate";
+import type { Limit, PolicyOptions } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import type { Command, Look, Outcome, Store } from "../../../packages/tidegate/src/ports/store.ts";
+import type {
+  Command,
+  Look,
+  Outcome,
+  StoreProtocol,
+} from "../../../packages/tidegate/src/ports/store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
@@ -31,7 +37,7 @@ export function inEveryStore(name: string, tests: (key: KeyInStore) => void): vo
     describe(`${name}, in ${place}`, { skip: place === "Redis" && withoutRedis }, () => {
       const clock = createServerClock(START_US);
       let server: RedisServer | undefined;
-      let store: Store;
+      let store: StoreProtocol;
       const setTime = async (us: number) => {
         clock.setUs(us);
         if (server !== undefined) await setRedisClock(server, us);
@@ -43,7 +49,7 @@ export function inEveryStore(name: string, tests: (key: KeyInStore) => void): vo
       beforeEach(async () => {
         await server?.client.flushdb();
         await setTime(START_US);
-        store = server ? openManualRedis(server, clock, "tidegate") : memoryStore({ clock });
+        store = server ? openManualRedis(server, clock, "tidegate") : new InMemory({ clock });
       });
       tests({
         check: async (policy, cost = 1) => store.decide(policy, "k", cost, true),

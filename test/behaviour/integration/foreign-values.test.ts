@@ -9,11 +9,11 @@ import {
   type Decision,
   fixedWindow,
   type Limit,
-  type Store,
   slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import type { StoreProtocol } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { recordKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -95,7 +95,7 @@ const FOREIGN: readonly Buffer[] = [
 describe("foreign values", { skip: withoutRedis }, () => {
   const clock = createManualClock(NOW_US);
   let server: RedisServer;
-  let store: Store;
+  let store: StoreProtocol;
   before(async () => {
     server = await startRedis();
     store = openManualRedis(server, clock, "tidegate");

@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, type Limit, type Store, tokenBucket } from "tidegate";
+import { fixedWindow, type Limit, tokenBucket } from "tidegate";
+import type { StoreProtocol } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type {
   LeaseBack,
@@ -18,7 +19,7 @@ const LEASABLE = ["token-bucket", "fixed-window", "sliding-window", "calendar-wi
 /**
  * Runs the contract over the store that `open` returns. `suite` separates the policies of stores that share a server.
  */
-export function leasesContract(open: () => Store, suite: number): void {
+export function leasesContract(open: () => StoreProtocol, suite: number): void {
   let runs = 0;
   const policyOf = (limits: readonly Limit[]): Policy => {
     runs += 1;
@@ -27,7 +28,7 @@ export function leasesContract(open: () => Store, suite: number): void {
   const leasable = (limit: number) => {
     return limitsOf(limit).filter(({ algorithm }) => LEASABLE.includes(algorithm));
   };
-  const left = async (store: Store, policy: Policy, key = "k") => {
+  const left = async (store: StoreProtocol, policy: Policy, key = "k") => {
     return (await store.decide(policy, key, 0, false)).remaining;
   };
 
@@ -192,7 +193,7 @@ type Ask = Partial<LeaseRequest> & {
   readonly backs?: readonly LeaseBack[];
 };
 
-async function borrow(store: Store, policy: Policy, asked: Ask): Promise<Outcome> {
+async function borrow(store: StoreProtocol, policy: Policy, asked: Ask): Promise<Outcome> {
   const { key = "k", least, ...rest } = asked;
   const ask = { node: "node", want: 0, spare: 0, keepUs: 4_000_000, owed: 0, backs: [], ...rest };
   const cost = least ?? Math.min(ask.want, 1);

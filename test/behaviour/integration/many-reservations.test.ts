@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { type Command, memoryStore, type Store, tokenBucket } from "tidegate";
+import { tokenBucket } from "tidegate";
+import { type Command, InMemory, type StoreProtocol } from "tidegate/internal";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
@@ -23,7 +24,7 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
 }, async () => {
   const clock = createManualClock();
   const redis = openManualRedis(server, clock, "many");
-  const memory = memoryStore({ clock });
+  const memory = new InMemory({ clock });
   for (const [name, refill] of [
     ["whole", "100/s"],
     ["parts", "97/s"],
@@ -32,7 +33,7 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
     const part = (cost: number) => ({ policy, key: "k", cost });
     const both = async (work: Command) => {
       await setRedisClock(server, clock.now());
-      const ask = async (store: Store) => {
+      const ask = async (store: StoreProtocol) => {
         // Stores need not return `decisions` for a command with a record.
         const { decision, decisions: _, ...rest } = await store.run(work);
         return { ...rest, decision: { ...decision, source: undefined } };

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Clock, createLimiter, fixedWindow, manualClock } from "tidegate";
 import { durableObjectStore, type ObjectBinding, type ObjectStorage } from "tidegate/cloudflare";
+import { unwrapStore } from "tidegate/internal";
 import { answerCalls } from "../../../packages/tidegate/src/stores/sql/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
@@ -44,7 +45,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   test(`random histories match the model: ${coordination}`, async () => {
     const world = libraryWorld(coordination, 2, async (clock) => {
       const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
-      return { store, idle: settled };
+      return { store: unwrapStore(store), idle: settled };
     });
     const replay = "npm test -- test/behaviour/integration/object-store.test.ts --seed";
     for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
@@ -60,7 +61,7 @@ test("if its timers have ended with their request, a later request returns the l
     if (delayMs < 20) setImmediate(work);
     return () => {};
   }
-  const options = { store, clock, timer: { after }, policies: { api: { limits } } };
+  const options = { store, clock, internal: { timer: { after } }, policies: { api: { limits } } };
   const leasing = createLimiter({ ...options, coordination: "hybrid" });
   const request = { policy: "api", key: "k" } as const;
   const left = async () => (await createLimiter(options).peek(request)).remaining;
@@ -89,7 +90,7 @@ test("a failing object has a circuit of its own, which later calls close without
     store: durableObjectStore({ binding: { getByName }, waitUntil, objects: 2 }),
     policies: { api: { limits } },
     clock,
-    timer: { after: () => () => {} },
+    internal: { timer: { after: () => () => {} } },
     telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
   });
   const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;

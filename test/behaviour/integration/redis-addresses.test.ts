@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
+import { unwrapStore, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -19,7 +20,10 @@ const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36
 /** Takes units until a check succeeds, and returns the key that it counted. */
 async function count(options: RedisStoreOptions): Promise<string> {
   const key = `key-${JSON.stringify(options.url)}`;
-  const limiter = createLimiter({ store: bareStore(redisStore(options)), policies });
+  const limiter = createLimiter({
+    store: wrapStore(bareStore(unwrapStore(redisStore(options)))),
+    policies,
+  });
   try {
     await eventually(() => limiter.check({ policy: "api", key }));
   } finally {
@@ -65,7 +69,10 @@ describe("Redis addresses", { skip: withoutRedis }, () => {
       const address = `redis+sentinel://:treasure@127.0.0.1:${sentinel.port}/main`;
       await count({ url: `${address}?sentinelPassword=guard` });
       assert.equal((await master.client.keys("tidegate:v2:*")).length, 1);
-      const limiter = createLimiter({ store: bareStore(redisStore({ url: address })), policies });
+      const limiter = createLimiter({
+        store: wrapStore(bareStore(unwrapStore(redisStore({ url: address })))),
+        policies,
+      });
       await assert.rejects(limiter.check({ policy: "api", key: "a" }), /sentinelPassword.*NOAUTH/);
       await limiter.close();
     } finally {
@@ -118,8 +125,8 @@ test("Redis has a certificate of its own authority, and demands one", {
       [{ ca }, /certificate required|no connection/],
     ] as const;
     for (const [tls, reason] of rejected) {
-      const store = bareStore(redisStore({ url: `rediss://127.0.0.1:${port}`, tls }));
-      const limiter = createLimiter({ store, policies });
+      const store = bareStore(unwrapStore(redisStore({ url: `rediss://127.0.0.1:${port}`, tls })));
+      const limiter = createLimiter({ store: wrapStore(store), policies });
       await assert.rejects(limiter.check({ policy: "api", key: "a" }), reason);
       if ("cert" in tls) await assert.rejects(async () => store.ping(), /redis\.tls/);
       await limiter.close();

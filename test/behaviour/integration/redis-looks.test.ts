@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { concurrency, type Store, slidingLog, tokenBucket } from "tidegate";
+import { concurrency, slidingLog, tokenBucket } from "tidegate";
+import type { StoreProtocol } from "tidegate/internal";
+import { unwrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
@@ -29,7 +31,7 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
     return /rdb_changes_since_last_save:(\d+)/.exec(await server.client.info("persistence"))![1];
   };
 
-  async function lookUnderAll(store: Store): Promise<void> {
+  async function lookUnderAll(store: StoreProtocol): Promise<void> {
     for (const policy of POLICIES) {
       await Promise.all([
         store.decide(policy, "k", 3, false),
@@ -64,7 +66,7 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
   });
 
   test("a key and its log live as long as an absent limit, and as a block", async (context) => {
-    const store = redisStore({ url: server.url, prefix: "life" });
+    const store = unwrapStore(redisStore({ url: server.url, prefix: "life" }));
     store.attach(undefined);
     context.after(() => store.detach(undefined));
     await store.ping();

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
-import { connectRedis, redisStore } from "tidegate/redis";
+import { connectRedis } from "tidegate/internal/redis";
+import { redisStore } from "tidegate/redis";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";

@@ -7,7 +7,8 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClientPool, createSentinel } from "redis";
-import { createLimiter, fixedWindow, type Limiter, type Telemetry } from "tidegate";
+import { createLimiter, fixedWindow, type Limiter } from "tidegate";
+import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
@@ -31,7 +32,7 @@ const policies = { api: { limits, timeout: "1s" } };
 const TIMEOUT_MS = 2_500;
 
 const open = (store: RedisStoreOptions): Limiter =>
-  createLimiter({ store: bareStore(redisStore(store)), policies });
+  createLimiter({ store: wrapStore(bareStore(unwrapStore(redisStore(store)))), policies });
 
 /** Asserts that `work` rejects with STORE_UNAVAILABLE and this message within `withinMs`. */
 async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = TIMEOUT_MS) {
@@ -344,7 +345,7 @@ describe("a store", options, () => {
     const server = await startRedis();
     const store = redisStore({ client: server.client });
     const told: string[] = [];
-    const telemetry = (name: string): Telemetry => ({
+    const telemetry = (name: string): InternalTelemetry => ({
       // The first call fails, because Redis does not have the script yet.
       storeCalled: (_operation, status) => status === "ok" && told.push(name),
     });

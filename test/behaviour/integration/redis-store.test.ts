@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { Cluster } from "ioredis";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
+import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
@@ -48,11 +49,11 @@ describe("Redis store", { skip: withoutRedis }, () => {
     resetTimeouts = extendTimeouts();
     server = await startRedis();
     limiter = createLimiter({
-      store: bareStore(redisStore({ url: server.url })),
+      store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
       policies,
       telemetry: {
         storeCalled: (operation, status) => operations.push(`${operation} ${status}`),
-      },
+      } as InternalTelemetry,
     });
     await limiter.check({ policy: "api", key: "warm" });
   });
@@ -193,7 +194,10 @@ test("checks reject quickly while Redis is down, and recover by themselves", {
   skip: withoutRedis,
 }, async () => {
   const first = await startRedis();
-  const limiter = createLimiter({ store: bareStore(redisStore({ url: first.url })), policies });
+  const limiter = createLimiter({
+    store: wrapStore(bareStore(unwrapStore(redisStore({ url: first.url })))),
+    policies,
+  });
   const ask = () => limiter.check({ policy: "api", key: "a" });
   assert.equal((await ask()).remaining, 99);
   await first.stop();
@@ -208,7 +212,7 @@ test("checks reject quickly while Redis is down, and recover by themselves", {
 
 test("a limiter starts without its Redis", { skip: withoutRedis }, async () => {
   const limiter = createLimiter({
-    store: bareStore(redisStore({ url: "redis://127.0.0.1:1" })),
+    store: wrapStore(bareStore(unwrapStore(redisStore({ url: "redis://127.0.0.1:1" })))),
     policies,
   });
   await assert.rejects(limiter.check({ policy: "api", key: "a" }), {
@@ -220,7 +224,10 @@ test("a limiter starts without its Redis", { skip: withoutRedis }, async () => {
 
 test("an interrupted call is not retried", { skip: withoutRedis }, async () => {
   const server = await startRedis();
-  const limiter = createLimiter({ store: bareStore(redisStore({ url: server.url })), policies });
+  const limiter = createLimiter({
+    store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
+    policies,
+  });
   const ask = () => limiter.check({ policy: "api", key: "a", cost: 10 });
   await ask();
   // Redis runs the check when it wakes up, but its response finds the connection closed.
@@ -250,7 +257,10 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
   });
 
   test("keys spread over the nodes, and a moved slot keeps its counts", async () => {
-    const limiter = createLimiter({ store: bareStore(redisStore({ url: cluster.url })), policies });
+    const limiter = createLimiter({
+      store: wrapStore(bareStore(unwrapStore(redisStore({ url: cluster.url })))),
+      policies,
+    });
     const keys = Array.from({ length: 60 }, (_, index) => `k${index}`);
     await limiter.checkEach(keys.map((key) => ({ policy: "api", key, cost: 40 })));
     const sizes = await Promise.all(cluster.nodes.map(({ client }) => client.dbsize()));
@@ -267,7 +277,10 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
   test("the calls of a turn reach each node in one write", async (t) => {
     const client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
     t.after(() => client.disconnect());
-    const limiter = createLimiter({ store: bareStore(redisStore({ client })), policies });
+    const limiter = createLimiter({
+      store: wrapStore(bareStore(unwrapStore(redisStore({ client })))),
+      policies,
+    });
     const requests = Array.from({ length: 18 }, (_, key) => ({ policy: "api", key: `w${key}` }));
     // The first calls connect, and load the script.
     await limiter.checkEach(requests);
@@ -281,7 +294,10 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
   });
 
   test("an id used by another request in one slot is rejected, and other slots are refunded", async () => {
-    const limiter = createLimiter({ store: bareStore(redisStore({ url: cluster.url })), policies });
+    const limiter = createLimiter({
+      store: wrapStore(bareStore(unwrapStore(redisStore({ url: cluster.url })))),
+      policies,
+    });
     const request = (key: string) => ({ policy: "api", key, cost: 40 });
     const left = async (key: string) =>
       (await limiter.peek({ ...request(key), cost: 0 })).remaining;
@@ -335,7 +351,10 @@ test("Sentinels lead to the master", { skip: withoutRedis }, async () => {
   writeFileSync(configuration, `sentinel monitor main 127.0.0.1 ${master.port} 1\n`);
   const sentinel = await startRedis({ first: [configuration, "--sentinel"] });
   const url = `redis+sentinel://127.0.0.1:${sentinel.port}/main`;
-  const limiter = createLimiter({ store: bareStore(redisStore({ url })), policies });
+  const limiter = createLimiter({
+    store: wrapStore(bareStore(unwrapStore(redisStore({ url })))),
+    policies,
+  });
   const decision = await eventually(() => limiter.check({ policy: "api", key: "a" }));
   assert.equal(decision.remaining, 99);
   assert.equal((await master.client.keys("tidegate:v2:*")).length, 1);

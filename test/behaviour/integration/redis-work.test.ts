@@ -12,6 +12,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
@@ -46,9 +47,11 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   before(async () => {
     server = await startRedis();
     limiter = createLimiter({
-      store: bareStore(redisStore({ url: server.url })),
+      store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
       policies: patient(policies),
-      telemetry: { storeCalled: (operation, status) => operations.push(`${operation} ${status}`) },
+      telemetry: {
+        storeCalled: (operation, status) => operations.push(`${operation} ${status}`),
+      } as InternalTelemetry,
     });
     // Both scripts are loaded after this.
     await Promise.all(["log", "bucket"].map((policy) => limiter.check({ policy, key: "warm" })));

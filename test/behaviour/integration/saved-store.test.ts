@@ -11,12 +11,11 @@ import {
   fixedWindow,
   type Limit,
   leakyBucket,
-  type MemoryStoreOptions,
   manualClock,
-  memoryStore,
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { InMemory, type InMemoryOptions, wrapStore } from "tidegate/internal";
 import { SavedStore } from "tidegate/internal/saved-store";
 import { windowFromFirstRequest } from "../../../packages/tidegate/src/algorithms/fixed-window/definition.ts";
 import { createPolicy, shareOfPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
@@ -48,9 +47,9 @@ class Restarting {
       return typeof member === "function" ? member.bind(this.saved) : member;
     },
   });
-  readonly #options: MemoryStoreOptions;
+  readonly #options: InMemoryOptions;
 
-  constructor(options: MemoryStoreOptions) {
+  constructor(options: InMemoryOptions) {
     this.#options = options;
     this.saved = new SavedStore(options);
   }
@@ -66,7 +65,7 @@ class Restarting {
 
 async function compare(history: History): Promise<void> {
   const clock = createServerClock(START_US);
-  const kept = memoryStore({ clock, sweepSlots: 0 });
+  const kept = new InMemory({ clock, sweepSlots: 0 });
   const restarting = new Restarting({ clock, sweepSlots: 0 });
   const steady = new Side(history, clock, () => kept);
   const restarted = new Side(history, clock, () => restarting.store);
@@ -111,13 +110,14 @@ test("the text of limits gives the same limits again, also those of a region", (
 
 const HOURLY = { api: { limits: [fixedWindow({ limit: 2, window: "1h" })] } };
 
-function open(
-  options: MemoryStoreOptions & { clock: Clock },
-  limits = HOURLY.api.limits as Limit[],
-) {
+function open(options: InMemoryOptions & { clock: Clock }, limits = HOURLY.api.limits as Limit[]) {
   const restarting = new Restarting(options);
   const { store } = restarting;
-  const limiter = createLimiter({ policies: { api: { limits } }, store, clock: options.clock });
+  const limiter = createLimiter({
+    policies: { api: { limits } },
+    store: wrapStore(store),
+    clock: options.clock,
+  });
   const take = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
   return { restarting, limiter, take };
 }

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, fairShare, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import type { Store } from "../../../packages/tidegate/src/ports/store.ts";
+import type { StoreProtocol } from "../../../packages/tidegate/src/ports/store.ts";
 import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { fc } from "../../support/fast-check.ts";
@@ -38,7 +38,7 @@ const steps = fc.array(
 );
 type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
 
-function run(store: Store, policy: Policy, key: string, { call, units, node }: Step) {
+function run(store: StoreProtocol, policy: Policy, key: string, { call, units, node }: Step) {
   const part = { policy, key, cost: units };
   if (call === "check" || policy.fairShare) return store.decide(policy, key, units, true);
   if (call === "list") return store.run({ kind: "take", parts: [part] });

@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
+import { unwrapStore } from "tidegate/internal";
 import { sqliteStore } from "tidegate/sqlite";
 import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
 import { extendTimeouts } from "../../support/patient.ts";
@@ -17,7 +18,7 @@ extendTimeouts();
 storeContract(
   "SQLite",
   async () => ({
-    createStore: () => sqliteStore({ file: join(folder, "contract.db") }),
+    createStore: () => unwrapStore(sqliteStore({ file: join(folder, "contract.db") })),
     close: async () => {},
   }),
   { skip: false },

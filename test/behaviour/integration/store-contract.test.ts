@@ -3,6 +3,7 @@
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
+import { unwrapStore } from "tidegate/internal";
 import { type RedisClient, redisStore } from "tidegate/redis";
 import { extendTimeouts } from "../../support/patient.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
@@ -18,7 +19,7 @@ storeContract(
   "memory",
   async () => {
     const store = memoryStore();
-    return { createStore: () => store, close: async () => {} };
+    return { createStore: () => unwrapStore(store), close: async () => {} };
   },
   { skip: false },
 );
@@ -86,7 +87,7 @@ function onServer(accessTo: (url: string) => Access | Promise<Access>) {
     const server = await startRedis();
     const access = await accessTo(server.url);
     return {
-      createStore: () => createStoreFor(access),
+      createStore: () => unwrapStore(createStoreFor(access)),
       async close() {
         if ("close" in access) access.close();
         await server.stop();
@@ -103,7 +104,7 @@ function onCluster(accessTo: (url: string, ports: number[]) => Access | Promise<
       cluster.nodes.map(({ port }) => port),
     );
     return {
-      createStore: () => createStoreFor(access),
+      createStore: () => unwrapStore(createStoreFor(access)),
       async close() {
         if ("close" in access) access.close();
         await cluster.stop();

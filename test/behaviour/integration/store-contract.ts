@@ -8,11 +8,11 @@ import {
   fixedWindow,
   type Limiter,
   type PolicyOptions,
-  type Store,
   slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { type StoreProtocol, wrapStore } from "tidegate/internal";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patient } from "../../support/patient.ts";
@@ -24,7 +24,7 @@ import { thresholdsContract } from "./thresholds-contract.ts";
 
 /** The resources of a suite. `createStore` opens one more store on the same counts. */
 export interface StoreUnderTest {
-  createStore(): Store;
+  createStore(): StoreProtocol;
   close(): Promise<void>;
 }
 
@@ -57,7 +57,7 @@ export function storeContract(
   describe(`store contract: ${name}`, options, () => {
     let under: StoreUnderTest;
     let limiters: Limiter[] = [];
-    const stores: Store[] = [];
+    const stores: StoreProtocol[] = [];
     let runs = 0;
     suites += 1;
     const suite = suites;
@@ -74,7 +74,7 @@ export function storeContract(
     const limiterWith = (limits: PolicyOptions["limits"], policy = `p${suite}-${runs}`) => {
       runs += 1;
       const limiter = createLimiter({
-        store: under.createStore(),
+        store: wrapStore(under.createStore()),
         policies: patient({ [policy]: { limits } }),
       });
       limiters.push(limiter);
@@ -164,7 +164,7 @@ export function storeContract(
       const store = under.createStore();
       const limits = [fixedWindow({ limit: 1, window: AGES })];
       const policies = { [`a${suite}`]: { limits }, [`a${suite}.b`]: { limits } };
-      const limiter = createLimiter({ store, policies: patient(policies) });
+      const limiter = createLimiter({ store: wrapStore(store), policies: patient(policies) });
       limiters.push(limiter);
       const asks = Object.keys(policies).map((policy) => request(policy, "k"));
       const decisions = await limiter.checkEach([...asks, ...asks]);
@@ -284,7 +284,10 @@ export function storeContract(
 
     for (const contract of [callsContract, permitsContract, thresholdsContract]) {
       contract((policies) => {
-        const limiter = createLimiter({ store: under.createStore(), policies: patient(policies) });
+        const limiter = createLimiter({
+          store: wrapStore(under.createStore()),
+          policies: patient(policies),
+        });
         limiters.push(limiter);
         return limiter;
       }, suite);

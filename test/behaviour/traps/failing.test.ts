@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
+import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import {
   brief,
@@ -113,7 +114,7 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
     const calls: string[] = [];
     const limiter = createLimiter({
       store: redisStore({ url: server.url }),
-      telemetry: { storeCalled: (operation) => void calls.push(operation) },
+      telemetry: { storeCalled: (operation) => void calls.push(operation) } as InternalTelemetry,
       policies: POLICIES,
     });
     await eventually(async () => {

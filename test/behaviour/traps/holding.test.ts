@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
+import { unwrapStore, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
@@ -21,7 +22,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
 }, async () => {
   const server = await startRedis();
   const limiter = createLimiter({
-    store: bareStore(redisStore({ url: server.url })),
+    store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
     policies: patient({
       api: { limits: [fixedWindow({ limit: 100, window: "36500d" })], idTtl: "1h" },
       job: { limits: [concurrency({ limit: 5, ttl: "1h" })] },

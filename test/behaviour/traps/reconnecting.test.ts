@@ -7,6 +7,7 @@ import { after, describe, type TestContext, test } from "node:test";
 import { Cluster, Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
+import { unwrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { parseRedisUrl } from "../../../packages/tidegate/src/options/redis-url.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
@@ -128,7 +129,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     context.after(() => server.stop());
     assert.equal((await limiter.check(request)).source, "store");
     await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
-    assert.equal(store.connecting!(), undefined);
+    assert.equal(unwrapStore(store).connecting!(), undefined);
   });
 
   test("checks wait for one attempt of an application's Cluster", async (context) => {
@@ -142,7 +143,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     context.after(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
     const lost = new Promise((resolve) => client.once("reconnecting", resolve));
-    const waited = lost.then(() => store.connecting!()).then(() => attempts);
+    const waited = lost.then(() => unwrapStore(store).connecting!()).then(() => attempts);
     await cluster.stop();
     // On a busy machine, a pause of this process may add an attempt.
     assert.ok([2, 3].includes(await waited));

@@ -9,15 +9,13 @@ import {
   type Limit,
   type Limiter,
   leakyBucket,
-  memoryStore,
   type PolicyOptions,
-  type Store,
   slidingLog,
   slidingWindow,
   TidegateError,
   tokenBucket,
 } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import { InMemory, type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import {
   createServerClock,
@@ -43,7 +41,7 @@ export interface World {
 export function inEveryWorld(name: string, tests: (world: World) => void): void {
   describe(`${name}, in memory`, () => {
     const clock = createServerClock();
-    const stores = () => memoryStore({ clock });
+    const stores = () => new InMemory({ clock });
     tests(worldOf(clock, stores, async () => {}));
   });
   describe(`${name}, in Redis`, { skip: withoutRedis }, () => {
@@ -63,10 +61,14 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
   });
 }
 
-function worldOf(clock: ManualClock, createStore: () => Store, moved: () => Promise<void>): World {
+function worldOf(
+  clock: ManualClock,
+  createStore: () => StoreProtocol,
+  moved: () => Promise<void>,
+): World {
   const timer = { after: () => () => {} };
-  const open = (store: Store, policies: Readonly<Record<string, PolicyOptions>>) => {
-    return createLimiter({ store, clock, timer, policies });
+  const open = (store: StoreProtocol, policies: Readonly<Record<string, PolicyOptions>>) => {
+    return createLimiter({ store: wrapStore(store), clock, internal: { timer }, policies });
   };
   return {
     open: (policies) => open(createStore(), policies),
@@ -82,7 +84,7 @@ function worldOf(clock: ManualClock, createStore: () => Store, moved: () => Prom
 }
 
 /** Wraps a store so that its calls take effect but their responses can be lost. */
-function loseAnswers(store: Store, isLost: () => boolean): Store {
+function loseAnswers(store: StoreProtocol, isLost: () => boolean): StoreProtocol {
   const lossy = async <T>(answer: T | Promise<T>): Promise<T> => {
     const lost = isLost();
     const value = await answer;

@@ -7,6 +7,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { createLimiter, type Decision, tokenBucket } from "tidegate";
+import { unwrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
@@ -273,7 +274,7 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
   await glideServers.turn("mute");
   const store = redisStore({ send: (name, args) => glide.customCommand([name, ...args]) });
   await eventually(() =>
-    assert.rejects(async () => store.ping(), /Redis gave no answer: timed out/),
+    assert.rejects(async () => unwrapStore(store).ping(), /Redis gave no answer: timed out/),
   );
 
   const { port, turn } = await startServers(t, "rest");
@@ -286,7 +287,10 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
     url: `http://127.0.0.1:${port}`,
     token: TOKEN,
   });
-  await assert.rejects(async () => redisStore({ client }).ping(), /no answer within 1000 ms/);
+  await assert.rejects(
+    async () => unwrapStore(redisStore({ client })).ping(),
+    /no answer within 1000 ms/,
+  );
 });
 
 storeContract(
@@ -296,7 +300,8 @@ storeContract(
     const options = { addresses: [{ host: "127.0.0.1", port }], requestTimeout: 30_000 };
     const glide = await load("@valkey/valkey-glide").GlideClient.createClient(options);
     return {
-      createStore: () => redisStore({ send: (name, args) => glide.customCommand([name, ...args]) }),
+      createStore: () =>
+        unwrapStore(redisStore({ send: (name, args) => glide.customCommand([name, ...args]) })),
       close: async () => glide.close() ?? stop(),
     };
   },
@@ -310,7 +315,10 @@ storeContract(
     const { port, stop } = await startRestFront(redis);
     const { Redis } = load("@upstash/redis");
     const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN });
-    return { createStore: () => redisStore({ client }), close: async () => stop() ?? redis.stop() };
+    return {
+      createStore: () => unwrapStore(redisStore({ client })),
+      close: async () => stop() ?? redis.stop(),
+    };
   },
   { skip: false },
 );

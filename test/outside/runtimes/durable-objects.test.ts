@@ -8,6 +8,7 @@ import { basename, join } from "node:path";
 import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
 import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
+import { unwrapStore } from "tidegate/internal";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
@@ -196,7 +197,7 @@ const getByName = (name: string) => ({
   },
 });
 const createStore = () =>
-  durableObjectStore({ binding: { getByName }, waitUntil() {}, objects: 4 });
+  unwrapStore(durableObjectStore({ binding: { getByName }, waitUntil() {}, objects: 4 }));
 storeContract("Durable Objects", async () => ({ createStore, close: async () => {} }), {
   skip: false,
 });
@@ -239,7 +240,10 @@ for (const coordination of ["central", "hybrid"] as const) {
       const binding: ObjectBinding = {
         getByName: (name) => ({ fetch: (_url, init) => post(name, init) }),
       };
-      return { store: durableObjectStore({ binding, waitUntil() {}, objects: 4 }), idle };
+      return {
+        store: unwrapStore(durableObjectStore({ binding, waitUntil() {}, objects: 4 })),
+        idle,
+      };
     });
     const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
     for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)

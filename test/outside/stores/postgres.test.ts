@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
+import { unwrapStore } from "tidegate/internal";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
@@ -40,7 +41,7 @@ after(async () => {
 const clear = () => direct.query("DELETE FROM tidegate_counts");
 
 for (const [name, pool] of Object.entries({ "in Latin-1": latin, "behind PgBouncer": pooled })) {
-  const createStore = () => postgresStore({ pool, table: "public.order" });
+  const createStore = () => unwrapStore(postgresStore({ pool, table: "public.order" }));
   const open = async () => ({ createStore, close: async () => {} });
   storeContract(`PostgreSQL ${name}`, open, { skip: false });
 }

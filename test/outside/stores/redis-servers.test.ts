@@ -13,7 +13,9 @@ import {
   tokenBucket,
   type Warning,
 } from "tidegate";
-import { connectRedis, type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { unwrapStore } from "tidegate/internal";
+import { connectRedis } from "tidegate/internal/redis";
+import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { systemTimers } from "../../../packages/server/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/server/src/node/cluster/through-redis.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
@@ -133,7 +135,7 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     assert.equal((await one.status()).nodes.length, 2);
   });
   await Promise.all([one.service.drain(), other.service.drain()]);
-  const store = redisStore({ url, prefix: `nodes${prefixes}` });
+  const store = unwrapStore(redisStore({ url, prefix: `nodes${prefixes}` }));
   store.attach(undefined);
   context.after(() => store.detach(undefined));
   await store.announce!("one", 60_000);

@@ -11,7 +11,7 @@ import type {
   Requests,
   Reservation,
 } from "tidegate";
-import { awaitPermit } from "tidegate/internal/permit-wait";
+import { awaitPermit } from "tidegate/internal";
 import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";

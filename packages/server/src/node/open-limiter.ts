@@ -6,10 +6,14 @@ import {
   createLimiter,
   fixedWindow,
   type Limiter,
-  memoryStore,
-  type Store,
-  type Timer,
 } from "tidegate";
+import {
+  InMemory,
+  type StoreProtocol,
+  type Timer,
+  unwrapStore,
+  wrapStore,
+} from "tidegate/internal";
 import { reasonOf, redactRedisUrl } from "tidegate/validation";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
@@ -29,7 +33,7 @@ import { factsOf, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
 export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */
-  readonly store?: Store | undefined;
+  readonly store?: StoreProtocol | undefined;
   readonly clock?: Clock | undefined;
   readonly timer?: Timer | undefined;
 }
@@ -134,16 +138,16 @@ export async function openLimiter(
 /** Without `saved`, a store in memory has no files. The section `redis` has options of `redisStore`. */
 async function openStore(
   { store: url, redis, maxMemory }: NodeSettings,
-  saved: Store | undefined,
+  saved: StoreProtocol | undefined,
   clock: NodeSurroundings["clock"],
-) {
+): Promise<{ store: StoreProtocol; name: string }> {
   if (url === "memory")
     return {
-      store: saved ?? memoryStore({ maxBytes: maxMemory, ...(clock && { clock }) }),
+      store: saved ?? new InMemory({ maxBytes: maxMemory, ...(clock && { clock }) }),
       name: url,
     };
   const { redisStore } = await import("tidegate/redis");
-  return { store: redisStore({ ...redis, url }), name: redactRedisUrl(url) };
+  return { store: unwrapStore(redisStore({ ...redis, url })), name: redactRedisUrl(url) };
 }
 
 /** Closes the port of the peers if the options are wrong. */
@@ -177,10 +181,10 @@ async function createOrClose(
       expectedNodes,
       region,
       maxBytes: hasOwnBound ? undefined : configuration.maxMemory,
-      ...parts,
+      store: parts.store && wrapStore(parts.store),
+      telemetry: parts.telemetry,
       clock,
-      clockOffsetMs: () => sharedClock.offsetMs,
-      timer,
+      internal: { timer, clockOffsetMs: () => sharedClock.offsetMs },
       gossip: parts.gossip?.gossip,
     });
     if (isEmpty) limiter.deletePolicy("none");

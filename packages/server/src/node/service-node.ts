@@ -174,7 +174,7 @@ async function openCluster(
 ): Promise<Cluster> {
   const { store, redis } = configuration;
   if (store !== "memory") {
-    const { connectRedis } = await import("tidegate/redis");
+    const { connectRedis } = await import("tidegate/internal/redis");
     const { ThroughRedis } = await import("./cluster/through-redis.ts");
     const connection = connectRedis(store, redis.tls);
     return new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);

@@ -10,11 +10,11 @@ import {
   fixedWindow,
   type Limit,
   leakyBucket,
-  type Store,
   slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { type StoreProtocol, wrapStore } from "tidegate/internal";
 import { stringify } from "yaml";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { onlyLong, sized } from "../../../../test/support/size.ts";
@@ -235,7 +235,7 @@ test("accepted policies create a limiter; rejected ones have a reason", {
       createLimiter({
         policies: configuration.policies,
         ...(coordination === undefined ? {} : { coordination }),
-        ...(store === "memory" ? {} : { store: sharedStore() }),
+        ...(store === "memory" ? {} : { store: wrapStore(sharedStore()) }),
       });
     }),
     { numRuns: 300 },
@@ -263,7 +263,7 @@ test("reading never throws, whatever the bytes", async () => {
   );
 });
 
-function sharedStore(): Store {
+function sharedStore(): StoreProtocol {
   const unused = () => {
     throw new Error("never asked");
   };

@@ -1,7 +1,7 @@
 // The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
 // Requests that the failure policy allows during an outage of the store have no bound and are not counted.
 
-import type { Policy } from "tidegate";
+import type { Policy } from "tidegate/internal";
 import { type CompiledLimit, nameOfPart } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayUnits } from "../reports/counts.ts";

@@ -1,6 +1,6 @@
 // The "handover" check: the times of "denied too early" and "units for another node" in docs/measurements/bounds.md.
 
-import type { Part } from "tidegate";
+import type { Part } from "tidegate/internal";
 import { nameOfPart } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";

@@ -1,7 +1,6 @@
 // Compares the allowed requests of a run with the limits, for the "bound" check.
 
-import type { Policy } from "tidegate";
-import type { CompiledLimit } from "tidegate/internal";
+import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";

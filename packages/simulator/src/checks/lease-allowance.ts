@@ -1,7 +1,6 @@
 // The effects of leases on the checks: nodes spend units after the store debited them, and return unused ones.
 
-import type { Policy } from "tidegate";
-import type { CompiledLimit } from "tidegate/internal";
+import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { type AllowedRequest, unitsInUse } from "./limit-account.ts";
 

@@ -1,6 +1,7 @@
 // The ideal: a single limiter with the same limits that sees every request without delay. It has a backend of its own.
 
-import { createLimiter, memoryStore } from "tidegate";
+import { createLimiter } from "tidegate";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { POLICY } from "../scenario/configurations.ts";
 import { createSeededRandom } from "../world/seeded-random.ts";
 import { SimulatedBackend } from "../world/simulated-backend.ts";
@@ -20,10 +21,9 @@ export function createIdeal(
   const loop = createLoop(time, (callback) => callback());
   const limiter = createLimiter({
     policies: { [POLICY]: { limits, plans, ...(overrides && { overrides }) } },
-    store: memoryStore({ clock, random }),
+    store: wrapStore(new InMemory({ clock, random })),
     clock,
-    timer: loop,
-    scheduler: loop,
+    internal: { timer: loop, scheduler: loop },
   });
   const backend = scenario.backend && new SimulatedBackend(scenario.backend, time, scenario.seed);
   return (request) => {

@@ -1,6 +1,6 @@
 // Random numbers from a seed. Each purpose has its own stream, so that more draws for one do not change another.
 
-import type { Random } from "tidegate";
+import type { Random } from "tidegate/internal";
 
 /** Creates one stream of a seed. Algorithm: mulberry32 by Tommy Ettinger, public domain. */
 export function createSeededRandom(seed: number, stream = 0): Random {

@@ -1,6 +1,7 @@
 // A backend with workers and one queue, and the way of a request through it: reserve, work, settle.
 
-import type { Limiter, Random, Reservation } from "tidegate";
+import type { Limiter, Reservation } from "tidegate";
+import type { Random } from "tidegate/internal";
 import { isUnavailable } from "tidegate/internal";
 import type { CheckedBackend } from "../scenario/backend.ts";
 import type { CheckedTraffic } from "../scenario/streams.ts";

@@ -1,6 +1,7 @@
 // The file in which a node with gossip saves its counts, as a service does. It outlasts the node's limiters.
 
 import type { Gossip } from "tidegate/gossip";
+import { type GossipProtocol, unwrapGossip, wrapGossip } from "tidegate/internal";
 import type { SavedLines } from "tidegate/internal/saved-store";
 
 export const SAVE_EVERY_MS = 500;
@@ -19,16 +20,16 @@ export class SimulatedFile {
       this.#saves = 0;
       return [...this.lines];
     };
-    const open: Gossip["open"] = (context) => {
+    const open: GossipProtocol["open"] = (context) => {
       const saveLater = () =>
         context.timer.after(SAVE_EVERY_MS, () => {
           this.save();
           saveLater();
         });
       saveLater();
-      return gossip.open({ ...context, save });
+      return unwrapGossip(gossip).open({ ...context, save });
     };
-    return { ...gossip, open };
+    return wrapGossip({ open });
   }
 
   save(): void {

@@ -2,7 +2,7 @@
 // messages, and can be partitioned. Connections to the store keep messages in order; messages between nodes can
 // overtake each other.
 
-import type { Random } from "tidegate";
+import type { Random } from "tidegate/internal";
 import type { NetworkOptions } from "../scenario/network.ts";
 import { type CheckedNetwork, completeNetwork, DEFAULT_NETWORK } from "../scenario/network.ts";
 import { createSeededRandom, exponential } from "./seeded-random.ts";

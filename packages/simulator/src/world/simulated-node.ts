@@ -1,9 +1,10 @@
 // One node of a simulation: a real limiter with its own clock. A crash or a restart replaces the limiter.
 
-import type { Decision, GossipStatus, Limiter, Part, Random, Reservation } from "tidegate";
+import type { Decision, Limiter, Reservation } from "tidegate";
 import { createLimiter } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import { costOf, nameOfPart, unitsOf } from "tidegate/internal";
+import type { GossipStatus, Part, Random } from "tidegate/internal";
+import { costOf, type InternalTelemetry, nameOfPart, unitsOf, wrapStore } from "tidegate/internal";
 import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
 import type { Served, SimulatedBackend } from "./simulated-backend.ts";
 import type { SimulatedFile } from "./simulated-file.ts";
@@ -273,16 +274,14 @@ export class SimulatedNode {
     return createLimiter({
       policies: { [POLICY]: policy },
       region,
-      store: this.#connection,
+      store: this.#connection && wrapStore(this.#connection),
       expectedNodes: isShared ? sharing : undefined,
       gossip: file?.attach(unsaved!) ?? unsaved,
       clock: {
         now: () => this.clockUs,
         steady: () => time.nowUs,
       },
-      timer: loop,
-      scheduler: loop,
-      random,
+      internal: { timer: loop, scheduler: loop, random },
       telemetry: {
         // The ideal limiter gets the same requests, and warns once for all nodes.
         onWarning() {},
@@ -295,7 +294,7 @@ export class SimulatedNode {
         gossipWatched: (status) => {
           this.#status = status;
         },
-      },
+      } as InternalTelemetry,
     });
   }
 

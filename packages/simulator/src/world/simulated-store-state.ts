@@ -1,6 +1,6 @@
 // The data of a simulated store: the library's memory store, and the limiters that have announced themselves.
 
-import { type MemoryStore, memoryStore } from "tidegate";
+import { InMemory, type MemoryStore } from "tidegate/internal";
 import { createSeededRandom } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -13,7 +13,7 @@ export class SimulatedStoreState {
   constructor(time: VirtualTime, seed: number) {
     this.#time = time;
     const random = createSeededRandom(seed, 1);
-    this.memory = memoryStore({ clock: { now: () => time.nowUs }, random });
+    this.memory = new InMemory({ clock: { now: () => time.nowUs }, random });
   }
 
   /**

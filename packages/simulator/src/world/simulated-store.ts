@@ -1,8 +1,9 @@
 // The store that the nodes of a simulation share: a memory store in virtual time, behind the simulated network. If an
 // answer is lost on the way, the store has still executed the call.
 
-import type { Command, Decision, Outcome, Part, Policy, Store } from "tidegate";
+import type { Decision } from "tidegate";
 import { TidegateError } from "tidegate";
+import type { Command, Outcome, Part, Policy, StoreProtocol } from "tidegate/internal";
 import { EARLIEST_US, nameOfPart, shareStore } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
@@ -145,7 +146,7 @@ interface StoreBatch {
 }
 
 /** A node's connection to the store. */
-export interface ConnectedStore extends Store {
+export interface ConnectedStore extends StoreProtocol {
   /** Time at which the store executed the call that it answered last. */
   executedUs(): number;
   /** By part, units that the node allowed from leases, minus those that the store has debited for its leases. */

@@ -1,7 +1,8 @@
 // Generates the requests of a scenario in order of time. They depend only on the scenario and its seed, so that every
 // configuration gets the same requests.
 
-import type { CheckRequest, Cost, Random } from "tidegate";
+import type { CheckRequest, Cost } from "tidegate";
+import type { Random } from "tidegate/internal";
 import { POLICY } from "../scenario/configurations.ts";
 import type { CheckedTraffic } from "../scenario/streams.ts";
 import { createSeededRandom, createWeighted, exponential } from "./seeded-random.ts";

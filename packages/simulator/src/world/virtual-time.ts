@@ -1,7 +1,7 @@
 // Virtual time: a queue of events. The clock jumps from one event to the next, so that waiting takes no real time, and
 // every run has the same order of events. Simulated timers, event loops and networks use it.
 
-import type { Scheduler, Timer } from "tidegate";
+import type { Scheduler, Timer } from "tidegate/internal";
 import { settled } from "../runtime/settled.ts";
 
 interface Event {

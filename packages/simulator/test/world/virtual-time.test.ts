@@ -72,8 +72,7 @@ test("a limiter uses virtual time", async () => {
   const limiter = createLimiter({
     policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] } },
     clock: { now: () => time.nowUs },
-    timer: loop,
-    scheduler: loop,
+    internal: { timer: loop, scheduler: loop },
   });
   const isAllowed = async () => (await limiter.check({ policy: "api", key: "a" })).allowed;
   assert.deepEqual([await isAllowed(), await isAllowed()], [true, false]);

@@ -116,12 +116,14 @@ export function validatePort(field: FieldName, port: unknown, method: string): v
 export function validateOptions(
   where: FieldName,
   options: unknown,
-  known: readonly string[],
+  names: readonly string[],
 ): void {
+  // Messages do not offer the option `internal`.
+  const known = names.filter((name) => name !== "internal");
   if (typeof options !== "object" || options === null || Array.isArray(options)) {
     throw optionError(where, `an object with ${known.join(", ")}`, options);
   }
-  const key = Object.keys(options).find((one) => !known.includes(one));
+  const key = Object.keys(options).find((name) => !names.includes(name));
   if (key === undefined) return;
   if (typeof where !== "string") throw invalid(unknownKey([...where, key], known));
   throw invalid({ ...unknownKey([key], known), owner: where });

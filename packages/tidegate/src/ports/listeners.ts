@@ -1,18 +1,18 @@
-import type { Telemetry } from "./telemetry.ts";
+import type { InternalTelemetry } from "./telemetry.ts";
 
 /** The telemetries of a store's users. */
 export class Listeners {
   /** Each telemetry once, even if limiters share it. */
-  all: readonly Telemetry[] = [];
-  readonly #ofUsers: Telemetry[] = [];
+  all: readonly InternalTelemetry[] = [];
+  readonly #ofUsers: InternalTelemetry[] = [];
 
-  add(telemetry: Telemetry | undefined): void {
+  add(telemetry: InternalTelemetry | undefined): void {
     if (telemetry !== undefined) this.#ofUsers.push(telemetry);
     this.all = [...new Set(this.#ofUsers)];
   }
 
   /** Removes a user of `telemetry`, and the telemetry with its last user. */
-  remove(telemetry: Telemetry | undefined): void {
+  remove(telemetry: InternalTelemetry | undefined): void {
     const index = this.#ofUsers.indexOf(telemetry!);
     if (index !== -1) this.#ofUsers.splice(index, 1);
     this.all = [...new Set(this.#ofUsers)];

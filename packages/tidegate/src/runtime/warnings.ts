@@ -3,7 +3,8 @@
 
 import { IS_NODE } from "../platform/node-module.ts";
 import type { SteadyClock } from "../ports/clock.ts";
-import type { Telemetry, Warning } from "../ports/telemetry.ts";
+import type { InternalTelemetry, Warning } from "../ports/telemetry.ts";
+import { HOOKS } from "../ports/telemetry.ts";
 
 export type { Warning };
 
@@ -28,6 +29,8 @@ const TEXTS = {
     );
   },
 };
+
+export type OutageTexts = typeof TEXTS;
 
 /** The same for a client of the service. */
 export const SERVICE_TEXTS = {
@@ -57,15 +60,24 @@ export function logError(error: unknown): void {
   console.warn(error);
 }
 
-/**
- * Creates the telemetry of a limiter whose application passes none. It emits a warning when the store becomes
- * unavailable, and one when it is back.
- */
+/** Completes the hooks of an application: outages and overload become warnings, unless they have a hook. */
+export function withWarnings(
+  hooks: InternalTelemetry,
+  clock: SteadyClock,
+  texts = TEXTS,
+): InternalTelemetry {
+  const bound: InternalTelemetry = Object.fromEntries(
+    HOOKS.filter((name) => hooks[name]).map((name) => [name, hooks[name]!.bind(hooks)]),
+  );
+  return { ...createWarningTelemetry(clock, bound.onWarning, texts), ...bound };
+}
+
+/** Creates hooks that warn about overload, when the store becomes unavailable, and when it is back. */
 export function createWarningTelemetry(
   clock: SteadyClock,
   warn = emitWarning,
   texts = TEXTS,
-): Telemetry {
+): InternalTelemetry {
   /** Circuits that are not closed, by node and timeout. */
   const open = new Set<string>();
   let isReported = false;

@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, type Decision, type Limit, memoryStore } from "tidegate";
+import { concurrency, type Decision, type Limit } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "../support/manual-clock.ts";
@@ -120,7 +121,7 @@ interface Held {
 
 function createHolders(limit: Limit) {
   const clock = createServerClock(START_US);
-  const store = memoryStore({ clock });
+  const store = new InMemory({ clock });
   const policy = createPolicy("jobs", { limits: [limit] });
   const part = (cost: number) => ({ policy, key: "k", cost });
   return {

@@ -2,14 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  createLimiter,
-  fairShare,
-  type Limit,
-  memoryStore,
-  TidegateError,
-  tokenBucket,
-} from "tidegate";
+import { createLimiter, fairShare, type Limit, TidegateError, tokenBucket } from "tidegate";
+import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { describeLimit } from "tidegate/validation";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
@@ -167,11 +161,11 @@ test("a key is allowed if it has units remaining, or has waited as told", async 
 test("a key over its share backs off, but its denial is cached only until the earliest retry", async () => {
   const clock = createManualClock();
   const limits = [fairShare({ capacity: 200, refill: "10/s" })];
-  const memory = memoryStore({ clock });
+  const memory = new InMemory({ clock });
   const store = createSharedStore(clock);
   // As Redis does, it passes on the decision itself.
   store.decide = async (...args) => memory.decide(...args);
-  const { limiter } = createTestLimiter({ api: { limits } }, { clock, store });
+  const { limiter } = createTestLimiter({ api: { limits } }, { clock, store: wrapStore(store) });
   while ((await limiter.check(of("ann"))).allowed);
   clock.advanceMs(2_000);
   await settled();
@@ -210,10 +204,10 @@ for (const call of ["settle", "refund"]) {
 
 test("full memory keeps the common bucket, and idle keys are swept", async () => {
   const clock = createManualClock();
-  const store = memoryStore({ clock, maxBytes: 5_000 });
+  const store = new InMemory({ clock, maxBytes: 5_000 });
   const { limiter } = createTestLimiter(
     { api: { limits: [SHARE] } },
-    { clock, store, telemetry: { count() {} } },
+    { clock, store: wrapStore(store), telemetry: { count() {} } as InternalTelemetry },
   );
   const decisions = await limiter.checkEach(Array.from({ length: 250 }, (_, key) => of(`${key}`)));
   assert.equal(decisions.filter(({ allowed }) => allowed).length, 200);
@@ -225,7 +219,11 @@ test("full memory keeps the common bucket, and idle keys are swept", async () =>
 test("with hybrid, the store decides the requests of a fair share", async () => {
   const clock = createManualClock();
   const policies = { api: { limits: [SHARE, tokenBucket({ capacity: 500, refill: "1/s" })] } };
-  const options = { clock, store: createSharedStore(clock), coordination: "hybrid" } as const;
+  const options = {
+    clock,
+    store: wrapStore(createSharedStore(clock)),
+    coordination: "hybrid",
+  } as const;
   const [one, other] = [0, 1].map(() => createTestLimiter(policies, options).limiter);
   assert.equal((await one!.check(of("ann", 150))).source, "store");
   assert.equal((await other!.check(of("bob", 51))).retryAfterMs, 10);
@@ -236,7 +234,7 @@ test("a region has its part of the bucket and of a guarantee", async () => {
   const clock = createManualClock();
   const { limiter } = createTestLimiter(
     { api: { limits: [SHARE], plans, regions: { eu: 1, us: 3 } } },
-    { clock, store: createSharedStore(clock), region: "eu" },
+    { clock, store: wrapStore(createSharedStore(clock)), region: "eu" },
   );
   const { limit, resetAfterMs } = await limiter.check(of("ann", 30));
   assert.deepEqual([limit, resetAfterMs], [50, 1_200]);
@@ -248,7 +246,7 @@ test("during an outage, the keys of a node share its part of the bucket", async 
   const store = createSharedStore(clock);
   const { limiter } = createTestLimiter(
     { api: { limits: [SHARE], onStoreFailure: "local" } },
-    { clock, store, expectedNodes: 4 },
+    { clock, store: wrapStore(store), expectedNodes: 4 },
   );
   store.decide = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "Redis is down"));
   const { source, limit } = await limiter.check(of("ann", 45));

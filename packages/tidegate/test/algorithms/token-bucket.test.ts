@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Limit, memoryStore, tokenBucket } from "tidegate";
+import { type Limit, tokenBucket } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import {
@@ -203,7 +204,7 @@ test("token bucket: allows the whole capacity at once, and after any span the wh
 test("token bucket: no drift over a hundred thousand allowed requests at 7 a second", () => {
   const rule = { capacity: 5, units: 7, periodMs: 1_000 };
   const clock = createManualClock(START_US);
-  const store = memoryStore({ clock });
+  const store = new InMemory({ clock });
   const policy = createPolicy("api", { limits: [bucketOf(rule)] });
   let allowed = 0;
   // A request every 10 ms, 14 times the rate: exactly the capacity plus 7 per second are allowed.

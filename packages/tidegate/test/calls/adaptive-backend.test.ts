@@ -10,6 +10,7 @@ import {
   type Reservation,
   type Warning,
 } from "tidegate";
+import type { InternalTelemetry } from "tidegate/internal";
 import { isLong } from "../../../../test/support/size.ts";
 
 const WORKERS = 10;
@@ -143,7 +144,10 @@ test("an absurd latency leaves the target a number", async () => {
   const targets: number[] = [];
   const limiter = createLimiter({
     policies: { api: { limits: [adaptive({ target: TARGET_MS, floor: 8 })] } },
-    telemetry: { adapted: (_policy, _key, { targetMs }) => targets.push(targetMs), onWarning() {} },
+    telemetry: {
+      adapted: (_policy, _key, { targetMs }) => targets.push(targetMs),
+      onWarning() {},
+    } as InternalTelemetry,
   });
   for (let count = 0; count < 5; count += 1) {
     const held = await limiter.reserve({ policy: "api", key: "backend" });

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  type Adaptation,
   adaptive,
   type CheckRequest,
   fixedWindow,
@@ -13,6 +12,7 @@ import {
   type SettleOptions,
   type Warning,
 } from "tidegate";
+import { type Adaptation, wrapStore } from "tidegate/internal";
 import { partsOf } from "../../src/ports/parts.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
@@ -34,7 +34,7 @@ function create(policy: Partial<PolicyOptions> = {}) {
   };
   const own = createTestLimiter(
     { api: { limits: [LIMIT], ...policy } },
-    { clock, store, telemetry },
+    { clock, store: store && wrapStore(store), telemetry },
   );
   const { limiter, timer } = own;
   /** Runs one request that takes `ms`, and returns the new limit. */
@@ -205,7 +205,10 @@ test("a reset on another node ends a block", async () => {
     coordination: "central",
     limits: [HOURLY, LIMIT],
   });
-  const other = createTestLimiter({ api: { limits: [HOURLY, LIMIT] } }, { clock, store });
+  const other = createTestLimiter(
+    { api: { limits: [HOURLY, LIMIT] } },
+    { clock, store: store && wrapStore(store) },
+  );
   await limiter.block(normal, "1h");
   assert.equal((await limiter.reserve(normal)).allowed, false);
   await other.limiter.reset(normal);

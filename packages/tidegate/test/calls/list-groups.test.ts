@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type CheckRequest, fixedWindow, type Limit, slidingLog, tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -26,7 +27,7 @@ function create(limits: Record<string, Limit[]> = {}, settings: { idTtl?: string
       Object.entries(limits).map(([name, list]) => [name, { limits: list, ...settings }]),
     ),
   };
-  const own = createTestLimiter(policies, { clock, store });
+  const own = createTestLimiter(policies, { clock, store: wrapStore(store) });
   const left = async (policy: string, key: string) => {
     return (await own.limiter.peek({ policy, key, cost: 0 })).remaining;
   };

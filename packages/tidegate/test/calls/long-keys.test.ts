@@ -9,6 +9,7 @@ import {
   type Limiter,
   type LimiterOptions,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { countedKey } from "../../src/policy/counted-key.ts";
 import { heapUsed } from "../support/heap-used.ts";
@@ -31,7 +32,7 @@ test("a key of up to 200 characters is counted as it is, a longer one by its has
 test("every call counts a long key, alone and in every coordination", async () => {
   const clock = createManualClock();
   const shared: Partial<LimiterOptions>[] = (["central", "hybrid"] as const).map((coordination) => {
-    return { coordination, store: createSharedStore(clock) };
+    return { coordination, store: wrapStore(createSharedStore(clock)) };
   });
   for (const options of [{}, ...shared]) {
     const job = {
@@ -85,7 +86,7 @@ for (const [name, call] of Object.entries(calls)) {
   test(`trap 8: ${name} does not keep the text that a key is part of`, async () => {
     const clock = createManualClock();
     const policies = { api: { limits, coordination: "local" }, shared: { limits } } as const;
-    const limiter = createLimiter({ clock, store: createSharedStore(clock), policies });
+    const limiter = createLimiter({ clock, store: wrapStore(createSharedStore(clock)), policies });
     const before = heapUsed();
     for (let index = 0; index < 10_000; index += 1) {
       const cookies = JSON.parse(`"session=${1e9 + index}-abcdef; ${"x".repeat(4_000)}"`);

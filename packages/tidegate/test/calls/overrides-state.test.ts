@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, memoryStore, type PolicyOptions, slidingLog, tokenBucket } from "tidegate";
+import { fixedWindow, type PolicyOptions, slidingLog, tokenBucket } from "tidegate";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
@@ -98,12 +99,12 @@ test("ten thousand overrides with their own limits are correct, without a table 
 test("a list over limits with different windows takes units from the right key, swept or not", async () => {
   // The key's state is over when it is found, which is when a sweep for the next key might free its place.
   const clock = createManualClock();
-  const store = memoryStore({ clock, sweepSlots: 100 });
+  const store = new InMemory({ clock, sweepSlots: 100 });
   const api = {
     limits: window(5),
     overrides: [{ key: "vip", limits: [...window(5), ...window(50)] }],
   };
-  const { limiter } = createTestLimiter({ api }, { clock, store });
+  const { limiter } = createTestLimiter({ api }, { clock, store: wrapStore(store) });
   const request = (key: string, cost = 1) => ({ policy: "api", key, cost });
   await limiter.check(request("a"));
   clock.advanceMs(7_200_000);

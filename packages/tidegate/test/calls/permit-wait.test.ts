@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { adaptive, concurrency, fixedWindow, type PolicyOptions } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { scheduleSoon } from "../../src/calls/permit-wait.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";
@@ -16,7 +17,7 @@ const HOURLY = fixedWindow({ limit: 1, window: "1h", name: "hourly" });
 function create(api: PolicyOptions) {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const { limiter, told } = createTestLimiter({ api }, { clock, store });
+  const { limiter, told } = createTestLimiter({ api }, { clock, store: wrapStore(store) });
   const ask = () => scheduleSoon(limiter, request, () => undefined, {});
   const takes = () => store.works.filter(({ kind }) => kind === "take").length;
   return { limiter, told, ask, takes };

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, fixedWindow, type Held, memoryStore, tokenBucket } from "tidegate";
+import { concurrency, fixedWindow, type Held, tokenBucket } from "tidegate";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { splitId } from "../support/split-id.ts";
@@ -257,7 +258,7 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   const clock = createManualClock();
   const store = createSharedStore(clock);
   const limits = [concurrency({ limit: 1, ttl: "10s" })];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
+  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
   const giveUp = async (id?: string) => {
     const controller = new AbortController();
     const call = limiter.reserve(job, { id, signal: controller.signal });
@@ -275,13 +276,13 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
 /** Creates a store with room for one key. The keys "second" and "k143076" share a count in it. */
 function createTinyStore() {
   const clock = createManualClock();
-  return { clock, store: memoryStore({ clock, maxBytes: 1, random: { next: () => 0 } }) };
+  return { clock, store: new InMemory({ clock, maxBytes: 1, random: { next: () => 0 } }) };
 }
 
 test("keys that share a count get their permits back", async () => {
   const { clock, store } = createTinyStore();
   const limits = [concurrency({ limit: 1, ttl: "10s" }), concurrency({ limit: 9, ttl: "10s" })];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
+  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const shared = await limiter.reserve({ policy: "job", key: "second" });
   assert.deepEqual([room.allowed, shared.allowed, store.size], [true, true, 2]);
@@ -300,7 +301,7 @@ test("keys that share a count get their permits back", async () => {
 test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {
   const { clock, store } = createTinyStore();
   const limits = [concurrency({ limit: 2, ttl: "10s" })];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
+  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
   const second = await acquire("second");

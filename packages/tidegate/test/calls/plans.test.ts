@@ -10,6 +10,7 @@ import {
   type OverrideOptions,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { writtenLimits } from "tidegate/validation";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
@@ -153,7 +154,7 @@ test("a look shows the same plan on each node, although each has its own adaptiv
   const api = { limits: [daily(1_000), load], plans, coordination: "central" } as const;
   for (const plan of [undefined, "free"]) {
     const clock = createManualClock();
-    const options = { clock, store: createSharedStore(clock) };
+    const options = { clock, store: wrapStore(createSharedStore(clock)) };
     const nodes = [0, 1].map(() => createTestLimiter({ api }, options).limiter);
     await nodes[0]!.reserve({ ...ann, plan: "pro" });
     await nodes[1]!.reserve({ ...ann, plan });
@@ -167,7 +168,7 @@ test("a look takes a plan from the adaptive limit of a node only if the plan has
   const api = { limits: [burst(3)], plans, coordination: "central" } as const;
   const pro = { ...ann, plan: "pro" };
   const clock = createManualClock();
-  const options = { clock, store: createSharedStore(clock) };
+  const options = { clock, store: wrapStore(createSharedStore(clock)) };
   const here = createTestLimiter({ api }, options).limiter;
   const there = createTestLimiter({ api }, options).limiter;
   const shown = async () => (await here.peek(ann)).plan;
@@ -191,7 +192,7 @@ test("a permit of an adaptive limit does not hide the plan of another unit", asy
   const clock = createManualClock();
   const { limiter } = createTestLimiter(
     { api: { limits: [daily(1_000), load], plans, coordination: "central" } },
-    { clock, store: createSharedStore(clock) },
+    { clock, store: wrapStore(createSharedStore(clock)) },
   );
   await limiter.reserve({ ...ann, plan: "pro", cost: { tokens: 1 } });
   assert.equal((await limiter.peek(ann)).plan, "pro");

@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, type Limit, memoryStore, slidingLog, tokenBucket } from "tidegate";
+import { fixedWindow, type Limit, slidingLog, tokenBucket } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
@@ -31,7 +32,7 @@ type Steps = typeof steps extends fc.Arbitrary<infer Value> ? Value : never;
 /** Runs the steps over one limit. Returns the actual uses in order, and the remaining units. */
 function run(limit: Limit, history: Steps): { uses: Use[]; remaining: number } {
   const clock = createManualClock();
-  const store = memoryStore({ clock });
+  const store = new InMemory({ clock });
   const policy = createPolicy("api", { limits: [limit] });
   const part = (cost: number) => ({ policy, key: "a", cost });
   const uses: Use[] = [];

@@ -10,6 +10,7 @@ import {
   type ScheduleOptions,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";
@@ -25,7 +26,7 @@ function create(limits: Limit[], workMs: number, hasSlots = false) {
   const timer = createManualTimer(clock);
   const store = createSharedStore(clock, { slots: hasSlots });
   const nodes = [0, 1, 2, 3].map(() =>
-    createTestLimiter({ api: { limits } }, { clock, store, timer }),
+    createTestLimiter({ api: { limits } }, { clock, store: wrapStore(store), internal: { timer } }),
   );
   const starts: number[] = [];
   const run = (node: number, requests: Requests = request, options?: ScheduleOptions) => {

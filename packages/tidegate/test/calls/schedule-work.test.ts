@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { concurrency } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { bareStore } from "../support/bare-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";
@@ -21,7 +22,10 @@ function create({
   const clock = createManualClock();
   const store = createSharedStore(clock);
   const policies = { job: { limits: [concurrency({ limit: 1, ttl })], shadow, overrides } };
-  const own = createTestLimiter(policies, { clock, store: bare ? bareStore(store) : store });
+  const own = createTestLimiter(policies, {
+    clock,
+    store: bare ? wrapStore(bareStore(store)) : wrapStore(store),
+  });
   const isHeld = async () => (await own.limiter.peek(job)).allowed === false;
   const kinds = () => store.works.map(({ kind }) => kind).join(" ");
   return { ...own, store, isHeld, kinds };

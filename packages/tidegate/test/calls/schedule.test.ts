@@ -11,6 +11,7 @@ import {
   type ScheduleOptions,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";
@@ -36,7 +37,7 @@ const POLICIES: Record<string, PolicyOptions> = {
 function create({ isShared = false, workMs = 0 } = {}) {
   const clock = createManualClock();
   const store = isShared ? createSharedStore(clock) : undefined;
-  const own = createTestLimiter(POLICIES, { clock, store });
+  const own = createTestLimiter(POLICIES, { clock, store: store && wrapStore(store) });
   const startUs = clock.now();
   const log: string[] = [];
   const note = (text: string) => void log.push(`${text} ${(clock.now() - startUs) / 1_000}`);
@@ -105,7 +106,11 @@ test("workers that block their key after a 429 make at most one call each during
   const isBanned = () => clock.now() >= banUs && clock.now() < banUs + 4_000_000;
   const calls = { made: 0, banned: [0, 0, 0, 0] };
   const workers = calls.banned.flatMap((_, index) => {
-    const { limiter } = createTestLimiter(POLICIES, { clock, store, timer });
+    const { limiter } = createTestLimiter(POLICIES, {
+      clock,
+      store: store && wrapStore(store),
+      internal: { timer },
+    });
     const call = async () => {
       const isDenied = isBanned();
       await new Promise<void>((resolve) => timer.after(250, resolve));
@@ -130,7 +135,7 @@ test("permits and a leaky bucket of one policy both apply", async () => {
 
 test("a permit that another node releases is found within a second", async () => {
   const { clock, store, timer, log, schedule } = create({ isShared: true });
-  const other = createTestLimiter(POLICIES, { clock, store }).limiter;
+  const other = createTestLimiter(POLICIES, { clock, store: store && wrapStore(store) }).limiter;
   const held = await other.reserve({ ...slots, cost: 2 });
   schedule("a", slots);
   await timer.advanceMs(10_000);

@@ -14,6 +14,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -106,7 +107,10 @@ test("held permits are kept, and do not count in other algorithms", async () => 
 test("a policy can be added at run time, and its coordination can change", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const { limiter } = createTestLimiter({ api: { limits: hour(10) } }, { clock, store });
+  const { limiter } = createTestLimiter(
+    { api: { limits: hour(10) } },
+    { clock, store: wrapStore(store) },
+  );
   await assert.rejects(limiter.check({ policy: "late", key: "a" }), { code: "UNKNOWN_POLICY" });
   limiter.setPolicy("late", { limits: hour(3), coordination: "local" });
   const late = await limiter.check({ policy: "late", key: "a" });
@@ -168,7 +172,10 @@ test("overrides are replaced with their policy, and describe() shows the current
 test("pending requests keep the limits that applied when they started", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const { limiter } = createTestLimiter({ api: { limits: hour(10) } }, { clock, store });
+  const { limiter } = createTestLimiter(
+    { api: { limits: hour(10) } },
+    { clock, store: wrapStore(store) },
+  );
   const early = limiter.check({ ...a, cost: 8 });
   limiter.setPolicy("api", { limits: hour(5) });
   const late = limiter.check(a);

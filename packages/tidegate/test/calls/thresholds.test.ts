@@ -9,6 +9,7 @@ import {
   type PolicyOptions,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
 import { unitsAt } from "../../src/policy/crossings.ts";
 import { Cluster } from "../stores/gossip/cluster.ts";
@@ -73,7 +74,11 @@ test("the hook receives the crossing of each call once", async () => {
 
 test("a list that is undone across slots reports a crossing that other calls have kept", async () => {
   const store = createSharedStore(createManualClock(), { slots: true });
-  const limiter = createLimiter<string>({ policies: { api: API }, store, telemetry: {} });
+  const limiter = createLimiter<string>({
+    policies: { api: API },
+    store: wrapStore(store),
+    telemetry: {},
+  });
   await limiter.check({ ...k, cost: 79 });
   const list = [k, { ...k, key: "other", cost: 101 }];
   assert.equal((await limiter.check(list)).crossed, undefined);

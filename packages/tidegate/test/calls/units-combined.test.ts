@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -24,7 +25,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     const clock = createManualClock();
     const ai = { limits: [requests, tokens], shadow: true, coordination };
     const store = createSharedStore(clock);
-    const { limiter, timer } = createTestLimiter({ ai }, { clock, store });
+    const { limiter, timer } = createTestLimiter({ ai }, { clock, store: wrapStore(store) });
     for (const shadow of [false, true]) {
       const decision = limiter.check({ ...ann, cost: { tokens: 80 } });
       // A lease is requested after a pause.
@@ -61,7 +62,10 @@ test("blockFor holds under every plan and under own limits, whichever unit denie
 test("a block that a node has cached for one unit denies a plan without it", async () => {
   const clock = createManualClock();
   const ai = { limits: [tokens], plans: { flat: [requests] }, blockFor: "1m" };
-  const { limiter } = createTestLimiter({ ai }, { clock, store: createSharedStore(clock) });
+  const { limiter } = createTestLimiter(
+    { ai },
+    { clock, store: wrapStore(createSharedStore(clock)) },
+  );
   for (const _ of [1, 2]) await limiter.check({ ...ann, cost: { tokens: 80 } });
   const blocked = { policy: "ai", limitName: "blocked", source: "cache" };
   assert.partialDeepStrictEqual(await limiter.check({ ...ann, plan: "flat" }), blocked);
@@ -71,7 +75,10 @@ test("hybrid: a look under a smaller plan does not add a lease of a larger one",
   const clock = createManualClock();
   const plans = { large: [{ ...requests, limit: 1_000 }] };
   const ai = { limits: [requests], plans, coordination: "hybrid" } as const;
-  const { limiter, timer } = createTestLimiter({ ai }, { clock, store: createSharedStore(clock) });
+  const { limiter, timer } = createTestLimiter(
+    { ai },
+    { clock, store: wrapStore(createSharedStore(clock)) },
+  );
   const decision = limiter.check({ ...ann, plan: "large", cost: 20 });
   await timer.advanceMs(20);
   await decision;
@@ -135,7 +142,10 @@ test("a reservation is settled after a reload has removed its plan", async () =>
 test("a list is extended although one of its slots was allowed without the store", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock, { slots: true });
-  const { limiter } = createTestLimiter({ ai: { limits: [streams] } }, { clock, store });
+  const { limiter } = createTestLimiter(
+    { ai: { limits: [streams] } },
+    { clock, store: wrapStore(store) },
+  );
   store.endings.push("ok", "lost");
   const reservation = await limiter.reserve([ann, { ...ann, key: "bob" }]);
   assert.equal(reservation.parts?.[1]?.source, "fail-open");

@@ -10,6 +10,7 @@ import {
   tokenBucket,
   type Warning,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -32,7 +33,11 @@ function create(options: Partial<PolicyOptions> = {}) {
       void (code === "TIDEGATE_STORE_FAILED" || warnings.push(code)),
   };
   const policies = { ai: { limits, ...options }, jobs: { limits: [limits[3]!] } };
-  return { ...createTestLimiter(policies, { clock, store, telemetry }), store, warnings };
+  return {
+    ...createTestLimiter(policies, { clock, store: wrapStore(store), telemetry }),
+    store,
+    warnings,
+  };
 }
 
 async function left(limiter: Limiter, key = "ann") {
@@ -188,7 +193,7 @@ test("a settlement is given up at the end of its ttl, with a warning; closing tr
   assert.equal((await limiter.settle(long, 0)).pending, true);
   await limiter.close();
   assert.equal(timer.size, 0);
-  const other = createTestLimiter({ ai: { limits } }, { clock, store }).limiter;
+  const other = createTestLimiter({ ai: { limits } }, { clock, store: wrapStore(store) }).limiter;
   assert.deepEqual(await left(other), [9, 8_800, 1_170, 2]);
 });
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import { tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { DOWN, failingStore } from "./contract-faults.ts";
 import {
   byUser,
@@ -110,7 +111,10 @@ export function testCalls(name: string, serve: ServeCalls): void {
       ["the key function throws", { key: fail }, 500],
       [
         "the store fails and the policy denies",
-        { limiter: createSetup(failingStore(DOWN), { strict }).limiter, policy: "strict" },
+        {
+          limiter: createSetup(wrapStore(failingStore(DOWN)), { strict }).limiter,
+          policy: "strict",
+        },
         503,
       ],
     ] as const) {

@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { type Store, TidegateError, tokenBucket } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import { TidegateError, tokenBucket } from "tidegate";
+import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
 import { byUser, createSetup, fail, type GuardOptions, get, type Serve } from "./contract-setup.ts";
 
 export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");
 
 /** A shared store that rejects everything. */
-export function failingStore(fault: Error): Store {
+export function failingStore(fault: Error): StoreProtocol {
   return shareStore({
     decide: () => Promise.reject(fault),
     ping: () => Promise.reject(fault),
@@ -121,7 +121,7 @@ export function describeFaults(
   });
 
   it("passes on errors that are not store failures, and never denies because of them", async () => {
-    const { limiter } = createSetup(failingStore(new Error("a bug")));
+    const { limiter } = createSetup(wrapStore(failingStore(new Error("a bug"))));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
     const response = await get(server);
     assert.equal(response.status, 500);
@@ -136,7 +136,7 @@ export function describeFaults(
   });
 
   it("allows requests if the store fails and the policy fails open", async () => {
-    const { limiter } = createSetup(failingStore(DOWN));
+    const { limiter } = createSetup(wrapStore(failingStore(DOWN)));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
     for (let times = 0; times < 10; times += 1) {
       const response = await get(server);
@@ -149,7 +149,7 @@ export function describeFaults(
   it("answers 503 if the store fails and the policy denies", async () => {
     const limits = [tokenBucket({ capacity: 3, refill: "1/10s" })];
     const policies = { strict: { limits, onStoreFailure: "deny" as const } };
-    const { limiter } = createSetup(failingStore(DOWN), policies);
+    const { limiter } = createSetup(wrapStore(failingStore(DOWN)), policies);
     const guard = { limiter, policy: "strict", key: byUser };
     const server = await serve({ guards: [guard] });
     const response = await get(server);

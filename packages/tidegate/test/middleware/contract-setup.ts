@@ -19,6 +19,7 @@ import {
   type Store,
   tokenBucket,
 } from "tidegate";
+import { unwrapStore, wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "./manual-timer.ts";
 import { watchChanges } from "./until.ts";
@@ -125,12 +126,12 @@ export function createSetup(
 ) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
-  const store = watchStore(given ?? memoryStore({ clock }));
+  const store = watchStore(unwrapStore(given ?? memoryStore({ clock })));
   const options = {
     policies: { ...POLICIES, ...policies },
-    store,
+    store: wrapStore(store),
     clock,
-    timer,
+    internal: { timer },
     ...(defaultPolicy === undefined ? {} : { defaultPolicy }),
   };
   const limiter = createLimiter(options);

@@ -5,9 +5,9 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, it } from "node:test";
 import express from "express";
-import { createLimiter, fixedWindow, memoryStore } from "tidegate";
+import { createLimiter, fixedWindow } from "tidegate";
 import { clientAddress, rateLimit } from "tidegate/express";
-import { shareStore } from "tidegate/redis";
+import { InMemory, shareStore, wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSetup } from "./contract-setup.ts";
 import { answerError, EXPRESS } from "./express-adapter.ts";
@@ -166,7 +166,7 @@ describe("rateLimit on Express", () => {
   });
 
   it("does not crash if the client disconnects while the store decides", async () => {
-    const memory = memoryStore({ clock: createManualClock() });
+    const memory = new InMemory({ clock: createManualClock() });
     let release: () => void = () => {};
     const released = new Promise<void>((resolve) => {
       release = resolve;
@@ -176,18 +176,20 @@ describe("rateLimit on Express", () => {
       arrived = resolve;
     });
     const limiter = createLimiter({
-      store: shareStore({
-        async decide(policy, key, cost, consume) {
-          arrived();
-          await released;
-          return memory.decide(policy, key, cost, consume);
-        },
-        ping() {},
-        run: () => assert.fail("only checks are asked for"),
-        split: (parts) => [parts],
-        attach() {},
-        detach() {},
-      }),
+      store: wrapStore(
+        shareStore({
+          async decide(policy, key, cost, consume) {
+            arrived();
+            await released;
+            return memory.decide(policy, key, cost, consume);
+          },
+          ping() {},
+          run: () => assert.fail("only checks are asked for"),
+          split: (parts) => [parts],
+          attach() {},
+          detach() {},
+        }),
+      ),
       policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
     });
     const application = express();

@@ -1,6 +1,6 @@
 // A timer on a manual clock: it fires when the clock moves past its time, and not before.
 
-import type { Timer } from "tidegate";
+import type { Timer } from "tidegate/internal";
 import type { ManualClock } from "../support/manual-clock.ts";
 import { watchChanges } from "./until.ts";
 

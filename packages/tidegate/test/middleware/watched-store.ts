@@ -1,14 +1,15 @@
 // A store that a test can wait for: it reports its calls, and can delay them.
 
-import type { Command, Decision, Store } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import type { Decision } from "tidegate";
+import type { Command, StoreProtocol } from "tidegate/internal";
+import { shareStore } from "tidegate/internal";
 import { watchChanges } from "./until.ts";
 
 /** A call of a store: "decide", or the kind of its work. */
 export type Asked = "decide" | Command["kind"];
 
 /** A store that is watched. */
-export interface WatchedStore extends Store {
+export interface WatchedStore extends StoreProtocol {
   /** Returns the number of calls. */
   count(asked: Asked): number;
   /** Resolves after this many calls. */
@@ -18,7 +19,7 @@ export interface WatchedStore extends Store {
 }
 
 /** Watches a store. */
-export function watchStore(store: Store): WatchedStore {
+export function watchStore(store: StoreProtocol): WatchedStore {
   const counts = new Map<Asked, number>();
   const gates = new Map<Asked, Promise<void>>();
   const changes = watchChanges();

@@ -280,11 +280,6 @@ const table: Rejected[] = [
     () => createLimiter({ policies: { api }, store: untyped("redis://localhost") }),
     'store must be a store made by a function such as redisStore() or postgresStore(), got "redis://localhost"',
   ],
-  [
-    "random beside a store",
-    () => createLimiter({ policies: { api }, store: memoryStore(), random: { next: () => 0 } }),
-    "random must be passed to the store in memory instead: memoryStore({ random })",
-  ],
   ["maxBytes 0", () => memoryStore({ maxBytes: 0 }), "maxBytes must be a positive integer, got 0"],
   [
     "a copy of a limit with a wrong number",
@@ -310,11 +305,6 @@ const table: Rejected[] = [
     "clock invalid",
     () => memoryStore({ clock: untyped({}) }),
     "clock must be a clock in whole microseconds, such as { now: () => 1_000 * Date.now() }, got {}",
-  ],
-  [
-    "sweepSlots",
-    () => memoryStore({ sweepSlots: Number.NaN }),
-    "sweepSlots must be a whole number from 0 to 1000, got NaN",
   ],
   [
     "refill over nothing",

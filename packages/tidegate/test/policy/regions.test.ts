@@ -1,5 +1,6 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
+import { wrapStore } from "tidegate/internal";
 import {
   createLimiter,
   fixedWindow,
@@ -18,7 +19,7 @@ const regions = { eu: 3, us: 1 };
 function limiterIn(region: string | undefined, options: Partial<LimiterOptions> = {}) {
   return createLimiter({
     ...(region === undefined ? {} : { region }),
-    store: createFaultyStore(createManualClock()),
+    store: wrapStore(createFaultyStore(createManualClock())),
     policies: {
       api: {
         limits: [

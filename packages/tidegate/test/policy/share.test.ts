@@ -8,11 +8,11 @@ import {
   fixedWindow,
   type Limit,
   leakyBucket,
-  memoryStore,
   slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { createPolicy, shareOfPolicy } from "../../src/policy/policy.ts";
 import { partOfLimit } from "../../src/policy/share.ts";
@@ -107,7 +107,7 @@ test("units taken under one share count under the next", () => {
   fc.assert(
     fc.property(hardLimit, nodesArbitrary, nodesArbitrary, (limit, before, after) => {
       const policy = createPolicy("api", { limits: [limit] });
-      const store = memoryStore({ clock: createManualClock() });
+      const store = new InMemory({ clock: createManualClock() });
       let permits = 0;
       const allow = (nodes: number) => {
         const share = shareOfPolicy(policy, nodes);

@@ -1,6 +1,7 @@
 // Decisions like those of a store, for tests of code that stores or combines them.
 
-import type { Decision, Policy } from "tidegate";
+import type { Decision } from "tidegate";
+import type { Policy } from "tidegate/internal";
 
 /** Returns a denial by a policy's first limit, with these fields. */
 export function denialOf(

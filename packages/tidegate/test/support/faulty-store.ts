@@ -1,15 +1,15 @@
 // A shared store that fails on command: it rejects, or hangs and then finishes late or never. Keeps its data in memory,
 // on one node or on one for each first letter of a key.
 
-import { type Decision, memoryStore, type Policy, type Store, TidegateError } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import { type Decision, TidegateError } from "tidegate";
+import { InMemory, type Policy, type StoreProtocol, shareStore } from "tidegate/internal";
 import type { ManualClock } from "./manual-clock.ts";
 
 /** Results of calls: "up" succeeds, "down" rejects without effect, "hung" waits for `thaw` or `lose`. */
 export type Mode = "up" | "down" | "hung";
 
 /** The store, and its controls. */
-export interface FaultyStore extends Store {
+export interface FaultyStore extends StoreProtocol {
   /** Sets the results of calls from now on, for one node or, by default, for all. */
   set(mode: Mode, node?: string): void;
   /** All calls in order: "decide", "take", "settle", "ping", ..., followed by a colon and the node. */
@@ -71,7 +71,7 @@ function createCalls(cluster: boolean) {
 
 /** Creates the store. */
 export function createFaultyStore(clock: ManualClock, { cluster = false } = {}): FaultyStore {
-  const memory = memoryStore({ clock });
+  const memory = new InMemory({ clock });
   const { call, calls, hanging, end, set } = createCalls(cluster);
   const nodeOf = (_policy: Policy, key: string) => key[0]!;
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });

@@ -1,4 +1,4 @@
-import type { Scheduler } from "tidegate";
+import type { Scheduler } from "tidegate/internal";
 
 /** A scheduler whose turns end on command. */
 export interface ManualScheduler extends Scheduler {

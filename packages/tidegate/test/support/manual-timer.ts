@@ -1,4 +1,4 @@
-import type { Timer } from "tidegate";
+import type { Timer } from "tidegate/internal";
 import type { ManualClock } from "./manual-clock.ts";
 
 /** A timer on a manual clock. */

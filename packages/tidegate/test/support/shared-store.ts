@@ -1,12 +1,12 @@
 // A shared store for limiters with any coordination. Keeps its data in memory, has slots like a Cluster, and fails on
 // command.
 
-import { type Command, type Decision, memoryStore, type Store, TidegateError } from "tidegate";
-import { shareStore } from "tidegate/redis";
+import { type Decision, TidegateError } from "tidegate";
+import { type Command, InMemory, type StoreProtocol, shareStore } from "tidegate/internal";
 import type { ManualClock } from "./manual-clock.ts";
 
 /** The store, and its controls. */
-export interface SharedStore extends Store {
+export interface SharedStore extends StoreProtocol {
   /** All calls so far, in order. */
   readonly works: Command[];
   /**
@@ -28,7 +28,7 @@ export function createSharedStore(
   clock: ManualClock,
   { slots = false, fail = storeFailure } = {},
 ): SharedStore {
-  const memory = memoryStore({ clock });
+  const memory = new InMemory({ clock });
   const works: Command[] = [];
   const endings: ("ok" | "lost" | "late")[] = [];
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Limit, memoryStore } from "tidegate";
+import type { Limit } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "./manual-clock.ts";
 
@@ -34,7 +35,7 @@ const isChange = (row: Step | PermitStep | Limit[]): row is Limit[] => typeof ro
 export function runSteps(name: string, limits: Limit[], rows: readonly (Step | Limit[])[]): void {
   test(name, () => {
     const clock = createServerClock(TABLE_START_US);
-    const store = memoryStore({ clock });
+    const store = new InMemory({ clock });
     let policy = createPolicy("api", { limits });
     for (const row of rows) {
       if (isChange(row)) {
@@ -60,7 +61,7 @@ export function runPermitSteps(
 ): void {
   test(name, () => {
     const clock = createServerClock(TABLE_START_US);
-    const store = memoryStore({ clock });
+    const store = new InMemory({ clock });
     let policy = createPolicy("jobs", { limits });
     for (const row of rows) {
       if (isChange(row)) {

@@ -1,7 +1,8 @@
 // One key of a policy in a memory store on a manual clock, used by checks or, for policies with permits, by acquire.
 // And a key with visible state, for tests of times that decisions round or leave out.
 
-import { type Decision, type Limit, memoryStore, type Outcome, type PolicyOptions } from "tidegate";
+import type { Decision, Limit, PolicyOptions } from "tidegate";
+import { InMemory, type Outcome } from "tidegate/internal";
 import { longestReset, peek } from "../../src/algorithms/decide.ts";
 import { consumed } from "../../src/algorithms/dispatch.ts";
 import type { EntryLog } from "../../src/algorithms/entry-log.ts";
@@ -32,7 +33,7 @@ export function createTestKey(
 ): TestKey {
   const clock = createServerClock(START_US);
   // Without the sweep the store keeps unused states until the clock steps back, like an open key.
-  const store = memoryStore({ clock, sweepSlots: 0 });
+  const store = new InMemory({ clock, sweepSlots: 0 });
   const policy = createPolicy("api", { ...settings, limits });
   let permits = 0;
   const ttlUs = 20 * 366 * 86_400_000_000;

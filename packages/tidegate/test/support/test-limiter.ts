@@ -27,6 +27,6 @@ export function createTestLimiter(
   const timer = createManualTimer(clock);
   const told: Decision[] = [];
   const telemetry = { onDecision: (decision: Decision) => void told.push(decision) };
-  const limiter = createLimiter({ telemetry, timer, ...options, clock, policies });
+  const limiter = createLimiter({ telemetry, internal: { timer }, ...options, clock, policies });
   return { limiter, clock, timer, told };
 }

@@ -2,8 +2,8 @@
 // if nodes choose different primaries for a while, their logs are merged later.
 
 import { createHmac, timingSafeEqual } from "node:crypto";
-import type { Peer } from "tidegate";
 import type { HttpTransport } from "tidegate/gossip";
+import type { Peer } from "tidegate/internal";
 import { messageOf } from "tidegate/validation";
 import type { ClaimLog, ClaimPage } from "tidegate-quota";
 import { drawBytes } from "../../base/random.ts";

@@ -1,7 +1,7 @@
 // Nodes that share a Redis. It has the primary copy of the log, and the names of the nodes. Nodes store their reports
 // only while somebody watches them. All keys are in one slot.
 
-import type { RedisCommands } from "tidegate/redis";
+import type { RedisCommands } from "tidegate/internal/redis";
 import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
 import { type Timers, within } from "../../base/timers.ts";

@@ -1,6 +1,6 @@
 // Counters of gossip, and access to its state.
 
-import type { GossipMessage, GossipStatus } from "tidegate";
+import type { GossipMessage, GossipStatus } from "tidegate/internal";
 
 export class GossipCounts {
   readonly messages = { sent: 0, received: 0 };

@@ -1,6 +1,6 @@
 // Logs changes of other nodes and of their DNS name, and rejected messages at most once in ten seconds for each reason.
 
-import type { PeerChange } from "tidegate";
+import type { PeerChange } from "tidegate/internal";
 import type { Timers } from "../../base/timers.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
 import type { Logger } from "../../telemetry/logger.ts";

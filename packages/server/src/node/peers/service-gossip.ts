@@ -1,6 +1,6 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
-import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
+import type { TidegateError } from "tidegate";
 import {
   type Gossip,
   gossip,
@@ -8,6 +8,8 @@ import {
   httpTransport,
   type PeerTls,
 } from "tidegate/gossip";
+import type { GossipStatus, Peer, PeerChange } from "tidegate/internal";
+import { unwrapGossip, wrapGossip } from "tidegate/internal";
 import { formatPeerAddress } from "tidegate/validation";
 import { readPemFiles } from "../../config/pem-files.ts";
 import { RANK } from "../../net/account.ts";
@@ -101,10 +103,10 @@ export async function openGossip(
 
 function savedIn(files: SavedCounts | undefined, unsaved: Gossip): Gossip {
   if (files === undefined) return unsaved;
-  return {
-    ...unsaved,
-    open: (context) => unsaved.open({ ...context, save: (lines) => files.addGossip(lines) }),
-  };
+  return wrapGossip({
+    open: (context) =>
+      unwrapGossip(unsaved).open({ ...context, save: (lines) => files.addGossip(lines) }),
+  });
 }
 
 async function openTransport(
@@ -121,21 +123,23 @@ async function openTransport(
       members: members ?? { dns: dns! },
       advertise,
       tls,
-      timer,
-      connections: {
-        // With TLS, only peers complete the handshake.
-        watch: (server, extraBytes) =>
-          watchHttp(server, budget, { allows: () => tls !== undefined, extraBytes }),
-        trust: (socket) => budget.trust(socket, RANK.named),
-      },
-      telemetry: {
-        lost: (reason, peer) => {
-          counts.lost[reason] += 1;
-          if (reason === "unlisted") log.unlistedBy(peer);
+      internal: {
+        timer,
+        connections: {
+          // With TLS, only peers complete the handshake.
+          watch: (server, extraBytes) =>
+            watchHttp(server, budget, { allows: () => tls !== undefined, extraBytes }),
+          trust: (socket) => budget.trust(socket, RANK.named),
         },
-        rejected: (reason, bytes, peer) =>
-          counts.gossiped({ direction: "rejected", bytes, reason }, peer),
-        resolved: log.resolved,
+        telemetry: {
+          lost: (reason, peer) => {
+            counts.lost[reason] += 1;
+            if (reason === "unlisted") log.unlistedBy(peer);
+          },
+          rejected: (reason, bytes, peer) =>
+            counts.gossiped({ direction: "rejected", bytes, reason }, peer),
+          resolved: log.resolved,
+        },
       },
     });
   } catch (error) {

@@ -2,23 +2,25 @@
 // metrics only in a scrape. Labels come from the configuration, and their number is bounded. Keys are never labels.
 
 import type {
-  Adaptation,
   CircuitChange,
   CoordinationName,
   Cost,
   Crossing,
   Decision,
-  GossipMessage,
-  GossipStatus,
-  LeaseEvent,
   OnStoreFailure,
-  PeerChange,
   PolicyOptions,
   Source,
-  Telemetry,
   Warning,
 } from "tidegate";
 import { isCounted } from "tidegate";
+import type {
+  Adaptation,
+  GossipMessage,
+  GossipStatus,
+  InternalTelemetry,
+  LeaseEvent,
+  PeerChange,
+} from "tidegate/internal";
 import {
   type CounterName,
   DEGRADED_MODES,
@@ -144,7 +146,7 @@ function watch(name: string, facts: PolicyFacts): WatchedPolicy {
 }
 
 /** Counts the events of the library in memory. */
-export class ServiceTelemetry implements Telemetry {
+export class ServiceTelemetry implements InternalTelemetry {
   readonly keys = new DistinctKeys();
   readonly policies = new Map<string, WatchedPolicy>();
   /** Calls to the store, by operation. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, memoryStore } from "tidegate";
+import { fixedWindow } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import {
   createHttpClient,
   createManualStore,
@@ -99,7 +100,7 @@ test("metrics are sent in the text format, and compressed if the caller accepts 
 });
 
 test("evictions from the memory store are counted", async (context) => {
-  const store = memoryStore({ maxBytes: 300 });
+  const store = new InMemory({ maxBytes: 300 });
   const policies = {
     roomy: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },
     tight: { limits: [fixedWindow({ limit: 1, window: "36500d" })] },

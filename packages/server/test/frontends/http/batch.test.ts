@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { memoryStore, type Store } from "tidegate";
+import { InMemory, type StoreProtocol } from "tidegate/internal";
 import { API, connect, JOB, serve, socketPath } from "../../../../client/test/support.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { until } from "../../service-support.ts";
@@ -41,10 +41,10 @@ test("a malformed or oversized batch is rejected, and a wrong call has a problem
 });
 
 test("a burst of batches waits for a slow store, and no call is rejected", async (t) => {
-  const memory = memoryStore();
+  const memory = new InMemory();
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
   let asked = 0;
-  const store: Store = {
+  const store: StoreProtocol = {
     run: (command) => memory.run(command),
     split: (parts) => [parts],
     ping() {},

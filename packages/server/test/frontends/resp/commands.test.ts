@@ -2,14 +2,15 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { manualClock, memoryStore } from "tidegate";
+import { manualClock } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { hashToken } from "../../../src/access/token.ts";
 import { accepted, POLICIES as FILE, load, rejected } from "../../config/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
 test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => {
-  const store = memoryStore({ clock: manualClock() });
+  const store = new InMemory({ clock: manualClock() });
   const call = (await startResp(context, { resp: { throttlePolicy: "api" } }, { store })).open();
   const recorded = readFileSync(
     new URL("../../../../../test/fixtures/redis-cell.txt", import.meta.url),

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { appendFile, copyFile, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { connectRedis } from "tidegate/redis";
+import { connectRedis } from "tidegate/internal/redis";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { startRedis } from "../../../../../test/support/redis-server.ts";
 import { sized } from "../../../../../test/support/size.ts";

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, manualClock } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { nextTurn } from "../../../src/base/timers.ts";
@@ -26,7 +27,11 @@ async function open(turnMs: number) {
   await counts.load();
   counts.start({ isStopping: () => true, report() {} });
   const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
-  const limiter = createLimiter({ policies: { api: { limits } }, store: counts.store, clock });
+  const limiter = createLimiter({
+    policies: { api: { limits } },
+    store: wrapStore(counts.store),
+    clock,
+  });
   const take = (key: string) => limiter.checkNow({ policy: "api", key });
   const files = () => globSync(`${directory}/counts/*.rows`);
   const assertSaves = (key: string) => {

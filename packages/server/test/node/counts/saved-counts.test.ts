@@ -14,6 +14,7 @@ import { open as openFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createLimiter, fixedWindow, manualClock } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
@@ -51,7 +52,11 @@ async function open(directory: string, host = 0, whileWaiting = (): unknown => u
   });
   await counts.load();
   const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
-  const limiter = createLimiter({ policies: { api: { limits } }, store: counts.store, clock });
+  const limiter = createLimiter({
+    policies: { api: { limits } },
+    store: wrapStore(counts.store),
+    clock,
+  });
   const node = {
     problems: [] as readonly string[],
     isStopping: false,

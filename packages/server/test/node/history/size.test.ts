@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { test } from "node:test";
-import { connectRedis } from "tidegate/redis";
+import { connectRedis } from "tidegate/internal/redis";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";

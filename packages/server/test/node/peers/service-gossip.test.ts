@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
-import { fixedWindow, type PeerChange, type PolicyOptions, TidegateError } from "tidegate";
+import { fixedWindow, type PolicyOptions, TidegateError } from "tidegate";
+import type { PeerChange } from "tidegate/internal";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";

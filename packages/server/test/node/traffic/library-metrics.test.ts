@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { CircuitState, GossipStatus, Telemetry, Warning } from "tidegate";
+import type { CircuitState, Warning } from "tidegate";
+import type { GossipStatus, InternalTelemetry } from "tidegate/internal";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { REMAINING_BOUNDS } from "tidegate/validation";
 import { systemTimers } from "../../../src/base/timers.ts";
@@ -42,14 +43,14 @@ function watch() {
     }
     return text;
   }
-  return { meter, telemetry: telemetry as Required<Telemetry>, warnings, scrape };
+  return { meter, telemetry: telemetry as Required<InternalTelemetry>, warnings, scrape };
 }
 
 const change = (node: string, state: CircuitState, timeoutMs = 50) => {
   return { node, timeoutMs, state, reason: "no answer" };
 };
 
-function sendEvents(telemetry: Telemetry): void {
+function sendEvents(telemetry: InternalTelemetry): void {
   for (const [index, source] of SOURCES.entries()) {
     for (const remaining of REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]).slice(index)) {
       const flags = { allowed: remaining % 3 > 0, soft: remaining === 5, nearLimit: remaining < 3 };

@@ -11,7 +11,7 @@ import type { CheckRequest, Limiter } from "../../limiter.ts";
 import { MAX_DURATION_MS } from "../../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../../options/options.ts";
 import type { PolicyOptions } from "../../policy/policy-options.ts";
-import type { Store } from "../../ports/store.ts";
+import type { Store } from "../../ports/handles.ts";
 
 /** Options of all drop-in stores. */
 export interface DropInOptions {

@@ -6,8 +6,8 @@ import { TidegateError } from "../../errors.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
-import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
-import type { GossipStatus, Telemetry, Warning } from "../../ports/telemetry.ts";
+import type { Command, Outcome, Part, StoreProtocol, TakeCommand } from "../../ports/store.ts";
+import type { GossipStatus, InternalTelemetry, Warning } from "../../ports/telemetry.ts";
 import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
 import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
 import { addRefill, estimateWaitUs, Shares } from "./allowance/shares.ts";
@@ -64,7 +64,7 @@ const RETENTION_US = 30_000_000;
  * With files, B first loads its old store and versions. It then needs only the later writes, unless A has compacted
  * some of them already.
  */
-export class GossipingStore implements Store {
+export class GossipingStore implements StoreProtocol {
   readonly #policies: KeyPolicies;
   readonly #store: CountingStore;
   readonly #context: NodeContext;
@@ -204,12 +204,12 @@ export class GossipingStore implements Store {
     await this.#joining.joined;
   }
 
-  attach(telemetry: Telemetry | undefined): void {
+  attach(telemetry: InternalTelemetry | undefined): void {
     this.#store.attach(telemetry);
   }
 
   /** Sends the last counts to the other nodes first. */
-  async detach(telemetry: Telemetry | undefined): Promise<void> {
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     await this.#opening.catch(() => undefined);
     await this.#gossiper.close();
     await this.#store.detach(telemetry);

@@ -7,8 +7,8 @@ import { reasonOf, type TidegateError, unavailable } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import { MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Part, Store } from "../../ports/store.ts";
-import type { CircuitState, Telemetry } from "../../ports/telemetry.ts";
+import type { Part, StoreProtocol } from "../../ports/store.ts";
+import type { CircuitState, InternalTelemetry } from "../../ports/telemetry.ts";
 import { CallQueue } from "./call-queue.ts";
 import { FailureReport } from "./failure-report.ts";
 import {
@@ -50,8 +50,8 @@ const WARN_EVERY_US = 60_000_000;
 const MAX_CIRCUITS = 10_000;
 
 export interface CircuitOptions extends Timing {
-  readonly store: Pick<Store, "ping" | "nodeOf" | "connecting" | "isServerless">;
-  readonly telemetry: Telemetry | undefined;
+  readonly store: Pick<StoreProtocol, "ping" | "nodeOf" | "connecting" | "isServerless">;
+  readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
   /** Of all calls to the store. Default: the timeout of the circuit. */
   readonly shortestTimeoutMs?: () => number;

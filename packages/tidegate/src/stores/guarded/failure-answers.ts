@@ -12,7 +12,7 @@ import type {
   LeaseCommand,
   Outcome,
   Part,
-  Store,
+  StoreProtocol,
   TakeCommand,
 } from "../../ports/store.ts";
 
@@ -23,14 +23,14 @@ const RETRY_MS = 1_000;
 export type ChangeCommand = Exclude<Command, TakeCommand | LeaseCommand>;
 
 export class FailureAnswers {
-  readonly #memory: Store;
+  readonly #memory: StoreProtocol;
   readonly #clock: Clock;
   readonly #nodes: () => number;
   /** Receipts for units taken in memory, which must be returned there. */
   readonly #receipts = new WeakSet<object>();
 
   /** @param nodes returns the number of nodes that share each limit. */
-  constructor(memory: Store, clock: Clock, nodes: () => number) {
+  constructor(memory: StoreProtocol, clock: Clock, nodes: () => number) {
     this.#memory = memory;
     this.#clock = clock;
     this.#nodes = nodes;

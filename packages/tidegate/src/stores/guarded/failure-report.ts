@@ -1,8 +1,8 @@
 // Reports calls that failed while their circuit stayed closed. Their answers are degraded, but no change of the circuit
 // would show that. The report waits, because the true reason may arrive after the timeout, or the circuit may open.
 
-import type { Store } from "../../ports/store.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
+import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import type { Timing } from "./timeout.ts";
 
 const DELAY_MS = 1_500;
@@ -10,8 +10,8 @@ const DELAY_MS = 1_500;
 const QUIET_MS = 10_000;
 
 export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
-  readonly telemetry: Telemetry | undefined;
-  readonly store: Pick<Store, "isServerless">;
+  readonly telemetry: InternalTelemetry | undefined;
+  readonly store: Pick<StoreProtocol, "isServerless">;
 }
 
 export class FailureReport {

@@ -3,8 +3,8 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf } from "../../ports/parts.ts";
-import type { Command, LeaseCommand, Outcome, Store } from "../../ports/store.ts";
-import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
+import type { Command, LeaseCommand, Outcome, StoreProtocol } from "../../ports/store.ts";
+import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
 import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit, Circuits } from "./circuit.ts";
 import type { DenialCache } from "./denial-cache.ts";
@@ -12,9 +12,9 @@ import { type ChangeCommand, type FailureAnswers, throwUnavailable } from "./fai
 import { PatientReads } from "./patient-reads.ts";
 
 export interface GuardedChangesOptions {
-  readonly store: Store;
+  readonly store: StoreProtocol;
   readonly clock: Clock;
-  readonly telemetry: Telemetry | undefined;
+  readonly telemetry: InternalTelemetry | undefined;
   readonly circuits: Circuits;
   readonly denials: DenialCache;
   readonly answers: FailureAnswers;

@@ -12,11 +12,11 @@ import type {
   Command,
   Outcome,
   Part,
-  Store,
   StoreContext,
+  StoreProtocol,
   TakeCommand,
 } from "../../ports/store.ts";
-import { reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
+import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
 import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DenialCache } from "./denial-cache.ts";
@@ -31,9 +31,9 @@ const PING_MS = 1_000;
 
 export interface GuardOptions extends StoreContext {
   /** The store that all nodes share. */
-  readonly store: Store;
+  readonly store: StoreProtocol;
   /** Counts this node's share of each limit while the shared store is unavailable. */
-  readonly memory: Store;
+  readonly memory: StoreProtocol;
   /** Unique ID of this node. */
   readonly id: string;
 }
@@ -53,9 +53,9 @@ interface RoutedTake {
   wasSent?: boolean;
 }
 
-export class GuardedStore implements Store {
+export class GuardedStore implements StoreProtocol {
   readonly #options: GuardOptions;
-  readonly #store: Store;
+  readonly #store: StoreProtocol;
   readonly #clock: Clock;
   readonly #denials = new DenialCache();
   readonly #circuits: Circuits;
@@ -218,13 +218,13 @@ export class GuardedStore implements Store {
     }
   }
 
-  attach(telemetry: Telemetry | undefined): void {
+  attach(telemetry: InternalTelemetry | undefined): void {
     this.#users += 1;
     this.#store.attach(telemetry);
     this.#options.memory.attach(telemetry);
   }
 
-  async detach(telemetry: Telemetry | undefined): Promise<void> {
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     this.#users -= 1;
     if (this.#users === 0) {
       this.#nodes.stop();

@@ -2,7 +2,7 @@
 // unavailable, the last count stays in use.
 
 import type { Random } from "../../ports/random.ts";
-import type { Store } from "../../ports/store.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
 import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 
 /** Longest time between announcements, and the silence after which a node is no longer counted. */
@@ -22,7 +22,7 @@ const CERTAIN_ANSWERS = 4;
 const FRESH_US = 2_000_000;
 
 export interface LiveNodesOptions extends Timing {
-  readonly store: Store;
+  readonly store: StoreProtocol;
   /** Unique ID of this limiter. */
   readonly id: string;
   /** Number of nodes to assume until the store has reported it. */

@@ -5,7 +5,7 @@ import { isUnavailable, reasonOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { Store } from "../../ports/store.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
 
 /** A call exceeded its timeout. */
@@ -51,7 +51,7 @@ export interface Load {
 
 /** A timeout begins when the store has a connection. */
 export interface TimeoutOptions extends Timing {
-  readonly store: Pick<Store, "connecting">;
+  readonly store: Pick<StoreProtocol, "connecting">;
 }
 
 /**

@@ -10,7 +10,7 @@ import type { Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Outcome } from "../../ports/store.ts";
-import { type LeaseEvent, reportCrossed, type Telemetry } from "../../ports/telemetry.ts";
+import { type InternalTelemetry, type LeaseEvent, reportCrossed } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
 import type { Timing } from "../guarded/timeout.ts";
 import type { Lease, LeaseWaiter, SentLeaseRequest } from "./lease.ts";
@@ -32,7 +32,7 @@ export interface LeaseKeeperOptions extends Timing {
   readonly store: GuardedStore;
   /** Unique ID of this node. */
   readonly id: string;
-  readonly telemetry: Telemetry | undefined;
+  readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
 }
 

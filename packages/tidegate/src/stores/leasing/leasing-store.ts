@@ -6,8 +6,8 @@ import type { Decision } from "../../decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { isPlainTake, partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Command, Outcome, Part, StoreProtocol, TakeCommand } from "../../ports/store.ts";
+import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
 import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
@@ -20,7 +20,7 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
   readonly clock: SteadyClock;
 }
 
-export class LeasingStore implements Store {
+export class LeasingStore implements StoreProtocol {
   readonly #store: GuardedStore;
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
@@ -133,12 +133,12 @@ export class LeasingStore implements Store {
     return this.#store.ping();
   }
 
-  attach(telemetry: Telemetry | undefined): void {
+  attach(telemetry: InternalTelemetry | undefined): void {
     this.#store.attach(telemetry);
   }
 
   /** Returns all leases to the store first. */
-  async detach(telemetry: Telemetry | undefined): Promise<void> {
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     await this.#keeper.close();
     await this.#store.detach(telemetry);
   }

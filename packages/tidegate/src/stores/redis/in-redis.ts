@@ -16,9 +16,9 @@ import {
   type Outcome,
   type Part,
   SPLIT_AGAIN,
-  type Store,
+  type StoreProtocol,
 } from "../../ports/store.ts";
-import type { Telemetry, Warning } from "../../ports/telemetry.ts";
+import type { InternalTelemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/system-clock.ts";
 import { ANNOUNCE } from "./announce.ts";
@@ -72,7 +72,7 @@ export interface InRedisOptions {
 }
 
 /** The store over given commands. Tests pass their own script. */
-export class InRedis implements Store {
+export class InRedis implements StoreProtocol {
   readonly isServerless: boolean;
   readonly #commands: RedisCommands;
   readonly #script: Script;
@@ -324,7 +324,7 @@ export class InRedis implements Store {
     return Number(await this.#calls.sendAlone("announce", args));
   }
 
-  attach(telemetry: Telemetry | undefined): void {
+  attach(telemetry: InternalTelemetry | undefined): void {
     this.#users += 1;
     this.#listeners.add(telemetry);
     if (this.#users === 1 && !this.isServerless) this.#watch();
@@ -344,7 +344,7 @@ export class InRedis implements Store {
     this.#stopWatching = this.#commands.watch?.({ lost, onWarning: this.#warn });
   }
 
-  async detach(telemetry: Telemetry | undefined): Promise<void> {
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     this.#flush();
     if (this.#waitingCalls > 0) {
       // A client may wait for ever.

@@ -1,6 +1,5 @@
 // Entry point "tidegate/redis".
 
-export { shareStore } from "../share-store.ts";
 export type { RedisSend } from "./any-client.ts";
 export type {
   IoredisLike,
@@ -8,9 +7,8 @@ export type {
   NodeRedisLike,
   NodeRedisSentinelLike,
   RedisClient,
-  RedisCommands,
 } from "./client.ts";
 export type { HashTag } from "./key.ts";
-export { connectRedis, type RedisStoreOptions, redisStore } from "./redis-store.ts";
+export { type RedisStoreOptions, redisStore } from "./redis-store.ts";
 export type { RedisTls } from "./redis-tls.ts";
 export type { UpstashLike } from "./upstash.ts";

@@ -1,17 +1,12 @@
 // Creates the Redis store: checks the options and opens the connection. in-redis.ts has the store itself.
 
-import {
-  optionError,
-  positiveInteger,
-  validateOptions,
-  validatePort,
-} from "../../options/options.ts";
+import { optionError, positiveInteger, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../../options/redis-url.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
+import { type Store, wrapStore } from "../../ports/handles.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { Store } from "../../ports/store.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock, watchPauses } from "../../runtime/system-clock.ts";
 import { shareStore } from "../share-store.ts";
@@ -60,10 +55,16 @@ export interface RedisStoreOptions {
    * between Redis and its replica longer. With a `client`, it must be a single connection, which nothing else uses.
    */
   readonly replicas?: number | undefined;
-  /** Source of the jitter on reconnects of a `url`. */
-  readonly random?: Random;
-  /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
-  readonly scheduler?: Scheduler;
+  /**
+   * For the tests of Tidegate. Any release may change it.
+   * @internal
+   */
+  readonly internal?: {
+    /** Source of the jitter on reconnects of a `url`. */
+    readonly random?: Random;
+    /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
+    readonly scheduler?: Scheduler;
+  };
 }
 
 const DEFAULT_MAX_BATCH = 128;
@@ -83,10 +84,9 @@ export function redisStore(options: RedisStoreOptions): Store {
     "hashTag",
     "maxBatch",
     "replicas",
-    "random",
-    "scheduler",
+    "internal",
   ]);
-  const { url, tls, send, random, scheduler, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
+  const { url, tls, send, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
   const given = (["url", "client", "send"] as const).filter((name) => options[name] !== undefined);
   if (given.length !== 1) {
     const sentence = "redisStore must be given one of url, client and send";
@@ -99,32 +99,28 @@ export function redisStore(options: RedisStoreOptions): Store {
   if (hashTag !== undefined && typeof hashTag !== "function") {
     throw optionError("hashTag", "a function of a policy and a key that returns a text", hashTag);
   }
-  validatePort("random", random, "next");
-  if (url === undefined) {
-    for (const [field, value] of Object.entries({ tls, random })) {
-      if (value === undefined) continue;
-      const expected = "left out with a client: it is only for the connections of a url";
-      throw invalid({ path: [field], expected });
-    }
+  if (url === undefined && tls !== undefined) {
+    const expected = "left out with a client: it is only for the connections of a url";
+    throw invalid({ path: ["tls"], expected });
   }
-  validatePort("scheduler", scheduler, "afterTurn");
   const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
   positiveInteger("maxBatch", maxBatch, 1_000);
   if (replicas !== undefined) positiveInteger("replicas", replicas, MAX_REPLICAS);
   const checked = { ...options, prefix, maxBatch };
   let store = connect(checked);
   // Its own connection closes with the last limiter. A later limiter, as in the next test, gets a new one.
-  return shareStore(store, () => {
+  const shared = shareStore(store, () => {
     if (store.closed) store = connect(checked);
     return store;
   });
+  return wrapStore(shared);
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
-  const { scheduler, hashTag, prefix, replicas, maxBatch } = options;
+  const { internal, hashTag, prefix, replicas, maxBatch } = options;
   const commands = commandsOf(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
-  const afterTurn = scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
+  const afterTurn = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   const nameOf = createKeyNames(prefix, hashTag);
   return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
@@ -142,7 +138,7 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   });
 }
 
-function commandsOf({ url, tls, random, client, send }: RedisStoreOptions): RedisCommands {
+function commandsOf({ url, tls, internal, client, send }: RedisStoreOptions): RedisCommands {
   if (send !== undefined) return adaptSend(send);
   if (isUpstash(client)) return adaptUpstash(client);
   if (IS_WORKER) {
@@ -152,7 +148,9 @@ function commandsOf({ url, tls, random, client, send }: RedisStoreOptions): Redi
       remedy: "pass a client of @upstash/redis, or call a Tidegate service with tidegate-client",
     });
   }
-  return client === undefined ? new OwnConnection(url!, tls, random) : adaptClient(client);
+  return client === undefined
+    ? new OwnConnection(url!, tls, internal?.random)
+    : adaptClient(client);
 }
 
 /** @throws TidegateError INVALID_OPTION if the client may send a WAIT on another connection than the call before it. */
@@ -164,12 +162,4 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
     remark: "send, Upstash, pools, Clusters and the Sentinels of redis may use several",
     remedy: "pass a url instead",
   });
-}
-
-/**
- * Opens a connection for other data beside the counts, with the addresses, timeouts and reconnects of redisStore().
- * @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed.
- */
-export function connectRedis(url: string, tls?: RedisTls): RedisCommands {
-  return new OwnConnection(url, tls);
 }

@@ -5,7 +5,7 @@ import type { Decision } from "../../decision.ts";
 import { messageOf, unavailable } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
+import type { Command, Outcome, Part, StoreProtocol } from "../../ports/store.ts";
 import { createSystemId, microtaskScheduler } from "../../runtime/system.ts";
 import type { RowCall, RowResult } from "../rows/row-batch.ts";
 import { readWire, writeWire } from "./object-wire.ts";
@@ -15,7 +15,7 @@ type SendToObject = (object: string, body: string) => Promise<string>;
 
 const OBJECT_PREFIX = "tidegate-";
 
-export class InObjects implements Store {
+export class InObjects implements StoreProtocol {
   readonly isServerless = true;
   readonly #objects: number;
   readonly #send: SendToObject;

@@ -2,7 +2,7 @@
 
 import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
-import type { Store } from "../../ports/store.ts";
+import { type Store, wrapStore } from "../../ports/handles.ts";
 import { InPostgres, type PostgresClient, type PostgresPool, schemaOf } from "./in-postgres.ts";
 import { sqlStore } from "./sql-store.ts";
 
@@ -37,7 +37,7 @@ export function postgresStore(options: PostgresStoreOptions): Store {
     const expected = "a Pool of the package pg";
     throw invalid({ path: ["pool"], expected, remedy: "pass new pg.Pool({ connectionString })" });
   }
-  return sqlStore(new InPostgres(pool, validateTable(table)));
+  return wrapStore(sqlStore(new InPostgres(pool, validateTable(table))));
 }
 
 /**

@@ -3,9 +3,9 @@
 import { resolve } from "node:path";
 import { messageOf } from "../../errors.ts";
 import { optionError, validateOptions } from "../../options/options.ts";
-import type { Store } from "../../ports/store.ts";
+import { type Store, wrapStore } from "../../ports/handles.ts";
 import { createWallClock } from "../../runtime/system-clock.ts";
-import { telemetryOf } from "../share-store.ts";
+import { createTelemetryOf } from "../share-store.ts";
 import { InSqlite } from "./in-sqlite.ts";
 import { sqlStore } from "./sql-store.ts";
 
@@ -37,8 +37,8 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   };
   try {
     const store = sqlStore(new InSqlite(path, createWallClock()));
-    store.telemetryOf = (given, clock) => telemetryOf(given, clock, texts);
-    return store;
+    store.telemetryOf = createTelemetryOf(texts);
+    return wrapStore(store);
   } catch (error) {
     const expected =
       "a new file or a database of SQLite, in a folder that exists; this process must be able to write to both";

@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { GossipStatus } from "tidegate/internal";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
-import { fixedWindow, type GossipStatus } from "../../../src/index.ts";
+import { fixedWindow } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { withSteady } from "../../../src/runtime/steady-clock.ts";
 import { CountedKeys } from "../../../src/stores/gossip/counts/counted-keys.ts";

@@ -1,13 +1,9 @@
 // Nodes that gossip in virtual time, over a network that loses, repeats, delays and cuts off.
 
+import type { GossipMessage, GossipStatus, InternalTelemetry, PeerChange } from "tidegate/internal";
+import { unwrapGossip, wrapGossip } from "tidegate/internal";
 import { createLoop, VirtualTime } from "../../../../simulator/src/world/virtual-time.ts";
-import type { GossipMessage, Telemetry } from "../../../src/index.ts";
-import {
-  createLimiter,
-  type GossipStatus,
-  type Limiter,
-  type PeerChange,
-} from "../../../src/index.ts";
+import { createLimiter, type Limiter } from "../../../src/index.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import type { SavedLines } from "../../../src/ports/gossip-context.ts";
 import type { Random } from "../../../src/ports/random.ts";
@@ -46,7 +42,7 @@ export interface ClusterOptions {
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly nodes: number;
   readonly random: Random;
-  readonly telemetry?: Pick<Telemetry, "onThreshold">;
+  readonly telemetry?: Pick<InternalTelemetry, "onThreshold">;
   readonly interval?: string;
   readonly regionInterval?: string;
   readonly region?: (node: number) => string;
@@ -79,7 +75,7 @@ function withFile(node: ClusterNode, lines: readonly string[], options: GossipOp
     return [...lines];
   };
   const unsaved = gossip(options);
-  return { ...unsaved, open: (context) => unsaved.open({ ...context, save }) };
+  return wrapGossip({ open: (context) => unwrapGossip(unsaved).open({ ...context, save }) });
 }
 
 /** Nodes, the network between them, and the time that passes. */
@@ -171,9 +167,7 @@ export class Cluster {
           ? {}
           : { steady: () => time.nowUs - START_US + 7_000_000 * index }),
       },
-      timer: loop,
-      scheduler: loop,
-      random,
+      internal: { timer: loop, scheduler: loop, random },
       telemetry: {
         ...this.#options.telemetry,
         gossipWatched: (status) => {
@@ -182,7 +176,7 @@ export class Cluster {
         peerChanged: (change) => void node.changes.push(change),
         onWarning: ({ code }) => void node.warnings.push(code),
         gossiped: (message) => void node.messages.push(message),
-      },
+      } as InternalTelemetry,
     });
     this.nodes[index] = node;
     return node;

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type CircuitChange, fixedWindow, type Scheduler } from "tidegate";
+import { type CircuitChange, fixedWindow } from "tidegate";
+import type { Scheduler } from "tidegate/internal";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { Circuits } from "../../../src/stores/guarded/circuit.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";

@@ -6,11 +6,11 @@ import {
   concurrency,
   type Decision,
   fixedWindow,
-  memoryStore,
   type PolicyOptions,
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";
@@ -32,7 +32,7 @@ function createAnswers(nodes = 2) {
   return {
     clock,
     live,
-    answers: new FailureAnswers(memoryStore({ clock }), clock, () => live.nodes),
+    answers: new FailureAnswers(new InMemory({ clock }), clock, () => live.nodes),
   };
 }
 

@@ -10,6 +10,7 @@ import {
   type PolicyOptions,
   type Warning,
 } from "tidegate";
+import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { createFaultyStore, type FaultyStore, type Mode } from "../../support/faulty-store.ts";
 import { createManualClock, type ManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, type ManualTimer, settled } from "../../support/manual-timer.ts";
@@ -72,16 +73,18 @@ export function createGuardedLimiter(
   const late: Decision[] = [];
   const warnings: Warning[] = [];
   const limiter = createLimiter({
-    store,
+    store: wrapStore(store),
     clock,
-    timer,
-    random: { next: () => 0 },
-    scheduler: { afterTurn: (work) => void setImmediate(work) },
+    internal: {
+      timer,
+      random: { next: () => 0 },
+      scheduler: { afterTurn: (work) => void setImmediate(work) },
+    },
     telemetry: {
       onCircuitChange: (change) => void changes.push(change),
       answeredLate: (decision) => void late.push(decision),
       onWarning: (warning) => void warnings.push(warning),
-    },
+    } as InternalTelemetry,
     policies,
     ...rest,
   });

@@ -57,7 +57,7 @@ test("a hanging store has a second to answer, and concurrent pings share one cal
 test("an answer that arrived within the timeout counts, even after a pause of the process", async () => {
   const turns: (() => void)[] = [];
   const { limiter, store, timer } = createGuardedLimiter(undefined, {
-    scheduler: { afterTurn: (work) => void turns.push(work) },
+    internal: { scheduler: { afterTurn: (work) => void turns.push(work) } },
   });
   await settled();
   store.set("hung");

@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, type Limit, memoryStore } from "tidegate";
+import { fixedWindow, type Limit } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { FailureAnswers } from "../../../src/stores/guarded/failure-answers.ts";
@@ -52,7 +53,7 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
   const clock = createManualClock(START_US);
   const policy = createPolicy("api", { limits: [limit], onStoreFailure: "local" });
   const answers = Array.from({ length: nodes }, () => {
-    return new FailureAnswers(memoryStore({ clock }), clock, () => nodes);
+    return new FailureAnswers(new InMemory({ clock }), clock, () => nodes);
   });
   let allowed = 0;
   let asked = first;
@@ -145,7 +146,7 @@ for (const { name, nodes, steps, most } of OUTAGES) {
   test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
     const limits = [fixedWindow({ limit: 60, window: "1h" })];
     const policies = { api: { limits, onStoreFailure: "local" } } as const;
-    const shared = memoryStore({ clock: createManualClock() });
+    const shared = new InMemory({ clock: createManualClock() });
     const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
     for (const { store } of all) {
       const { decide } = store;

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fixedWindow, memoryStore, TidegateError } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
@@ -13,9 +14,9 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
   const clock = createManualClock();
   const store = createSharedStore(clock);
   const limiter = createLimiter({
-    store,
+    store: wrapStore(store),
     clock,
-    timer: createManualTimer(clock),
+    internal: { timer: createManualTimer(clock) },
     policies: {
       standard: { limits },
       deny: { limits, onStoreFailure: "deny" },
@@ -44,7 +45,7 @@ test("an error that is not the store's failure is passed to the caller", async (
   const clock = createManualClock();
   const fail = () => new TidegateError("INVALID_REQUEST", "id must be new");
   const store = createSharedStore(clock, { fail });
-  const limiter = createLimiter({ store, clock, policies: { api: { limits } } });
+  const limiter = createLimiter({ store: wrapStore(store), clock, policies: { api: { limits } } });
   store.endings.push("lost");
   await assert.rejects(limiter.check({ policy: "api", key: "k" }, { id: "i" }), /id must be new/);
   await limiter.close();
@@ -124,7 +125,7 @@ test("a store in memory has no circuit breaker: it cannot fail, and is always ca
   const timer = createManualTimer(clock);
   const store = memoryStore({ clock });
   const policies = { api: { limits, onStoreFailure: "deny", timeout: "1ms" } } as const;
-  const limiter = createLimiter({ store, clock, timer, policies });
+  const limiter = createLimiter({ store, clock, internal: { timer }, policies });
   await limiter.check({ policy: "api", key: "k", cost: 10 });
   for (let time = 0; time < 2; time += 1) {
     assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "local");

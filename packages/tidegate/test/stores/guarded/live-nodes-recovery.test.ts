@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Store } from "../../../src/ports/store.ts";
+import type { StoreProtocol } from "../../../src/ports/store.ts";
 import { LiveNodes } from "../../../src/stores/guarded/live-nodes.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
@@ -19,7 +19,7 @@ function start(expected: number) {
     return world.answer;
   };
   const nodes = new LiveNodes({
-    store: { announce } as Partial<Store> as Store,
+    store: { announce } as Partial<StoreProtocol> as StoreProtocol,
     id: "a",
     expectedNodes: expected,
     clock,

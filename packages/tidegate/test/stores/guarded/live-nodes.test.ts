@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Store } from "tidegate";
+import type { StoreProtocol } from "tidegate/internal";
 import { LiveNodes } from "../../../src/stores/guarded/live-nodes.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -191,7 +191,7 @@ test("a store without registrations keeps the expected count, without a timer", 
   const { announce, ...store } = createFaultyStore(clock);
   assert.equal(typeof announce, "function");
   const nodes = new LiveNodes({
-    store: store as Store,
+    store: store as StoreProtocol,
     clock,
     timer,
     scheduler: { afterTurn: setImmediate },

@@ -11,6 +11,7 @@ import {
   type Limiter,
   type PolicyOptions,
 } from "tidegate";
+import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import {
   assertFloodIsLimited,
   createPacedStore,
@@ -28,13 +29,13 @@ const range = (length: number) => Array.from({ length }, (_, index) => index);
 function createPaced(options: Partial<PolicyOptions> = {}, paced = createPacedStore()) {
   const events = { shed: 0, opened: 0 };
   const limiter: Limiter = createLimiter({
-    store: paced.store,
+    store: wrapStore(paced.store),
     clock: paced.clock,
-    timer: paced.timer,
+    internal: { timer: paced.timer },
     telemetry: {
       shed: () => void events.shed++,
       onCircuitChange: () => void events.opened++,
-    },
+    } as InternalTelemetry,
     coordination: options.coordination ?? "central",
     policies: {
       api: { limits, overrides: [{ key: "bot", blocked: true }], ...options },
@@ -182,9 +183,9 @@ test("a burst of different keys is sent at once; late answers to it are overload
 test("with a long timeout too, a burst stays below the calls that Redis may have in flight", () => {
   const { store, clock, timer, calls } = createPacedStore();
   const limiter = createLimiter({
-    store,
+    store: wrapStore(store),
     clock,
-    timer,
+    internal: { timer },
     policies: { api: { limits, timeout: "1s" } },
   });
   for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });

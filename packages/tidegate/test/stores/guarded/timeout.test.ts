@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { memoryStore, TidegateError } from "tidegate";
+import { TidegateError } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { Circuit } from "../../../src/stores/guarded/circuit.ts";
 import {
   NoAnswerError,
@@ -21,7 +22,7 @@ function createTestCircuit() {
   const timer = createManualTimer(clock);
   const scheduler = createManualScheduler();
   const votes: string[] = [];
-  const store = bareStore(memoryStore());
+  const store = bareStore(new InMemory());
   const options = { store, clock, timer, scheduler, random: { next: () => 0 } };
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
   circuit.generation = 7;

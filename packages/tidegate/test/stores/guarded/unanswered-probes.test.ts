@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
-import type { Store } from "../../../src/ports/store.ts";
+import type { StoreProtocol } from "../../../src/ports/store.ts";
 import { Circuits } from "../../../src/stores/guarded/circuit.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
@@ -17,7 +17,7 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const circuits = new Circuits({
-    store: { ping } as Partial<Store> as Store,
+    store: { ping } as Partial<StoreProtocol> as StoreProtocol,
     telemetry: undefined,
     clock,
     timer,

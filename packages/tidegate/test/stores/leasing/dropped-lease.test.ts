@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Decision, fixedWindow, type Limiter } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
@@ -35,7 +36,10 @@ for (const [name, happen] of ways) {
   test(`waiting checks are answered after ${name}`, async () => {
     const clock = createManualClock();
     const store = createSharedStore(clock);
-    const { limiter, timer } = createTestLimiter({ api: POLICY }, { clock, store });
+    const { limiter, timer } = createTestLimiter(
+      { api: POLICY },
+      { clock, store: wrapStore(store) },
+    );
     // The store was just called, so the next key waits for some milliseconds.
     await limiter.check({ policy: "api", key: "one" });
     let answer: Decision | undefined;
@@ -56,7 +60,7 @@ test("no lease is requested while its key is being reset", async () => {
   const clock = createManualClock();
   const store = createFaultyStore(clock);
   const policy = { ...POLICY, timeout: "1s" };
-  const { limiter, timer } = createTestLimiter({ api: policy }, { clock, store });
+  const { limiter, timer } = createTestLimiter({ api: policy }, { clock, store: wrapStore(store) });
   await Promise.all([limiter.check(TWO), timer.advanceMs(10)]);
   store.set("hung");
   const reset = limiter.reset(TWO);

@@ -12,6 +12,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
@@ -306,7 +307,11 @@ test("hot keys are refreshed at the same rate for any key length", async () => {
 test("limits that do not support leases are rejected", () => {
   const store = createSharedStore(createManualClock());
   const create = (limits: readonly Limit[]) => {
-    return createLimiter({ store, coordination: "hybrid", policies: { api: { limits } } });
+    return createLimiter({
+      store: wrapStore(store),
+      coordination: "hybrid",
+      policies: { api: { limits } },
+    });
   };
   const cases: [Limit, string][] = [
     [slidingLog({ limit: 5, window: "1h" }), "a sliding-log limit"],
@@ -352,7 +357,7 @@ test("options for leases are validated, and rejected with another coordination",
   const store = createSharedStore(createManualClock());
   const create = (settings: object, coordination: "hybrid" | "central" = "hybrid") => {
     return createLimiter({
-      store,
+      store: wrapStore(store),
       coordination,
       policies: { api: { limits: [HOUR], ...settings } },
     });

@@ -10,6 +10,7 @@ import {
   type Store,
   tokenBucket,
 } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -37,7 +38,7 @@ test("a wall clock that is stepped back does not extend a lease into the next wi
   let aheadUs = 0;
   const clock = { ...time, now: () => time.now() + aheadUs, steady: time.now };
   const limits = [fixedWindow({ limit: 8, window: "1s" })];
-  const node = createNode({ limits, leaseFraction: 1 }, createSharedStore(time), clock);
+  const node = createNode({ limits, leaseFraction: 1 }, wrapStore(createSharedStore(time)), clock);
   assert.equal((await node.check()).allowed, true);
   time.advanceMs(900);
   aheadUs = -500_000;
@@ -51,7 +52,7 @@ test("the same holds for a clock without durations, whose steps back are ignored
   let aheadUs = 0;
   const clock = { ...time, now: () => time.now() + aheadUs };
   const limits = [fixedWindow({ limit: 8, window: "1s" })];
-  const node = createNode({ limits, leaseFraction: 1 }, createSharedStore(time), clock);
+  const node = createNode({ limits, leaseFraction: 1 }, wrapStore(createSharedStore(time)), clock);
   assert.equal((await node.check()).allowed, true);
   time.advanceMs(900);
   assert.equal((await node.check()).allowed, true);
@@ -66,17 +67,21 @@ test("an idle lease is returned, even if it lasts longer than the interval betwe
   const clock = createManualClock();
   const limits = [fixedWindow({ limit: 100, window: "1h" })];
   const store = createSharedStore(clock);
-  const node = createNode({ limits, syncInterval: "1s" }, store, clock);
+  const node = createNode({ limits, syncInterval: "1s" }, wrapStore(store), clock);
   await node.check();
   await node.timer.advanceMs(5_000);
-  const central = createLimiter({ policies: { api: { limits } }, store });
+  const central = createLimiter({ policies: { api: { limits } }, store: wrapStore(store) });
   assert.equal((await central.peek({ policy: "api", key: "k" })).remaining, 99);
 });
 
 test("checks that exceed the limit are denied by the current grant, without a wait for the next", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const node = createNode({ limits: [tokenBucket({ capacity: 9, refill: "9/s" })] }, store, clock);
+  const node = createNode(
+    { limits: [tokenBucket({ capacity: 9, refill: "9/s" })] },
+    wrapStore(store),
+    clock,
+  );
   const decisions = await Promise.all(Array.from({ length: 30 }, () => node.check()));
   assert.equal(decisions.filter(({ allowed }) => allowed).length, 9);
   assert.equal(store.works.length, 1);
@@ -86,7 +91,7 @@ test("waiting checks are answered even if a window is shorter than the round tri
   const clock = createManualClock();
   const faulty = createFaultyStore(clock);
   const limits = [fixedWindow({ limit: 8, window: "2ms" })];
-  const node = createNode({ limits, timeout: "500ms" }, faulty, clock);
+  const node = createNode({ limits, timeout: "500ms" }, wrapStore(faulty), clock);
   faulty.set("hung");
   let source: string | undefined;
   void node.check().then((decision) => {
@@ -106,7 +111,7 @@ for (const end of ["the limits change", "the limiter is closed"]) {
     const clock = createManualClock();
     const faulty = createFaultyStore(clock);
     const policy = { limits: [fixedWindow({ limit: 8, window: "1h" })], leaseFraction: 0 };
-    const { limiter, timer, check } = createNode(policy, faulty, clock);
+    const { limiter, timer, check } = createNode(policy, wrapStore(faulty), clock);
     faulty.set("hung");
     const checks = [check()];
     await settled();
@@ -132,9 +137,9 @@ test("a node that drops idle keys still remembers an incomplete grant", async ()
   const clock = createManualClock();
   const limits = [fixedWindow({ limit: 10, window: "1h" })];
   const store = createSharedStore(clock);
-  const node = createNode({ limits, leaseFraction: 0 }, store, clock);
+  const node = createNode({ limits, leaseFraction: 0 }, wrapStore(store), clock);
   await node.check();
-  const central = createLimiter({ policies: { api: { limits } }, store });
+  const central = createLimiter({ policies: { api: { limits } }, store: wrapStore(store) });
   await central.check({ policy: "api", key: "k", cost: 9 });
   await node.timer.advanceMs(950);
   assert.equal((await node.check()).allowed, false);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createFaultyStore, type FaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -55,7 +56,13 @@ test("a policy that is set again does not lend the same units twice", async () =
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock);
   const api = { limits: [fixedWindow({ limit: 10, window: "10s" })], maxOvershoot: 0.5 };
-  const options = { policies: { api }, store, clock, timer, coordination: "hybrid" } as const;
+  const options = {
+    policies: { api },
+    store: wrapStore(store),
+    clock,
+    internal: { timer },
+    coordination: "hybrid",
+  } as const;
   const limiter = createLimiter(options);
   // By then the node is certain of the number of nodes, and that earlier ones left no debt.
   await timer.advanceMs(25_000);

@@ -3,13 +3,13 @@
 import {
   createLimiter,
   type Decision,
-  type LeaseEvent,
   type Limit,
   type Limiter,
   type LimiterOptions,
   type PolicyOptions,
   tokenBucket,
 } from "tidegate";
+import { type InternalTelemetry, type LeaseEvent, wrapStore } from "tidegate/internal";
 import { createFaultyStore, type FaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock, type ManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, type ManualTimer, settled } from "../../support/manual-timer.ts";
@@ -61,13 +61,15 @@ export function createHybridNodes(
   const events: LeaseEvent[] = [];
   const limiters = Array.from({ length: count }, () => {
     return createLimiter({
-      store,
+      store: wrapStore(store),
       coordination: "hybrid",
       clock,
-      timer,
-      random: { next: () => 0 },
-      scheduler: { afterTurn: (work) => void setImmediate(work) },
-      telemetry: { leased: (event) => void events.push(event) },
+      internal: {
+        timer,
+        random: { next: () => 0 },
+        scheduler: { afterTurn: (work) => void setImmediate(work) },
+      },
+      telemetry: { leased: (event) => void events.push(event) } as InternalTelemetry,
       policies: { api: { limits, ...settings } },
       ...rest,
     });
@@ -85,7 +87,12 @@ export function createHybridNodes(
     if (!isDone) await timer.advanceMs(5);
     return answer;
   };
-  const central = createLimiter({ store, clock, timer, policies: { api: { limits } } });
+  const central = createLimiter({
+    store: wrapStore(store),
+    clock,
+    internal: { timer },
+    policies: { api: { limits } },
+  });
   return {
     limiters,
     limiter,

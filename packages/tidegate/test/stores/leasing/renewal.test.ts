@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Limit, tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
@@ -13,7 +14,7 @@ async function ask(limit: Limit, everyMs: number, times: number) {
   const clock = createManualClock();
   const store = createSharedStore(clock);
   const policies = { api: { coordination: "hybrid", limits: [limit] } } as const;
-  const { limiter, timer } = createTestLimiter(policies, { clock, store });
+  const { limiter, timer } = createTestLimiter(policies, { clock, store: wrapStore(store) });
   let waited = 0;
   for (let time = 0; time < times; time += 1) {
     let isAnswered = false;

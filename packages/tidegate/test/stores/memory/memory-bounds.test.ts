@@ -6,11 +6,11 @@ import {
   concurrency,
   fixedWindow,
   type Limit,
-  memoryStore,
   type PolicyOptions,
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -34,15 +34,19 @@ function createSeededRandom() {
 
 function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
   const clock = createManualClock();
-  const store = memoryStore({ clock, maxBytes, random: createSeededRandom() });
+  const store = new InMemory({ clock, maxBytes, random: createSeededRandom() });
   const told = { evicted: 0, overflowed: 0 };
-  const telemetry = {
+  const telemetry: InternalTelemetry = {
     count(name: string) {
       if (name === "memory_evictions") told.evicted += 1;
       if (name === "memory_overflow") told.overflowed += 1;
     },
   };
-  return { ...createTestLimiter(policies, { clock, store, telemetry }), store, told };
+  return {
+    ...createTestLimiter(policies, { clock, store: wrapStore(store), telemetry }),
+    store,
+    told,
+  };
 }
 
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];

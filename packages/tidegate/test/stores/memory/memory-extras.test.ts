@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, memoryStore, tokenBucket } from "tidegate";
+import { fixedWindow, tokenBucket } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -17,7 +18,7 @@ const windowOf = (days: number) => {
 
 function createStore(keys: number) {
   const clock = createManualClock();
-  const store = memoryStore({ clock, maxBytes: roomFor(keys), random: createSeededRandom(1) });
+  const store = new InMemory({ clock, maxBytes: roomFor(keys), random: createSeededRandom(1) });
   store.attach({ count: () => {} });
   const block = (key: string) => {
     return store.run({ kind: "block", part: { policy: fast, key, cost: 0 }, forUs: 60_000_000 });
@@ -61,7 +62,7 @@ test("a block is not done if memory is full of limited keys", () => {
 
 test("a block and an absent bucket keep their time if the wall clock is changed", () => {
   let wallUs = Date.UTC(2026, 0, 1) * 1_000;
-  const store = memoryStore({ clock: { now: () => wallUs, steady: () => 0 } });
+  const store = new InMemory({ clock: { now: () => wallUs, steady: () => 0 } });
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] });
   store.decide(slow, "k", 1, true);
   store.run({ kind: "block", part: { policy: fast, key: "k", cost: 0 }, forUs: 60_000_000 });

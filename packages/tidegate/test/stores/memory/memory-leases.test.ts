@@ -2,14 +2,15 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { memoryStore, tokenBucket } from "tidegate";
+import { tokenBucket } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { LeaseBack, LeaseRequest, Outcome } from "../../../src/ports/store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 
 test("a lease returns no units to a bucket after the records of earlier refunds were dropped", () => {
   const clock = createManualClock();
-  const store = memoryStore({ clock });
+  const store = new InMemory({ clock });
   const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] });
   const part = { policy, key: "k", cost: 1 };
   const lease = (node: string, want: number, backs: LeaseBack[] = []): Outcome => {

@@ -2,23 +2,20 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import {
-  createLimiter,
-  fixedWindow,
-  type Limiter,
-  memoryStore,
-  type Store,
-  tokenBucket,
-} from "tidegate";
+import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
+import { InMemory, type StoreProtocol, wrapStore } from "tidegate/internal";
 import { createPolicy } from "tidegate/validation";
 
 const BUCKET = tokenBucket({ name: "bucket", capacity: 100, refill: "1/s" });
 const DAILY = fixedWindow({ name: "daily", limit: 1_000, window: "1d" });
 
-function setUp(wrap = (store: Store) => store) {
+function setUp(wrap = (store: StoreProtocol) => store) {
   const time = { us: 1_700_000_000_000_000 };
-  const store = wrap(memoryStore({ clock: { now: () => time.us } }));
-  return { time, limiter: createLimiter({ store, policies: { api: { limits: [BUCKET] } } }) };
+  const store = wrap(new InMemory({ clock: { now: () => time.us } }));
+  return {
+    time,
+    limiter: createLimiter({ store: wrapStore(store), policies: { api: { limits: [BUCKET] } } }),
+  };
 }
 
 const EVENTS: Record<string, (limiter: Limiter, time: { us: number }) => Promise<unknown>> = {
@@ -78,7 +75,7 @@ it("random ids with the same beginning keep their own records", async () => {
 
 it("a step back of the clock does not revive refunds that a later take has dropped", () => {
   const time = { us: 1_700_000_000_000_000 };
-  const store = memoryStore({ clock: { now: () => time.us }, sweepSlots: 0 });
+  const store = new InMemory({ clock: { now: () => time.us }, sweepSlots: 0 });
   const part = { policy: createPolicy("api", { limits: [BUCKET] }), key: "k", cost: 1 };
   const take = () => store.run({ kind: "take", parts: [part], receiptUs: 10_000_000 }).receipts[0]!;
   take();

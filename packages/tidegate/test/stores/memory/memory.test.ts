@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import v8 from "node:v8";
-import { type Clock, fixedWindow, memoryStore, slidingLog, tokenBucket } from "tidegate";
+import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { InMemory } from "tidegate/internal";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { defaultMaxBytes } from "../../../src/stores/memory/memory-store.ts";
@@ -23,7 +24,7 @@ function createSeededRandom(seed = 1) {
 
 function createBounded(keys: number, clock: Clock) {
   const told = { evicted: 0, overflowed: 0 };
-  const store = memoryStore({ maxBytes: roomFor(keys), clock, random: createSeededRandom() });
+  const store = new InMemory({ maxBytes: roomFor(keys), clock, random: createSeededRandom() });
   store.attach({
     count(name: string) {
       if (name === "memory_evictions") told.evicted += 1;
@@ -118,7 +119,7 @@ test("peeks and denials of unknown keys take no room", () => {
 
 test("a changed limit keeps the units in use", () => {
   const clock = createManualClock();
-  const store = memoryStore({ clock });
+  const store = new InMemory({ clock });
   const policy = (capacity: number, refill: string) => {
     return createPolicy("api", { limits: [tokenBucket({ capacity, refill })] });
   };
@@ -136,7 +137,7 @@ test("a changed limit keeps the units in use", () => {
 
 test("unused limit definitions do not accumulate", () => {
   const clock = createManualClock();
-  const store = memoryStore({ clock, maxBytes: roomFor(1_000) });
+  const store = new InMemory({ clock, maxBytes: roomFor(1_000) });
   for (let turn = 1; turn <= 200; turn += 1) {
     const policy = createPolicy("api", {
       limits: [tokenBucket({ capacity: 10, refill: `${turn}/h` })],
@@ -148,7 +149,7 @@ test("unused limit definitions do not accumulate", () => {
 
 test("a long log counts as memory", () => {
   const clock = createManualClock();
-  const store = memoryStore({ clock, maxBytes: 100_000, random: createSeededRandom() });
+  const store = new InMemory({ clock, maxBytes: 100_000, random: createSeededRandom() });
   const policy = createPolicy("log", { limits: [slidingLog({ limit: 4_000, window: "1d" })] });
   const check = (key: string) => store.decide(policy, key, 1, true);
   for (let index = 0; index < 1_000; index += 1) check(`k${index}`);
@@ -171,7 +172,7 @@ test("a small heap gets a smaller maximum", (t) => {
 test("full memory causes one process warning, unless a telemetry reports it", (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => undefined);
   for (const count of [() => undefined, undefined]) {
-    const store = memoryStore({ clock: createManualClock(), maxBytes: roomFor(10) });
+    const store = new InMemory({ clock: createManualClock(), maxBytes: roomFor(10) });
     store.attach({ ...(count === undefined ? {} : { count }) });
     for (let index = 10; index < 40; index += 1) store.decide(bucket, `k${index}`, 10, true);
     if (count !== undefined) assert.equal(mock.callCount(), 0);

@@ -55,11 +55,6 @@ const table: Rejected[] = [
     unknownClient("a value of type string"),
   ],
   [
-    "redis client and random",
-    () => redisStore({ client: untyped({}), random: { next: () => 0 } }),
-    "random must be left out with a client: it is only for the connections of a url",
-  ],
-  [
     "redis client and tls",
     () => redisStore({ client: untyped({}), tls: {} }),
     "tls must be left out with a client: it is only for the connections of a url",
@@ -82,16 +77,6 @@ const table: Rejected[] = [
         "(error:0480006C:PEM routines::no start line)",
     ],
   ),
-  [
-    "redis random",
-    () => redisStore({ url: "redis://127.0.0.1", random: untyped(() => 0) }),
-    "random must be an object with next(), got a function",
-  ],
-  [
-    "redis scheduler",
-    () => redisStore({ url: "redis://127.0.0.1", scheduler: untyped({ later() {} }) }),
-    "scheduler must be an object with afterTurn(), got {}",
-  ],
   [
     "redis batch",
     () => redisStore({ url: "redis://127.0.0.1", maxBatch: 0 }),

@@ -2,7 +2,7 @@
 
 import { isHash } from "../../../policy/counted-key.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
-import type { GossipDebts, Telemetry } from "../../../ports/telemetry.ts";
+import type { GossipDebts, InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey } from "../counts/register.ts";
 import { createAvailability, measureAvailability } from "../counts/remote-units.ts";
@@ -46,7 +46,11 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
  * Evicts active keys until there is room: of a few random ones, the one that loses least. Its count stays in the store,
  * but the peers never get its unpublished units.
  */
-export function evictKeys(context: NodeContext, shares: Shares, telemetry?: Telemetry): void {
+export function evictKeys(
+  context: NodeContext,
+  shares: Shares,
+  telemetry?: InternalTelemetry,
+): void {
   const { keys, random, policyOf } = context;
   while (keys.isFull) {
     let victim = 0;

@@ -8,7 +8,7 @@ import { extrasOf, type KeyExtras } from "../../../algorithms/extras.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../../algorithms/state.ts";
 import { createHinted, type Decision } from "../../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
-import { findAt, InMemory, type MemoryStoreOptions } from "../../memory/memory-store.ts";
+import { findAt, InMemory, type InMemoryOptions } from "../../memory/memory-store.ts";
 import { storedPolicy } from "../../rows/limit-text.ts";
 import {
   type Availability,
@@ -40,7 +40,7 @@ const zeros = new Float64Array(MAX_WIDTH);
 /** Returns the state of an unused key; valid until the next call. */
 const unused = (now: number) => createState(zeros.fill(0), now);
 
-export function countingStore(options: MemoryStoreOptions = {}) {
+export function countingStore(options: InMemoryOptions = {}) {
   const memory = new InMemory(options);
   const { keys } = memory;
   // Peers get one number for all limits. That of the longest limit, because an error there would last longest.

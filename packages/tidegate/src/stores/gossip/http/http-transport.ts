@@ -6,7 +6,7 @@
 
 import { Agent, type IncomingMessage, request } from "node:http";
 import { request as requestSecurely, Agent as SecureAgent } from "node:https";
-import { optionError, validateOptions, validatePort } from "../../../options/options.ts";
+import { optionError, validateOptions } from "../../../options/options.ts";
 import {
   formatPeerAddress,
   type PeerAddress,
@@ -73,12 +73,18 @@ export interface HttpTransportOptions {
   readonly advertise?: string | undefined;
   /** Mutual TLS between nodes: each accepts only certificates that `ca` signed. */
   readonly tls?: PeerTls | undefined;
-  /** For a program that limits the connections of all its ports together. Default: 4,096 connections at most. */
-  readonly connections?: PeerConnections;
-  /** Hooks for lost and rejected messages, and for DNS lookups. Default: none. */
-  readonly telemetry?: HttpTransportTelemetry;
-  /** Timer for timeouts and back-offs. Default: real time. */
-  readonly timer?: Timer;
+  /**
+   * For the service and the tests of Tidegate. Any release may change it.
+   * @internal
+   */
+  readonly internal?: {
+    /** For a program that limits the connections of all its ports together. Default: 4,096 connections at most. */
+    readonly connections?: PeerConnections;
+    /** Hooks for lost and rejected messages, and for DNS lookups. Default: none. */
+    readonly telemetry?: HttpTransportTelemetry;
+    /** Timer for timeouts and back-offs. Default: real time. */
+    readonly timer?: Timer;
+  };
 }
 
 /** A transport that listens. Until gossip opens it, it answers that the node is starting. */
@@ -100,7 +106,7 @@ export interface HttpTransport extends Transport {
   serve(handler: RequestHandler): void;
 }
 
-const OPTIONS = ["listen", "members", "advertise", "tls", "connections", "telemetry", "timer"];
+const OPTIONS = ["listen", "members", "advertise", "tls", "internal"];
 
 /**
  * Creates the transport of `gossip()` for nodes that reach each other over a network, and starts to listen.
@@ -108,9 +114,8 @@ const OPTIONS = ["listen", "members", "advertise", "tls", "connections", "teleme
  */
 export async function httpTransport(options: HttpTransportOptions): Promise<HttpTransport> {
   validateOptions("httpTransport", options, OPTIONS);
-  const { advertise, tls, connections, telemetry, timer = systemTimer } = options;
-  validatePort("timer", timer, "after");
-  for (const method of ["watch", "trust"]) validatePort("connections", connections, method);
+  const { advertise, tls } = options;
+  const { connections, telemetry, timer = systemTimer } = options.internal ?? {};
   const listen = validateAddress("listen", options.listen, parseListenAddress);
   const members = validateMembers(options.members);
   if (advertise !== undefined) validateAddress("advertise", advertise);

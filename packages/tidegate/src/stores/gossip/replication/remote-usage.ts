@@ -5,7 +5,7 @@ import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { stateOfLimit } from "../../../algorithms/state.ts";
 import { crossingsOf, type KeyLevels } from "../../../policy/crossings.ts";
 import type { Policy } from "../../../policy/policy.ts";
-import { reportCrossed, type Telemetry } from "../../../ports/telemetry.ts";
+import { type InternalTelemetry, reportCrossed } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey, Register } from "../counts/register.ts";
 import { assignToWindows, createRemoteUnits, isWindow } from "../counts/remote-units.ts";
@@ -16,12 +16,12 @@ export class RemoteUsage {
   /** Units beyond the largest possible debt, in total. They are never repaid. */
   forgivenUnits = 0;
   readonly #context: NodeContext;
-  readonly #telemetry: Telemetry | undefined;
+  readonly #telemetry: InternalTelemetry | undefined;
   readonly #units = createRemoteUnits(MAX_LIMITS);
   /** When the present message arrived. */
   readonly #moment = { now: 0, steadyNow: 0 };
 
-  constructor(context: NodeContext, telemetry?: Telemetry) {
+  constructor(context: NodeContext, telemetry?: InternalTelemetry) {
     this.#telemetry = telemetry;
     this.#context = context;
   }

@@ -2,7 +2,7 @@
 // HMAC-SHA-256 (RFC 2104).
 
 import { createHmac, timingSafeEqual } from "node:crypto";
-import type { GossipMessage, Telemetry, Warning } from "../../../ports/telemetry.ts";
+import type { GossipMessage, InternalTelemetry, Warning } from "../../../ports/telemetry.ts";
 import type { Transport } from "../../../ports/transport.ts";
 import { MESSAGE_VERSION } from "./message.ts";
 import { versionOf } from "./read-message.ts";
@@ -31,7 +31,7 @@ interface SigningOptions {
 
 export function withSignatures(
   { transport, secret, maxMessageBytes }: SigningOptions,
-  telemetry: Telemetry | undefined,
+  telemetry: InternalTelemetry | undefined,
 ): SignedTransport {
   const maxBytes = maxMessageBytes + SLACK_BYTES;
   const signatureBytes = secret === undefined ? 0 : SIGNATURE_BYTES;

@@ -278,7 +278,6 @@ test("the error for a wrong option names it, and never shows a key", async (cont
     [{ ...good, members: "a" }, /^members must be a list of addresses, or \{ dns/],
     [{ ...good, members: { dns: "" } }, /^members.dns must be an address/],
     [{ ...good, advertise: "a:b" }, /^advertise must be an address/],
-    [{ ...good, timer: {} }, /^timer must be an object with after/],
     [{ ...good, tls: { ...NODE_TLS, key: "hunter2" } }, /^tls must be cert, key and ca in PEM: /],
     [
       { ...good, tls: { ...NODE_TLS, ca: undefined } },

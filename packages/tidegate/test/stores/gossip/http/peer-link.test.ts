@@ -25,7 +25,7 @@ const manualTimer = () => createManualTimer(createManualClock());
 
 test("an unavailable peer is retried with growing pauses until it answers", async (context) => {
   const timer = manualTimer();
-  const a = await startNode(context, { timer });
+  const a = await startNode(context, { internal: { timer } });
   const port = await freePort();
   const address = `127.0.0.1:${port}`;
   let lost = 0;
@@ -60,7 +60,7 @@ test("an unavailable peer is retried with growing pauses until it answers", asyn
 
 test("the newest messages to a frozen peer are kept, and the link reconnects after the timeout", async (context) => {
   const timer = manualTimer();
-  const a = await startNode(context, { timer });
+  const a = await startNode(context, { internal: { timer } });
   const b = await startNode(context);
   const proxy = await startFaultProxy({ target: b.transport.port });
   context.after(() => proxy.stop());
@@ -88,7 +88,7 @@ test("the newest messages to a frozen peer are kept, and the link reconnects aft
 
 test("after a partition a peer gets messages over a new connection", async (context) => {
   const timer = manualTimer();
-  const a = await startNode(context, { timer });
+  const a = await startNode(context, { internal: { timer } });
   const b = await startNode(context);
   const proxy = await startFaultProxy({ target: b.transport.port });
   context.after(() => proxy.stop());
@@ -109,7 +109,7 @@ test("after a partition a peer gets messages over a new connection", async (cont
 
 test("close() delivers what was sent, and waits 800 ms at most for a frozen peer", async (context) => {
   const timer = manualTimer();
-  const a = await startNode(context, { timer });
+  const a = await startNode(context, { internal: { timer } });
   const b = await startNode(context);
   const count = MAX_IN_FLIGHT + MAX_QUEUE;
   for (let sent = 1; sent <= count; sent += 1) {
@@ -117,7 +117,7 @@ test("close() delivers what was sent, and waits 800 ms at most for a frozen peer
   }
   await a.transport.close();
   assert.equal(b.received.length, count);
-  const c = await startNode(context, { timer });
+  const c = await startNode(context, { internal: { timer } });
   const proxy = await startFaultProxy({ target: b.transport.port });
   context.after(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
@@ -207,7 +207,7 @@ test("an answer without an end counts as an answer, and frees its place after th
 
 test("a frozen peer counts as listening until its port is closed", async (context) => {
   const timer = manualTimer();
-  const { transport, lost } = await startNode(context, { timer });
+  const { transport, lost } = await startNode(context, { internal: { timer } });
   const frozen = createServer().listen(0, "127.0.0.1");
   context.after(() => frozen.close());
   await once(frozen, "listening");

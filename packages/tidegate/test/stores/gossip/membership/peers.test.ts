@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { PeerChange } from "../../../../src/index.ts";
+import type { PeerChange } from "tidegate/internal";
 import { CountedKeys } from "../../../../src/stores/gossip/counts/counted-keys.ts";
 import { createClusterView } from "../../../../src/stores/gossip/counts/node-context.ts";
 import type { NodeState } from "../../../../src/stores/gossip/counts/register.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { GossipMessage } from "../../../../src/index.ts";
+import type { GossipMessage } from "tidegate/internal";
 import { validateGossip } from "../../../../src/stores/gossip/gossip-options.ts";
 import { readMessage } from "../../../../src/stores/gossip/wire/read-message.ts";
 import { withSignatures } from "../../../../src/stores/gossip/wire/signed-transport.ts";

@@ -1,0 +1,55 @@
+// The handles by which an application passes a store or gossip to a limiter. They hide the protocol, which may change.
+// Their keys are strings, not symbols, so that another copy of the library can read them, and its types accept them.
+
+import { optionError } from "../options/options.ts";
+import { invalid } from "../options/problem.ts";
+import type { GossipProtocol } from "./gossip-context.ts";
+import type { StoreProtocol } from "./store.ts";
+
+/**
+ * Keeps the counts of one or more limiters. Get one from a function such as redisStore() or memoryStore(), and pass it
+ * to createLimiter(). It has no methods: its connection closes with its last limiter.
+ */
+export interface Store {
+  /** Private to Tidegate. */
+  readonly "~store": unknown;
+}
+
+/** The coordination "gossip". Get it from gossip() of "tidegate/gossip", and pass it to createLimiter(). */
+export interface Gossip {
+  /** Private to Tidegate. */
+  readonly "~gossip": unknown;
+}
+
+/** Raise it if a limiter of the last release could not use the stores of this one, or the reverse. */
+const PROTOCOL_VERSION = 1;
+
+export function wrapStore(protocol: StoreProtocol): Store {
+  return { "~store": { version: PROTOCOL_VERSION, protocol } };
+}
+
+/** @throws TidegateError INVALID_OPTION if the value is no store, or one of another version. */
+export function unwrapStore(store: Store): StoreProtocol {
+  const expected = "a store made by a function such as redisStore() or postgresStore()";
+  return unwrap("store", store, expected) as StoreProtocol;
+}
+
+export function wrapGossip(protocol: GossipProtocol): Gossip {
+  return { "~gossip": { version: PROTOCOL_VERSION, protocol } };
+}
+
+/** @throws TidegateError INVALID_OPTION, as unwrapStore(). */
+export function unwrapGossip(gossip: Gossip): GossipProtocol {
+  return unwrap("gossip", gossip, 'made by gossip() of "tidegate/gossip"') as GossipProtocol;
+}
+
+function unwrap(option: "store" | "gossip", handle: unknown, expected: string): unknown {
+  const { version, protocol } = Object(handle)[`~${option}`] ?? {};
+  if (version === PROTOCOL_VERSION) return protocol;
+  if (version === undefined) throw optionError(option, expected, handle);
+  throw invalid({
+    path: [option],
+    wrong: "comes from another version of Tidegate than createLimiter()",
+    remedy: "install only one version; `npm ls tidegate` lists them",
+  });
+}

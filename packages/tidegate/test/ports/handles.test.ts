@@ -1,0 +1,99 @@
+// Stores and gossip are opaque, and work with the limiter of another copy of the library.
+
+import assert from "node:assert/strict";
+import { cpSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { createLimiter, fixedWindow, manualClock, memoryStore, TidegateError } from "tidegate";
+import { gossip } from "tidegate/gossip";
+import { InMemory, type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { SPLIT_AGAIN } from "../../src/ports/store.ts";
+import { bareStore } from "../support/bare-store.ts";
+import { createFaultyStore } from "../support/faulty-store.ts";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createManualTimer } from "../support/manual-timer.ts";
+import { createSharedStore } from "../support/shared-store.ts";
+
+const folder = temporaryFolder("copy");
+cpSync(new URL("../../src", import.meta.url), folder, { recursive: true });
+writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
+const copy: typeof import("tidegate") = await import(pathToFileURL(join(folder, "index.ts")).href);
+
+const policies = { api: { limits: [fixedWindow({ limit: 10, window: "1h" })] } };
+const ann = { policy: "api", key: "ann" } as const;
+
+function createOptions() {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  return { policies, clock, telemetry: { onWarning() {} }, internal: { timer } };
+}
+
+for (const coordination of ["local", "central", "hybrid"] as const) {
+  test(`${coordination}: two copies of the library share the counts of a store`, async () => {
+    assert.notEqual(copy.createLimiter, createLimiter);
+    const options = createOptions();
+    const { clock } = options;
+    const store =
+      coordination === "local" ? memoryStore({ clock }) : wrapStore(createSharedStore(clock));
+    const other = copy.createLimiter({ ...options, store, coordination });
+    await other.check([ann, { ...ann, key: "bob" }]);
+    await other.settle(await other.reserve({ ...ann, cost: 5 }), 2);
+    await other.close();
+    const { limits } = await createLimiter({ ...options, store, coordination }).usage(ann);
+    assert.deepEqual([limits[0]!.used, limits[0]!.held], [3, 0]);
+  });
+}
+
+test("a limiter recognises the outage of another copy's store, and sends its settlement again", async () => {
+  const options = createOptions();
+  const store = createFaultyStore(options.clock);
+  const limiter = copy.createLimiter({ ...options, store: wrapStore(store) });
+  const reservation = await limiter.reserve({ ...ann, cost: 5 });
+  store.set("down");
+  assert.equal((await limiter.settle(reservation, 2)).pending, true);
+  await assert.rejects(limiter.reset(ann), (error) => error instanceof copy.TidegateError);
+  store.set("up");
+  await options.internal.timer.advanceMs(20_000);
+  assert.equal((await limiter.peek(ann)).remaining, 8);
+});
+
+test("a limiter splits a list again if another copy's store has found its shards", async () => {
+  const memory = new InMemory({ clock: manualClock() });
+  let hasShards = false;
+  const store: StoreProtocol = {
+    ...bareStore(memory),
+    split: (parts) => (hasShards ? parts.map((part) => [part]) : [parts]),
+    async run(command) {
+      if (hasShards) return memory.run(command);
+      hasShards = true;
+      throw SPLIT_AGAIN;
+    },
+  };
+  const limiter = copy.createLimiter({ ...createOptions(), store: wrapStore(shareStore(store)) });
+  assert.equal((await limiter.check([ann, { ...ann, key: "bob" }])).remaining, 9);
+});
+
+test("a limiter can use the gossip of another copy", async () => {
+  const transport = { address: "a", open() {}, send() {}, members: () => [], close() {} };
+  const options = { ...createOptions(), gossip: gossip({ transport }) };
+  const limiter = copy.createLimiter({ ...options, coordination: "gossip" });
+  await options.internal.timer.advanceMs(5_000);
+  assert.equal((await limiter.check(ann)).remaining, 9);
+});
+
+test("a subclass of TidegateError has only its own instances", () => {
+  class Special extends TidegateError {}
+  assert.ok(new Special("LIMITER_CLOSED", "") instanceof Special);
+  assert.ok(!(new TidegateError("LIMITER_CLOSED", "") instanceof Special));
+  for (const value of [new Error(), null, "text"] as unknown[])
+    assert.ok(!(value instanceof TidegateError));
+});
+
+test("a store of another version is rejected, and so is anything that is no handle", () => {
+  const create = (store: unknown) => () => createLimiter({ policies, store: store as never });
+  assert.throws(create({ "~store": { version: 99 } }), /store comes from another version.*npm ls/);
+  for (const store of [new InMemory(), null, "redis://127.0.0.1"])
+    assert.throws(create(store), /store must be a store made by a function such as redisStore/);
+});

@@ -1,0 +1,68 @@
+// The four public hooks: their validation, and the warnings that an application must not lose by passing one.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fixedWindow, type Telemetry, type Warning } from "tidegate";
+import { createSystemClock, withWarnings, wrapStore } from "tidegate/internal";
+import { createFaultyStore } from "../support/faulty-store.ts";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createTestLimiter } from "../support/test-limiter.ts";
+
+const policies = { api: { limits: [fixedWindow({ limit: 1, window: "1h" })] } };
+
+class WarningLog implements Telemetry {
+  readonly codes: string[] = [];
+  onWarning({ code }: Warning): void {
+    this.codes.push(code);
+  }
+}
+
+async function runOutage(telemetry: Telemetry): Promise<void> {
+  const clock = createManualClock();
+  const store = createFaultyStore(clock);
+  const { limiter, timer } = createTestLimiter(policies, {
+    clock,
+    store: wrapStore(store),
+    telemetry,
+  });
+  store.set("down");
+  for (let count = 0; count < 20; count += 1) {
+    await limiter.check({ policy: "api", key: "k" });
+    await timer.advanceMs(100);
+  }
+  store.set("up");
+  await timer.advanceMs(20_000);
+}
+
+test("onWarning receives an outage and its end", async () => {
+  const log = new WarningLog();
+  await runOutage(log);
+  assert.deepEqual(log.codes, ["TIDEGATE_STORE_UNAVAILABLE", "TIDEGATE_STORE_BACK"]);
+});
+
+test("onDecision and onThreshold keep the process warnings, and onCircuitChange replaces them", async (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  await runOutage({ onCircuitChange() {} });
+  assert.equal(mock.callCount(), 0);
+  await runOutage({ onDecision() {}, onThreshold() {} });
+  assert.equal(mock.callCount(), 2);
+});
+
+test("onWarning receives overload and full memory", () => {
+  const log = new WarningLog();
+  withWarnings(log, createSystemClock()).shed!();
+  const { limiter } = createTestLimiter(policies, { telemetry: log, maxBytes: 2_000 });
+  for (let count = 0; count < 400; count += 1)
+    limiter.checkNow({ policy: "api", key: `${count >> 1}` });
+  assert.deepEqual(log.codes, ["TIDEGATE_OVERLOADED", "TIDEGATE_MEMORY_FULL"]);
+});
+
+test("a misspelt hook is rejected, and so is one that is no function", () => {
+  const create = (telemetry: unknown) => () => createTestLimiter(policies, { telemetry } as never);
+  assert.throws(create({ onDecison() {} }), /did you mean "?onDecision/);
+  assert.throws(create({ onWarning: true }), /telemetry.onWarning must be a function, got true/);
+  assert.throws(
+    create(null),
+    /any of onDecision, onThreshold, onWarning, onCircuitChange, got null/,
+  );
+});
