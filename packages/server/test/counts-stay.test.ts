@@ -32,7 +32,7 @@ async function start(context: TestContext) {
   return { ...started, clock, run, send: started.open() };
 }
 
-test("no look frees a caller of CL.THROTTLE, and each shows the limit of its last charge", async (context) => {
+test("no look frees a caller of CL.THROTTLE, and explain shows the limit of its last charge", async (context) => {
   const { send, run, http, grpc, clock } = await start(context);
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");
   assert.match(
@@ -42,10 +42,10 @@ test("no look frees a caller of CL.THROTTLE, and each shows the limit of its las
   const { json, headers } = await http("GET", "/v1/status?policy=cell&key=bob");
   assert.deepEqual(
     [(json as { limit: number }).limit, headers["ratelimit-policy"]],
-    [3, '"cell";q=3;w=259200'],
+    [100, '"cell";q=100;w=1'],
   );
-  assert.equal((await grpc.call("GetStatus", { policy: "cell", key: "bob" })).limit, 3);
-  assert.match(await send("TIDEGATE.PEEK cell bob"), /^0,3,0,/);
+  assert.equal((await grpc.call("GetStatus", { policy: "cell", key: "bob" })).limit, 100);
+  assert.match(await send("TIDEGATE.PEEK cell bob"), /^1,100,97,/);
   clock.advanceMs(5_000);
   assert.match(await send("CL.THROTTLE bob 2 1 86400"), /^1,3,0,/);
 });
@@ -70,7 +70,7 @@ test("no look changes a key in Redis, or its life", { skip: withoutRedis }, asyn
   );
   assert.match(
     (await http("GET", "/v1/status?policy=cell&key=bob")).text,
-    /"limit":3,"remaining":0/,
+    /"limit":100,"remaining":97/,
   );
   assert.deepEqual(await redis.client.getBuffer(name!), before);
   assert.ok((await redis.client.ttl(name!)) > 2 * 86_400);

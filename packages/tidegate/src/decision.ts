@@ -231,15 +231,8 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
 
 /**
  * Adds the numbers of every limit to the decision of a peek.
- * @param chosen the choice of the key's last charge. It is added if the policy has none.
  */
-export function withLimits(
-  decision: Decision,
-  policy: Policy,
-  key: State,
-  chosen = "",
-  cost = 0,
-): Decision {
+export function withLimits(decision: Decision, policy: Policy, key: State, cost = 0): Decision {
   const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus => {
     const remaining = remainingOf(limit, state, cost);
     const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
@@ -250,7 +243,7 @@ export function withLimits(
       resetAfterMs,
     };
   });
-  return { ...decision, limits, ...(chosen !== "" && policy.choice === "" && { chosen }) };
+  return { ...decision, limits };
 }
 
 /** Returns a decision with these crossings in place of its own. */

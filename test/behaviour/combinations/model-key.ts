@@ -1,5 +1,6 @@
 // One key of the model. Every count is a list of charges, whatever its algorithm is.
 
+import type { LimitChoice } from "tidegate";
 import type { ModelLimit } from "./model-limits.ts";
 
 export interface Charge {
@@ -26,6 +27,8 @@ export class ModelKey {
   blockedUntilMs = 0;
   /** The plan or own limits that the last charge of each unit may have had. */
   readonly choices = new Map<string, string[]>();
+  /** Each plan and list of limits that a request for it had, by its name in `choices`. */
+  readonly requested = new Map<string, LimitChoice>();
   refunds = 0;
 
   /** All keys of its policy. */

@@ -23,6 +23,8 @@ export type Answer = Pick<Decision, "allowed"> &
     readonly roundedWaitMs?: number | undefined;
     /** Whether the frontend also charges a key that an override blocks. */
     readonly chargesBlocked?: boolean;
+    /** Whether the frontend uses the plan or limits of the key's last charge. */
+    readonly remembers?: boolean;
   };
 
 /** The requests of a call for one policy and key. */
@@ -81,6 +83,8 @@ export class Model {
         const policy = this.policies[requests[0]!.policy]!;
         const key = this.#keys.get(name) ?? new ModelKey(this.#keysOfPolicy[requests[0]!.policy]!);
         this.#keys.set(name, key);
+        const { plan, limits } = requests[0]!;
+        key.requested.set(choiceOf({ plan, limits }), limits ? { limits } : { plan });
         return { requests, policy, key, ...limitsOf(policy, requests[0]!, this.#now()) };
       },
     );
@@ -336,15 +340,12 @@ export class Model {
     key.blockedUntilMs = Math.max(key.blockedUntilMs, this.#now() + forMs);
   }
 
-  /** Judges a look. Returns the request with the plan or limits that the look has used. */
-  look(asked: Request, status: Answer): Request {
-    const request = choiceOf(asked) === "" ? this.#withLastChoice(asked, status) : asked;
+  peek(request: Request, status: Answer): void {
     this.#judge([request], status);
     const target = this.targetsOf([request])[0]!;
-    if (isFixed(target) || status.limits === undefined) return request;
+    if (isFixed(target) || status.limits === undefined) return;
     assert.equal(status.limits.length, target.limits.length, "the number of limits in force");
     for (const limit of target.limits) this.#judgeLimit(target.key, limit, status);
-    return request;
   }
 
   #judgeLimit(key: ModelKey, limit: ModelLimit, { limits }: Answer): void {
@@ -357,23 +358,24 @@ export class Model {
     assert.ok(this.isExact ? shown.remaining === left : shown.remaining <= left, message);
   }
 
-  #withLastChoice(request: Request, { plan, ownLimits: limits }: Answer): Request {
+  /** Returns a request under each plan or list of limits that `usage` and `explain` may use for it. */
+  withLastChoices(request: Request): Request[] {
+    if (choiceOf(request) !== "") return [request];
     const { key, override, policy } = this.targetsOf([request])[0]!;
-    const choice = choiceOf({ plan, limits });
-    const known = [...key.choices.values()].flat();
-    // A key loses its choice if its counts expire, and a reload may remove a plan.
-    const isKept = ({ limit, units, endMs }: Charge) =>
-      units > 0 && endMs > this.#now() && key.choices.has(limit.unit);
-    // The policy's own limits come first if they are in use, even if only a settlement has charged them.
-    const isSettled = this.#withChoice(this.targetsOf([request])[0]!).some(
-      (limit) => !key.choices.has(limit.unit) && key.used(limit, this.#now()) > 0,
-    );
-    const mayLack =
-      isSettled || !key.charges.some(isKept) || (known.includes("trial") && !policy.plans?.trial);
-    if (this.isExact && override === undefined) {
-      const isRight = known.includes(choice) || (choice === "" && mayLack);
-      assert.ok(isRight, `the look shows "${choice}", but the last charge had "${known}"`);
-    }
-    return limits === undefined ? { ...request, plan } : { ...request, limits };
+    const all = Array.from(key.requested.values(), (choice) => ({ ...request, ...choice }))
+      // A reload may remove a plan.
+      .filter(({ plan }) => plan === undefined || policy.plans?.[plan]);
+    if (!this.isExact || override !== undefined) return all;
+    const unitsInUse = (choice: string) =>
+      all
+        .filter((chosen) => choiceOf(chosen) === choice)
+        .flatMap((chosen) => this.#withChoice(this.targetsOf([chosen])[0]!))
+        .flatMap((limit) => (key.used(limit, this.#now()) > 0 ? [limit.unit] : []));
+    const isLive = (unit: string) =>
+      key.choices.get(unit)?.every((choice) => unitsInUse(choice).includes(unit));
+    // A key loses its choice if its counts expire. The policy's own limits come first if they are in use.
+    const mayLack = ![...key.choices.keys()].some(isLive) || !unitsInUse("").every(isLive);
+    const known = [...key.choices.values(), mayLack ? [""] : []].flat();
+    return all.filter((chosen) => known.includes(choiceOf(chosen)));
   }
 }

@@ -279,16 +279,18 @@ class Runner {
       return;
     }
     const status = await this.#call("peek", call, (peek) => peek(request));
-    const chosen = this.#model.look(request, status);
+    const remembered = this.#model.withLastChoices(request);
+    judgeAny(status.remembers ? remembered : [request], (chosen) =>
+      this.#model.peek(chosen, status),
+    );
     const { cost: _, ...own } = request;
     const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
     const judged = { nowMs: this.#world.nowMs(), isExact: this.isExact };
-    const target = this.#model.targetsOf([chosen])[0]!;
-    // A lease is a charge too. That of a denied list may be granted between the two looks.
-    const isOvertaken = this.#kind.coordination === "hybrid" && usage.plan !== status.plan;
-    // A peek does not tell the model the last choice of a blocked key.
-    if (!(target.override?.blocked || isOvertaken) || (request.plan ?? request.limits))
+    judgeAny(remembered, (chosen) => {
+      const target = this.#model.targetsOf([chosen])[0]!;
+      if (target.override === undefined) assert.equal(usage.plan, chosen.plan, "the plan of usage");
       judgeUsage(target, usage, judged);
+    });
   }
 
   async #changeKey(kind: string, request: Request): Promise<void> {
@@ -304,6 +306,16 @@ class Runner {
       await this.#call("refund", call, (refund) => refund(request));
       this.#model.refund(request);
     }
+  }
+}
+
+/** Passes if the answer is right for one of the requests. */
+function judgeAny(requests: readonly Request[], judge: (request: Request) => void): void {
+  try {
+    judge(requests[0]!);
+  } catch (error) {
+    if (requests.length <= 1) throw error;
+    judgeAny(requests.slice(1), judge);
   }
 }
 

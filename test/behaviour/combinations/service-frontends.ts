@@ -44,24 +44,13 @@ export function openFrontends(
   const redis = new Redis({ ...addresses.resp, password: token, lazyConnect: true });
   // The calls report a service that has ended.
   redis.on("error", () => {});
-  /** Adds the choice of the key's last charge, which only HTTP shows in full. */
-  const withChoice = (frontend: Frontend): Frontend => ({
-    ...frontend,
-    async peek(request) {
-      const status = await frontend.peek!(request);
-      const { plan, ownLimits } = await http.peek!(request);
-      return { ...(plan && { plan }), ...(ownLimits && { ownLimits }), ...status };
-    },
-  });
-  const looking = [
-    grpcFrontend(grpc, headers),
-    respFrontend(redis),
-    explainFrontend(addresses.admin.port, token),
-  ];
   return {
     frontends: [
       http,
-      ...looking.map(withChoice),
+
+      grpcFrontend(grpc, headers),
+      respFrontend(redis),
+      explainFrontend(addresses.admin.port, token),
       throttleFrontend(redis),
       forwardAuthFrontend(get),
       ...envoyFrontends(grpc, token),
@@ -215,7 +204,7 @@ function explainFrontend(port: number, token: string): Frontend {
     can: ([request]) => !request!.limits && !request!.plan && typeof request!.cost !== "object",
     async peek({ policy, key, cost = 1 }) {
       const { allowed, limits } = await admin.explain({ policy, key, cost: `${cost}` });
-      return { allowed, limits } as Answer;
+      return { allowed, limits, remembers: true } as Answer;
     },
     reset: ({ policy, key }) => admin.call("POST", `/policies/${policy}/reset`, { key }),
   };

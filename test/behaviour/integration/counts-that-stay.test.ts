@@ -37,21 +37,23 @@ inEveryStore("looks", ({ check, peek, run, pass }) => {
     });
   }
 
-  test("a look names the choice of the last charge, unless it has its own", async () => {
+  test("usage names the choice of the last charge, unless it has its own", async () => {
+    const chosen = async (policy: typeof fast) =>
+      (await run({ kind: "usage", part: partOf(policy) })).usage!.chosen;
     const choice = '[{"name":"a=b;c|d@e","refill":"1/d, 100% !"}]';
     const [own, pro] = [withChoice(throttle, choice), withChoice(fast, "pro")];
     await check(own, 2);
-    assert.equal((await peek(fast)).chosen, choice);
-    assert.equal((await peek(throttle)).chosen, choice, "under the same rules");
-    assert.equal((await peek(pro)).chosen, undefined);
+    assert.equal(await chosen(fast), choice);
+    assert.equal(await chosen(throttle), choice, "under the same rules");
+    assert.equal(await chosen(pro), "");
     await check(pro, 101);
     await check(pro, 0);
     await run({ kind: "give", part: partOf(fast, 1), takenAt: Number.POSITIVE_INFINITY });
-    assert.equal((await peek(fast)).chosen, choice, "none of these is a charge");
+    assert.equal(await chosen(fast), choice, "none of these is a charge");
     await check(pro);
-    assert.equal((await peek(throttle)).chosen, "pro");
+    assert.equal(await chosen(throttle), "pro");
     await check(fast);
-    assert.equal((await peek(fast)).chosen, undefined);
+    assert.equal(await chosen(fast), "");
   });
 });
 

@@ -1,12 +1,11 @@
 // The memory store and a real Redis, both on a manual clock, for tests of the Store interface.
 
 import { after, before, beforeEach, describe } from "node:test";
-import type { Limit, PolicyOptions } from "tidegate";
+import type { Decision, Limit, PolicyOptions } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type {
   Command,
-  Look,
   Outcome,
   StoreProtocol,
 } from "../../../packages/tidegate/src/ports/store.ts";
@@ -16,8 +15,8 @@ import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-
 
 /** The key "k" of an empty store. Each test starts at midnight. */
 export interface KeyInStore {
-  check(policy: Policy, cost?: number): Promise<Look>;
-  peek(policy: Policy, cost?: number): Promise<Look>;
+  check(policy: Policy, cost?: number): Promise<Decision>;
+  peek(policy: Policy, cost?: number): Promise<Decision>;
   run(command: Command): Promise<Outcome>;
   /** Moves the clock forward, or back if negative. */
   pass(milliseconds: number): Promise<void>;

@@ -32,6 +32,28 @@ async function passEnd(world: World, limiter: Limiter, afterMs: number): Promise
 }
 
 inEveryWorld("usage", (world) => {
+  test("a peek has the limits of a check, and usage remembers a plan until its window ends", async () => {
+    const limiter = world.open({ api: { limits: [month(10)], plans: { pro: [month(1_000)] } } });
+    await limiter.check({ ...key, plan: "pro", cost: 20 });
+    const { limits: _, ...peeked } = await limiter.peek(key);
+    assert.deepEqual([peeked.allowed, peeked.limit], [false, 10]);
+    assert.deepEqual(peeked, await limiter.check(key));
+    assert.deepEqual(await numbersOf(limiter), [20, 0, 980]);
+    await passEnd(world, limiter, 1);
+    assert.equal((await limiter.usage(key)).plan, undefined);
+    assert.deepEqual(await numbersOf(limiter), [0, 0, 10]);
+  });
+
+  test("an expired plan does not hide a plan in another unit", async () => {
+    const daily = [calendarWindow({ name: "day", limit: 5, per: "day" })];
+    const tokens = [{ ...month(900), name: "tokens", unit: "tokens" }];
+    const limiter = world.open({ api: { limits: [month(10)], plans: { daily, tokens } } });
+    await limiter.check({ ...key, plan: "daily" });
+    await passEnd(world, limiter, 1);
+    await limiter.check({ ...key, plan: "tokens", cost: { tokens: 7 } });
+    assert.equal((await limiter.usage(key)).plan, "tokens");
+  });
+
   test("it shows each limit of the last charge's plan, with its unit and its period", async () => {
     const pro = [
       tokenBucket({ name: "rate", capacity: 5, refill: "1/d" }),

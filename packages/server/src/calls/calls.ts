@@ -20,7 +20,7 @@ import { withinOpenReads } from "./open-reads.ts";
 import {
   blockRequest,
   type CallInput,
-  checkAllRequest,
+  checkEachRequest,
   checkRequest,
   heldRequest,
   keyRequest,
@@ -54,7 +54,9 @@ export const CALLS = {
   check: call("check", checkRequest, (limiter, input) =>
     limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
   ),
-  checkEach: call("check", checkAllRequest, (limiter, { requests }) => limiter.checkEach(requests)),
+  checkEach: call("check", checkEachRequest, (limiter, { requests }) =>
+    limiter.checkEach(requests),
+  ),
   peek: call("check", plainRequest, async (limiter, request, caller) =>
     visibleTo(caller, await limiter.peek(request)),
   ),
@@ -149,18 +151,17 @@ export function requestsOf(input: CallInput): readonly CheckRequest[] {
   return input.requests ?? [input as CheckRequest];
 }
 
-/** Describes the limits of a decision. A peek may have taken its plan or limits from the key's last charge. */
+/** Describes the limits of a decision. */
 export function describeDecision(
   limiter: Limiter,
-  { policy, plan, ownLimits }: Decision & Pick<KeyStatus, "plan" | "ownLimits">,
+  { policy }: Decision,
   request: CheckRequest,
 ): PolicyDescription {
-  const choice = ownLimits ? { limits: ownLimits } : plan === undefined ? request : { plan };
   // The decision has the hash of a long key, and only the key itself finds an override.
   try {
-    return limiter.describe(policy, request.key, choice);
+    return limiter.describe(policy, request.key, request);
   } catch {
-    // A reload has removed the plan, or it is that of an override, which no request may choose under gossip.
+    // A reload has removed the plan.
     return limiter.describe(policy, request.key);
   }
 }

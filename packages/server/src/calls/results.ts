@@ -2,9 +2,9 @@
 
 import type { Crossing, Decision, KeyUsage, LimitStatus, LimitUsage, Source } from "tidegate";
 import * as v from "valibot";
-import { about, count, flag, listOf, optionalOf, resource, text } from "../base/json-schemas.ts";
+import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
-import { limits, requests, ttlMs } from "./requests.ts";
+import { requests, ttlMs } from "./requests.ts";
 
 type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
 
@@ -118,7 +118,6 @@ export const status = resource("Status", {
       "if the store did not answer",
   ),
   plan: v.optional(text("The plan of these limits")),
-  ownLimits: optionalOf(limits, "The `limits` of the request, or of the key's last charge"),
   override: v.optional(
     text("Only with the permission `read`: the key or pattern of the override that applies"),
   ),

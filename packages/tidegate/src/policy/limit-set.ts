@@ -123,3 +123,11 @@ function nearest(
   const least = Math.min(...distances);
   return Number.isFinite(least) ? distances.indexOf(least) : -1;
 }
+
+/** Sorts the numbers of limits, which come by unit, into the order in which the limits were written. */
+export function inOrderOf<Named extends { name: string }>(
+  { names }: LimitSet,
+  limits: Named[],
+): Named[] {
+  return limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+}

@@ -24,26 +24,25 @@ const API = { limits: [daily(1_000), burst(300)], plans: { pro: [burst(400), dai
 function create(overrides: OverrideOptions[] = []) {
   const own = createTestLimiter({ api: { ...API, overrides } });
   const left = async (request: KeyRequest = ann) =>
-    (await own.limiter.peek(request)).limits
+    (await own.limiter.usage(request)).limits
       .map((one) => `${one.name} ${one.remaining}/${one.limit}`)
       .join(", ");
   return { ...own, left };
 }
 
-test("an upgrade keeps the count, and a look shows the plan of the last charge", async () => {
+test("an upgrade keeps the count, and usage shows the plan of the last charge", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...ann, cost: 200 });
   await limiter.check({ ...ann, plan: "pro" });
   assert.equal(await left(), "burst 199/400, daily 4799/5000");
-  assert.equal((await limiter.peek(ann)).plan, "pro");
+  assert.equal((await limiter.usage(ann)).plan, "pro");
   await limiter.check({ ...ann, limits: [daily(300)] });
   assert.equal(await left(), "daily 98/300");
-  assert.deepEqual((await limiter.peek(ann)).ownLimits, [daily(300)]);
   await limiter.check(ann);
   assert.equal(await left(), "daily 797/1000, burst 98/300");
 });
 
-test("a look falls back to the policy's limits if the plan is gone", async () => {
+test("usage falls back to the policy's limits if the plan is gone", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...ann, plan: "pro" });
   limiter.setPolicy("api", { limits: API.limits });
@@ -105,7 +104,7 @@ test("a check that holds no permit is not the last charge", async () => {
   const { limiter } = createTestLimiter({ api: API }, { telemetry: { onWarning() {} } });
   await limiter.check({ ...ann, plan: "pro" });
   await limiter.check({ ...ann, limits: [concurrency({ limit: 5, ttl: "1m" })] });
-  assert.equal((await limiter.peek(ann)).plan, "pro");
+  assert.equal((await limiter.usage(ann)).plan, "pro");
 });
 
 test("equal lists of limits are compiled once", () => {
@@ -148,7 +147,7 @@ test("wrong plans and limits name their field", async () => {
   });
 });
 
-test("a look shows the same plan on each node, although each has its own adaptive limit", async () => {
+test("usage shows the same plan on each node, although each has its own adaptive limit", async () => {
   const load = adaptive({ name: "load", target: "1s" });
   const plans = { pro: [daily(5_000), load], free: [daily(10), load] };
   const api = { limits: [daily(1_000), load], plans, coordination: "central" } as const;
@@ -158,11 +157,11 @@ test("a look shows the same plan on each node, although each has its own adaptiv
     const nodes = [0, 1].map(() => createTestLimiter({ api }, options).limiter);
     await nodes[0]!.reserve({ ...ann, plan: "pro" });
     await nodes[1]!.reserve({ ...ann, plan });
-    for (const node of nodes) assert.equal((await node.peek(ann)).plan, plan);
+    for (const node of nodes) assert.equal((await node.usage(ann)).plan, plan);
   }
 });
 
-test("a look takes a plan from the adaptive limit of a node only if the plan has no other limit", async () => {
+test("usage takes a plan from the adaptive limit of a node only if the plan has no other limit", async () => {
   const load = adaptive({ name: "load", target: "1s" });
   const plans = { pro: [burst(1), load], free: [burst(2)], bare: [load] };
   const api = { limits: [burst(3)], plans, coordination: "central" } as const;
@@ -171,7 +170,7 @@ test("a look takes a plan from the adaptive limit of a node only if the plan has
   const options = { clock, store: wrapStore(createSharedStore(clock)) };
   const here = createTestLimiter({ api }, options).limiter;
   const there = createTestLimiter({ api }, options).limiter;
-  const shown = async () => (await here.peek(ann)).plan;
+  const shown = async () => (await here.usage(ann)).plan;
   assert.equal((await here.reserve({ ...pro, cost: 2 })).allowed, false);
   assert.equal(await shown(), undefined, "after a denial");
   await here.reserve(pro);
@@ -195,5 +194,5 @@ test("a permit of an adaptive limit does not hide the plan of another unit", asy
     { clock, store: wrapStore(createSharedStore(clock)) },
   );
   await limiter.reserve({ ...ann, plan: "pro", cost: { tokens: 1 } });
-  assert.equal((await limiter.peek(ann)).plan, "pro");
+  assert.equal((await limiter.usage(ann)).plan, "pro");
 });

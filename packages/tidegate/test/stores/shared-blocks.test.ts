@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
 import { createPolicy } from "../../src/policy/policy.ts";
-import type { Look } from "../../src/ports/store.ts";
 import { withSteady } from "../../src/runtime/steady-clock.ts";
 import { createFaultyStore } from "../support/faulty-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -36,12 +35,13 @@ async function createNodes(
     store.attach(undefined);
     store.use!(api);
     return {
-      async check(policy = api, consume = true): Promise<Look> {
+      async check(policy = api, consume = true): Promise<Decision> {
         const answer = Promise.resolve(store.decide(policy, "k", 1, consume) as Decision);
         await settled();
         await timer.advanceMs(5);
         return answer;
       },
+      usage: () => store.run({ kind: "usage", part: { policy: api, key: "k", cost: 0 } }),
       block: async (ms: number) => {
         return store.run({
           kind: "block",
@@ -87,10 +87,10 @@ test("hybrid: leases under other limits hand out nothing of a quota", async () =
 });
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`${coordination}: a look names the choice of the last charge`, async () => {
+  test(`${coordination}: usage names the choice of the last charge`, async () => {
     const { a, api } = await createNodes(coordination);
     for (let time = 0; time < 5; time += 1) await a.check(withChoice(api, "pro"));
-    assert.equal((await a.check(api, false)).chosen, "pro");
+    assert.equal((await a.usage()).usage!.chosen, "pro");
   });
 }
 

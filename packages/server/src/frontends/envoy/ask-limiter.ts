@@ -2,7 +2,7 @@
 // one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
-import { chargeAfterwards, lookAsCheck } from "tidegate/internal";
+import { chargeAfterwards, peekBeforeCharge } from "tidegate/internal";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
 /** One descriptor that has a policy, and later its answer. */
@@ -81,7 +81,7 @@ async function askInSteps(
 type Ask = (limiter: Limiter, question: DescriptorCall) => NowOrLater<Decision>;
 
 const refund: Ask = (limiter, { request }) => limiter.refund(request);
-const look: Ask = (limiter, { request, noUnits }) => noUnits ?? lookAsCheck(limiter, request);
+const look: Ask = (limiter, { request, noUnits }) => noUnits ?? peekBeforeCharge(limiter, request);
 const lookOrCharge: Ask = (limiter, one) =>
   one.kind === "charge" ? chargeAfterwards(limiter, one.request) : look(limiter, one);
 

@@ -57,7 +57,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   }),
   peek: route(CALLS.peek, toJson, results.status, {
     summary: "Return the decision that a check would get now, and every limit; change nothing",
-    description: "Without `plan` and `limits`, those of the key's last charge apply.",
+    description: "It chooses the plan and the limits as a check does.",
   }),
   status: route(CALLS.peek, toJson, results.status, {
     summary: "Like /v1/peek, for a request that fits into a query string",

@@ -9,6 +9,7 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
+import { rememberedChoice } from "tidegate/internal";
 import { describeLimit, hasTrait, writtenLimits } from "tidegate/validation";
 import { toIso } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
@@ -30,19 +31,20 @@ export async function explain(
   asked: Pick<Explanation, "policy" | "key" | "plan"> & { readonly cost?: Cost | undefined },
   history?: History,
 ): Promise<Explanation> {
-  const request = { ...asked, cost: asked.cost ?? 1 };
-  // Only a peek has the units of the plan that the key has used.
+  // If the store is down, the peek below shows that.
+  const choice = await rememberedChoice(node.limiter, asked).catch(() => ({ limits: undefined }));
+  const request = { ...asked, ...choice, cost: asked.cost ?? 1 };
   if (asked.cost === undefined && history?.key?.denied)
     request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const { definition: options, overrides } = policies.byName.get(request.policy)!;
   const decision = await node.limiter.peek(request);
-  const { override: pattern, plan, ownLimits } = decision;
+  const { override: pattern, plan } = decision;
   const applied = pattern === undefined ? undefined : overrides.get(pattern);
   const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
-  const below = (plan === undefined ? ownLimits : options.plans?.[plan]) ?? options.limits;
+  const below = (plan === undefined ? choice.limits : options.plans?.[plan]) ?? options.limits;
   const limits = writtenLimits(
     request.policy,
     below,
@@ -54,7 +56,7 @@ export async function explain(
     .describe(
       request.policy,
       request.key,
-      applied?.plan === undefined ? { plan, limits: ownLimits } : {},
+      applied?.plan === undefined ? { plan, limits: choice.limits } : {},
     )
     .limits.slice(0, limits.length)
     .map((one, index) => ({ ...one, definition: limits[index]! }));

@@ -57,7 +57,7 @@ export class MemoryCommands {
     const answer = this.keys.look(parts[0]!, cost, now);
     const { decision } = outcomeOf(parts, [answer], now, "local");
     const { state } = answer;
-    return consume ? decision : withLimits(decision, policy, state, extrasOf(state).choice, cost);
+    return consume ? decision : withLimits(decision, policy, state, cost);
   }
 
   /** Keeps recorded answers and receipts valid after the wall clock was changed by `us`. */

@@ -96,7 +96,7 @@ function readOutcome(
     };
   }
   if (kind !== "peek") return outcome;
-  const decision = withLimits(outcome.decision, parts[0]!.policy, answers[0]!.state, chosen);
+  const decision = withLimits(outcome.decision, parts[0]!.policy, answers[0]!.state);
   return { ...outcome, decision };
 }
 

@@ -312,7 +312,7 @@ function readCheck(
   const { numbers } = reply;
   const { numbers: scratch } = state;
   const now = numbers[0]!;
-  const { blockedUs, held, chosen } = readNote(reply);
+  const { blockedUs, held } = readNote(reply);
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;
@@ -339,6 +339,6 @@ function readCheck(
   const decision = createHinted(policy, key, state, verdict, held);
   const crossed =
     policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
-  if (!consume) return withLimits(decision, policy, state, chosen);
+  if (!consume) return withLimits(decision, policy, state);
   return withCrossed(decision, crossed);
 }

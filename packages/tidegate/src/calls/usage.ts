@@ -1,0 +1,118 @@
+// Reads the usage of a key. If the request chooses no plan or limits, those of the key's last charge apply.
+//
+// A store keeps that choice beside the counts, and each store deletes expired counts at another moment. So a choice
+// applies only while one of its limits has units in use. All stores then give the same answer.
+
+import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../limiter.ts";
+import { inOrderOf } from "../policy/limit-set.ts";
+import { readChoice } from "../policy/plans.ts";
+import type { CallPart, PartUsage } from "../ports/store.ts";
+import { contextOf } from "./call-context.ts";
+import { createParts, type PartList } from "./parts.ts";
+
+interface PartReading extends PartUsage {
+  readonly part: CallPart;
+  readonly isBlocked: boolean;
+}
+
+/** A list of one request, with the usage of its parts. */
+interface KeyReading {
+  readonly list: PartList;
+  readonly readings: readonly PartReading[];
+}
+
+export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
+  const { list, readings } = await readKey(asked);
+  const { entry, key, target } = list.requests[0]!;
+  const { fixed, limits } = target;
+  const usages = readings.flatMap((reading) => reading.limits);
+  return {
+    policy: entry.name,
+    key,
+    ...(limits.plan !== undefined && { plan: limits.plan }),
+    limits: fixed?.limit ? [] : inOrderOf(limits, usages),
+    blocked: fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked),
+    // An adaptive limit is always counted in memory.
+    source: readings.find(({ source }) => source !== "local")?.source ?? "local",
+  };
+}
+
+/**
+ * Returns the plan or the limits under which `usage` would read a key, for the service's `explain`.
+ * @throws TidegateError as `usage`.
+ */
+export async function rememberedChoice(
+  limiter: Limiter,
+  request: KeyRequest,
+): Promise<LimitChoice> {
+  const { list } = await readKey(createParts(contextOf(limiter), request, true));
+  const { plan, limits } = list.requests[0]!.request;
+  return { plan, limits };
+}
+
+async function readKey(list: PartList): Promise<KeyReading> {
+  const resolved = list.requests[0]!;
+  const { request, entry } = resolved;
+  const readings = await readParts(resolved.parts);
+  const asAsked = { list, readings };
+  if (request.plan !== undefined || request.limits !== undefined) return asAsked;
+
+  // Adaptive limits are counted in the memory of this node, and not in the policy's store.
+  const isInStore = ({ part }: PartReading) => part.store === entry.store;
+  const remembered = await readUnderChoice(list, readings.filter(isInStore));
+  if (remembered !== undefined) return remembered;
+  if (readings.filter(isInStore).some(isInUse)) return asAsked;
+
+  // A plan may count only in units that the policy's own limits lack.
+  list.addOtherUnits(resolved);
+  const others = await readParts(list.parts.slice(readings.length));
+  // This node misses the charges and resets of other nodes, and keeps the choice of a call that the store denied. So
+  // the choice in its memory counts only if the store has none of the chosen limits.
+  const inMemory = [...readings, ...others].filter(
+    (reading) => !isInStore(reading) && isOnlyAdaptive(list, reading.chosen),
+  );
+  return (await readUnderChoice(list, [...others.filter(isInStore), ...inMemory])) ?? asAsked;
+}
+
+/** Reads the key again, under the first choice whose part still has a count. */
+async function readUnderChoice(
+  asked: PartList,
+  found: readonly PartReading[],
+): Promise<KeyReading | undefined> {
+  for (const { part, chosen } of found) {
+    const list = chosen === "" ? undefined : withChoice(asked, chosen);
+    if (list === undefined) continue;
+    const readings = await readParts(list.parts);
+    const same = readings.find((reading) => reading.part.policy.name === part.policy.name);
+    if (same && (isInUse(same) || same.limits.some(({ previous }) => previous)))
+      return { list, readings };
+  }
+  return undefined;
+}
+
+/** Returns undefined if the plan no longer exists, or the limits no longer fit the policy. */
+function withChoice({ context, requests }: PartList, choice: string): PartList | undefined {
+  try {
+    return createParts(context, { ...requests[0]!.request, ...readChoice(choice) }, true);
+  } catch {
+    return undefined;
+  }
+}
+
+function readParts(parts: readonly CallPart[]): Promise<PartReading[]> {
+  const read = async (part: CallPart) => {
+    const { store, policy, key } = part;
+    const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
+    return { ...usage!, part, isBlocked: !decision.allowed };
+  };
+  return Promise.all(parts.map(read));
+}
+
+function isInUse({ limits }: PartReading): boolean {
+  return limits.some(({ used, held }) => used + held > 0);
+}
+
+function isOnlyAdaptive({ requests }: PartList, choice: string): boolean {
+  const { plan, limits = requests[0]!.entry.plans.get(plan!)?.chosen.limits } = readChoice(choice);
+  return limits?.every(({ algorithm }) => algorithm === "adaptive") === true;
+}
