@@ -267,7 +267,7 @@ cases:
     - open: { url: [endless], timeoutMs: 200 }
     - { check: { policy: api }, expect: { source: fail-open } }
 
-  a call that was not carried out goes to the next address:
+  a call that was not carried out goes to the next endpoint:
     - open: { url: [dead, secure, stranger-401, service] }
     - { reserve: { policy: jobs }, expect: { allowed: true, source: local } }
     - { settle: {}, expect: { settled: true } }

@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { replaceLinks } from "../scripts/packing/markdown-links.mjs";
-import { repositoryAddress } from "../scripts/packing/packed-docs.mjs";
+import { repositoryUrl } from "../scripts/packing/packed-docs.mjs";
 import { root } from "../scripts/setup/packages.mjs";
 
 const CONTENTS = "docs/README.md";
@@ -48,7 +48,7 @@ export function readSidebar() {
 }
 
 export function copyPages(directory, reference, environment) {
-  const address = repositoryAddress(environment);
+  const address = repositoryUrl(environment);
   // The loop also visits the paths that it adds.
   const paths = new Set([LANDING]);
   for (const path of paths) {

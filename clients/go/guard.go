@@ -12,7 +12,7 @@ import (
 // the authors of middleware.
 type Guard[R any] struct {
 	Policy string
-	Key    func(R) string // the default, also for "", is the client's address
+	Key    func(R) string // the default, also for "", is the client's IP address
 	Cost   func(R) Cost
 	Plan   func(R) string // if the policy lacks the plan, its own limits apply, with a warning
 	Limits func(R) []Limit

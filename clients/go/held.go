@@ -36,7 +36,7 @@ type settleBody struct {
 type held struct {
 	settleBody
 	remote  *remote
-	granter *address
+	granter *endpoint
 	until   time.Time // the end of its ttl
 	size    int64     // in bytes, once its settlement is pending
 }

@@ -39,11 +39,11 @@ type reply struct {
 	Answers []answer
 	Catalog *catalog
 	Detail  string // of an error
-	from    *address
+	from    *endpoint
 }
 
-// address is one address of the service, behind its circuit breaker.
-type address struct {
+// endpoint is one URL of the service, behind its circuit breaker.
+type endpoint struct {
 	url        string
 	breaker    *gobreaker.CircuitBreaker[reply]
 	last       atomic.Pointer[error] // the end of the last call; nil until the first has ended
@@ -52,7 +52,7 @@ type address struct {
 
 type remote struct {
 	Options
-	addresses []*address
+	endpoints []*endpoint
 	transport *http.Transport
 	turns     chan struct{}
 	catalog   atomic.Pointer[catalog]
@@ -82,36 +82,36 @@ func newRemote(options Options) *remote {
 		r.transport.TLSClientConfig.NextProtos = nil
 	}
 	for _, url := range options.URLs {
-		r.addresses = append(r.addresses, r.newAddress(strings.TrimRight(url, "/")))
+		r.endpoints = append(r.endpoints, r.newEndpoint(strings.TrimRight(url, "/")))
 	}
 	return r
 }
 
-func (r *remote) newAddress(url string) *address {
-	a := &address{url: url}
-	a.answeredAt.Store(&time.Time{})
+func (r *remote) newEndpoint(url string) *endpoint {
+	e := &endpoint{url: url}
+	e.answeredAt.Store(&time.Time{})
 	hasClosed := false // guarded by the breaker
-	a.breaker = gobreaker.NewCircuitBreaker[reply](gobreaker.Settings{
+	e.breaker = gobreaker.NewCircuitBreaker[reply](gobreaker.Settings{
 		Timeout:    time.Second,
 		IsExcluded: func(err error) bool { return errors.Is(err, errOverload) },
 		ReadyToTrip: func(counts gobreaker.Counts) bool {
 			return counts.ConsecutiveFailures >= maxFailures || !hasClosed && counts.TotalSuccesses == 0
 		},
 		OnStateChange: func(_ string, from, to gobreaker.State) {
-			if from == gobreaker.StateClosed && errors.Is(*a.last.Load(), errRejected) && r.catalog.Load() == nil {
-				r.Logger.Warn("The Tidegate service rejects the client. Unless another address answers, every call "+
-					"fails. Check the Token or the certificate of the client.", "url", url, "error", *a.last.Load())
+			if from == gobreaker.StateClosed && errors.Is(*e.last.Load(), errRejected) && r.catalog.Load() == nil {
+				r.Logger.Warn("The Tidegate service rejects the client. Unless another endpoint answers, every call "+
+					"fails. Check the Token or the certificate of the client.", "url", url, "error", *e.last.Load())
 			} else if from == gobreaker.StateClosed {
-				r.Logger.Warn("The Tidegate service is unavailable. Unless another address answers, limits are not "+
+				r.Logger.Warn("The Tidegate service is unavailable. Unless another endpoint answers, limits are not "+
 					"enforced as configured. Check that it runs, and the URLs, Token and Timeout of the client.",
-					"url", url, "error", *a.last.Load())
+					"url", url, "error", *e.last.Load())
 			} else if to == gobreaker.StateClosed {
 				hasClosed = true
 				r.Logger.Info("The Tidegate service answers again.", "url", url)
 			}
 		},
 	})
-	return a
+	return e
 }
 
 // warn logs a message once a minute at most.
@@ -141,7 +141,7 @@ func (r *remote) decide(one call) (*Reservation, error) {
 }
 
 // call stores the result of a call in result.
-func (r *remote) call(one call, granter *address, result any) (answer, error) {
+func (r *remote) call(one call, granter *endpoint, result any) (answer, error) {
 	reply, err := r.send([]call{one}, granter)
 	if err != nil {
 		return answer{}, err
@@ -159,8 +159,8 @@ func (r *remote) call(one call, granter *address, result any) (answer, error) {
 	return own, nil
 }
 
-// send posts the calls to the first address that is available. A settlement or an extension tries its granter first.
-func (r *remote) send(calls []call, granter *address) (reply, error) {
+// send posts the calls to the first endpoint that is available. A settlement or an extension tries its granter first.
+func (r *remote) send(calls []call, granter *endpoint) (reply, error) {
 	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
 	body, err := json.Marshal(map[string]any{
 		"ready": true, "timeoutMs": r.Timeout.Milliseconds(), "catalogVersion": version, "calls": calls,
@@ -176,43 +176,43 @@ func (r *remote) send(calls []call, granter *address) (reply, error) {
 	lag := r.lag.read(longest)
 	started, hasFailed := time.Now(), false
 	// A late call shows no outage if others of its burst were answered meanwhile, or if this process was too busy.
-	isOverloaded := func(a *address) bool {
+	isOverloaded := func(e *endpoint) bool {
 		isInBurst := r.crowdedAt.Load().After(started)
-		return isInBurst && a.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
+		return isInBurst && e.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
 	}
-	addresses := r.addresses
+	endpoints := r.endpoints
 	if granter != nil {
 		// A settlement waits for no turn, because a flood would then keep permits from returning.
-		at := slices.Index(addresses, granter)
-		addresses = slices.Concat(addresses[at:at+1], addresses[:at], addresses[at+1:])
+		at := slices.Index(endpoints, granter)
+		endpoints = slices.Concat(endpoints[at:at+1], endpoints[:at], endpoints[at+1:])
 	} else {
 		r.takeTurn()
 		defer func() { <-r.turns }()
 	}
-	for _, a := range addresses {
-		state, now := a.breaker.State(), time.Now()
+	for _, e := range endpoints {
+		state, now := e.breaker.State(), time.Now()
 		if state == gobreaker.StateOpen {
 			continue
 		}
 		// The call has lost its time in this process. Only the failure of a call ahead of it can show an outage.
 		isLate := granter == nil && !hasFailed && now.Sub(started) > r.Timeout/2
-		if isLate && (r.failedAt.Load().Before(started) || isOverloaded(a)) {
+		if isLate && (r.failedAt.Load().Before(started) || isOverloaded(e)) {
 			return reply{}, errOverload
 		}
 		deadline := started.Add(r.Timeout)
-		if a.last.Load() == nil {
+		if e.last.Load() == nil {
 			deadline = started.Add(longest)
 		}
 		if now.After(deadline) {
 			break
 		}
 		wasSent := false
-		result, err := a.breaker.Execute(func() (reply, error) {
-			result, err := r.post(a, deadline, body, len(calls))
-			if err != nil && time.Until(deadline) <= 0 && isOverloaded(a) {
+		result, err := e.breaker.Execute(func() (reply, error) {
+			result, err := r.post(e, deadline, body, len(calls))
+			if err != nil && time.Until(deadline) <= 0 && isOverloaded(e) {
 				return result, errOverload
 			}
-			a.last.Store(&err)
+			e.last.Store(&err)
 			if hasFailed = err != nil; hasFailed && state == gobreaker.StateClosed {
 				r.failedAt.Store(new(time.Now()))
 			}
@@ -245,9 +245,9 @@ func (r *remote) outage() error {
 		return rejection
 	}
 	err := ErrUnavailable
-	for _, a := range r.addresses {
-		if last := a.last.Load(); last != nil && *last != nil {
-			err = fmt.Errorf("%w; %s: %v", err, a.url, *last)
+	for _, e := range r.endpoints {
+		if last := e.last.Load(); last != nil && *last != nil {
+			err = fmt.Errorf("%w; %s: %v", err, e.url, *last)
 		}
 	}
 	return err
@@ -288,21 +288,21 @@ func (r *remote) roundTrip(ctx context.Context, url string, body []byte) (*http.
 	return nil, fmt.Errorf("%w: %v", errNotSent, err)
 }
 
-func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (reply, error) {
+func (r *remote) post(e *endpoint, deadline time.Time, body []byte, count int) (reply, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
-	response, err := r.roundTrip(ctx, a.url+"/v1/batch", body)
+	response, err := r.roundTrip(ctx, e.url+"/v1/batch", body)
 	if err != nil {
 		return reply{}, err
 	}
 	defer response.Body.Close()
-	result := reply{from: a, Detail: "the response is not from Tidegate"}
+	result := reply{from: e, Detail: "the response is not from Tidegate"}
 	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
 	err = json.Unmarshal(content, &result)
 	switch status := response.StatusCode; {
 	case status == http.StatusUnauthorized:
 		err = fmt.Errorf("%w: %s", errRejected, result.Detail)
-		detail := fmt.Sprintf("the service at %s rejects the client (%v)", a.url, err)
+		detail := fmt.Sprintf("the service at %s rejects the client (%v)", e.url, err)
 		r.rejection.Store(&Problem{Status: status, Detail: detail})
 		return reply{}, err
 	case readErr != nil:
@@ -313,6 +313,6 @@ func (r *remote) post(a *address, deadline time.Time, body []byte, count int) (r
 	if result.Catalog != nil {
 		r.catalog.Store(result.Catalog)
 	}
-	a.answeredAt.Store(new(time.Now()))
+	e.answeredAt.Store(new(time.Now()))
 	return result, nil
 }

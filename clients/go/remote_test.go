@@ -20,7 +20,7 @@ func silentClient(t *testing.T) *Client {
 		<-t.Context().Done()
 		return nil, io.EOF
 	}
-	client.remote.addresses[0].breaker.Execute(func() (reply, error) { return reply{}, nil })
+	client.remote.endpoints[0].breaker.Execute(func() (reply, error) { return reply{}, nil })
 	return client
 }
 
@@ -72,7 +72,7 @@ func TestATimeoutInABurstIsADenialIfOthersAreAnswered(t *testing.T) {
 		})
 		time.AfterFunc(2*time.Millisecond, func() {
 			<-client.remote.turns
-			client.remote.addresses[0].answeredAt.Store(new(time.Now()))
+			client.remote.endpoints[0].answeredAt.Store(new(time.Now()))
 		})
 		expectSource(t, client, "overload")
 	})

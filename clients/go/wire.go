@@ -84,7 +84,7 @@ type answer struct {
 	Result          json.RawMessage
 	Headers         map[string]string
 	Denial, Problem *Problem
-	from            *address
+	from            *endpoint
 }
 
 // result is a decision or a reservation.

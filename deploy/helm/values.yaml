@@ -11,9 +11,9 @@ image:
 
 # Where the pods keep their counts, so that they enforce each limit together. At least one is needed.
 counts:
-  # Name of a Secret whose key `url` is the address of your Redis or Valkey: redis://:PASSWORD@HOST:6379.
+  # Name of a Secret whose key `url` is the URL of your Redis or Valkey: redis://:PASSWORD@HOST:6379.
   redisSecret: ""
-  # The address itself. The chart stores it in a Secret of its own.
+  # The URL itself. The chart stores it in a Secret of its own.
   redisUrl: ""
   # For rediss://: name of a Secret whose key ca.crt is the authority of the certificate of Redis, if it is your own.
   redisCaSecret: ""

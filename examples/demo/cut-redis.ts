@@ -77,7 +77,7 @@ function listen(accept: (socket: Socket) => void, port: number): Promise<Server>
 }
 
 function readUrl(url: string) {
-  if (url === "memory") throw optionError("--redis", "the address of a Redis, or left out", url);
+  if (url === "memory") throw optionError("--redis", "the URL of a Redis, or left out", url);
   const { kind, tls, nodes, username = "", password, database } = parseUrl(url);
   if (kind !== "single" || tls) {
     throw new DemoError(

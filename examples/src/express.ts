@@ -1,5 +1,5 @@
-// An Express application with several kinds of limits: by client address for every path, by account too for /login, a
-// queue for /mail, and few concurrent requests for /export.
+// An Express application with several kinds of limits: by client IP address for every path, by account too for /login,
+// a queue for /mail, and few concurrent requests for /export.
 // Run: node --conditions=@tidegate/source examples/src/express.ts [port]
 
 import express from "express";

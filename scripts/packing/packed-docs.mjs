@@ -30,11 +30,11 @@ export function writePackedDocs(directory, environment) {
 /** A workflow of another repository may pack a clone, so the package must name the workflow's repository too. */
 function releaseAddress(repository, environment) {
   const isOwn = JSON.stringify(repository ?? "").includes(environment.GITHUB_REPOSITORY);
-  return isOwn ? repositoryAddress(environment) : undefined;
+  return isOwn ? repositoryUrl(environment) : undefined;
 }
 
 /** In a workflow, returns the address below which the files of its repository are. */
-export function repositoryAddress({ GITHUB_SERVER_URL, GITHUB_REPOSITORY, GITHUB_REF_NAME }) {
+export function repositoryUrl({ GITHUB_SERVER_URL, GITHUB_REPOSITORY, GITHUB_REF_NAME }) {
   if (!GITHUB_SERVER_URL || !GITHUB_REPOSITORY || !GITHUB_REF_NAME) return undefined;
   return `${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}/blob/${GITHUB_REF_NAME}`;
 }

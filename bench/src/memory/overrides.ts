@@ -11,7 +11,7 @@ const CASES: Readonly<Record<string, readonly OverrideOptions[]>> = {
   [ONE]: [block("vip")],
   "100,000 keys": Array.from({ length: 100_000 }, (_, index) => block(`vip:${index}`)),
   "one pattern": [block("vip-*")],
-  "one address range": [block("10.0.0.0/8")],
+  "one IP range": [block("10.0.0.0/8")],
 };
 const KEYS = Array.from({ length: 10_000 }, (_, index) => `user:${index}`);
 const CHECKS = 200_000;

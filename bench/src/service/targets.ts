@@ -25,7 +25,7 @@ export const LIMIT = 1_000_000;
 const POLICY = `{ limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: ${LIMIT}/s }] }`;
 export const CONFIGURATION = `
 policies: { a: ${POLICY}, b: ${POLICY}, c: ${POLICY} }
-forwardAuth: { web: { policy: a, key: address } }
+forwardAuth: { web: { policy: a, key: ip } }
 envoy: { domains: { edge: { descriptors: [{ key: a, policy: a }, { key: b, policy: b }, { key: c, policy: c }] } } }
 `;
 export const MANY = { connections: 8, streams: 32 };

@@ -1,6 +1,6 @@
 # Alert rules for Prometheus. Compose and the Helm chart use this file.
 #
-# Each runbook_url is a path in the repository of Tidegate. If your pager needs full addresses, put yours before it.
+# Each runbook_url is a path in the repository of Tidegate. If your pager needs full URLs, put yours before it.
 # Each dashboard_url is a path on the admin port, with the policy and the time of the alert. The same holds for it.
 # All rules work with any scrape interval up to one minute.
 groups:

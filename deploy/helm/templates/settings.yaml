@@ -3,8 +3,8 @@
 {{- $redis := compact (list $counts.redisSecret $counts.redisUrl (ternary "valkey" "" $counts.trialValkey)) }}
 {{- if not (or $redis $counts.gossipSecret) }}
 {{- fail (printf `the pods need a common place for their counts, or %v pods allow %v times each limit. Add one of these:
-  --set counts.redisSecret=NAME    your Redis or Valkey; the key url of this Secret is its address
-  --set counts.redisUrl=ADDRESS    the same, without a Secret of your own
+  --set counts.redisSecret=NAME    your Redis or Valkey; the key url of this Secret is its URL
+  --set counts.redisUrl=URL        the same, without a Secret of your own
   --set counts.gossipSecret=NAME   no Redis: the pods exchange their counts; the key secret has 16 characters or more
   --set counts.trialValkey=true    a Valkey that keeps nothing on disk, for a first try` .Values.replicas .Values.replicas) }}
 {{- end }}
@@ -12,7 +12,7 @@
 {{- fail "counts.redisSecret, counts.redisUrl and counts.trialValkey name different stores: set only one of them" }}
 {{- end }}
 {{- if and (or $counts.redisCaSecret $counts.redisTlsSecret) (not $counts.redisSecret) (not (regexMatch "^(rediss|valkeys)" $counts.redisUrl)) }}
-{{- fail "counts.redisCaSecret and counts.redisTlsSecret need a Redis with TLS: set counts.redisSecret, or a rediss:// address in counts.redisUrl" }}
+{{- fail "counts.redisCaSecret and counts.redisTlsSecret need a Redis with TLS: set counts.redisSecret, or a rediss:// URL in counts.redisUrl" }}
 {{- end }}
 {{- $config := fromYaml .Values.config }}
 {{- if not (or $config.policies (($config.envoy).xds)) }}

@@ -1,4 +1,4 @@
-// Sends the calls of one turn of the event loop together, to the first address that is available. Each call ends by
+// Sends the calls of one turn of the event loop together, to the first endpoint that is available. Each call ends by
 // the timeout, and none is sent again if the service may have carried it out.
 
 import { type CheckRequest, TidegateError } from "tidegate";
@@ -19,7 +19,7 @@ interface OpenBatch {
   readonly late: ((reply: BatchReply) => void)[];
 }
 
-/** No address has answered a batch. */
+/** No endpoint has answered a batch. */
 export class UnavailableError extends TidegateError {
   readonly #rest: Batches | undefined;
 
@@ -28,7 +28,7 @@ export class UnavailableError extends TidegateError {
     this.#rest = rest;
   }
 
-  /** Sends a peek to the addresses that the batch has not tried. Returns undefined if none answers in time. */
+  /** Sends a peek to the endpoints that the batch has not tried. Returns undefined if none answers in time. */
   async peek(request: CheckRequest): Promise<BatchAnswer | undefined> {
     return this.#rest?.send({ method: "peek", body: fieldsOf(request) }, 1).catch(() => undefined);
   }
@@ -49,7 +49,7 @@ export class Batches {
   readonly #inFlight = new Set<Promise<BatchReply>>();
   /** The batch that accepts further calls. */
   #open: OpenBatch | undefined;
-  /** By address: the batches that try it first. */
+  /** By endpoint: the batches that try it first. */
   readonly #preferring = new Map<string, Batches>();
 
   constructor(endpoints: readonly Endpoint[], context: BatchContext, timeoutMs: number) {
@@ -89,7 +89,7 @@ export class Batches {
     return (await batch.reply).answers[index]!;
   }
 
-  /** Returns batches that try this address before the others. */
+  /** Returns batches that try this endpoint before the others. */
   preferring(url: string | undefined): Batches {
     if (url === undefined || url === this.#endpoints[0]!.url) return this;
     const order = this.#endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
@@ -157,7 +157,7 @@ export class Batches {
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
         spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
         if (error instanceof RejectedError || batch.calls.length === 0) continue;
-        // The address may have carried the calls out, so they are not sent again.
+        // The endpoint may have carried the calls out, so they are not sent again.
         const restMs = this.#timeoutMs - spentMs;
         if (restMs <= 0) break;
         const later = this.#endpoints.slice(index + 1);

@@ -17,12 +17,12 @@ import { IS_PROCESS } from "./runtime/platform.ts";
 export interface ClientOptions {
   /**
    * The HTTP port of the service, "http://127.0.0.1:8080", or its Unix socket, "unix:/run/tidegate/http.sock". With a
-   * list of up to 16, calls go to the first address that is available.
+   * list of up to 16, calls go to the first endpoint that is available.
    */
   readonly url: string | readonly string[];
   /** Sent as `Authorization: Bearer TOKEN`. */
   readonly token?: string | undefined;
-  /** Timeout of a call, "1ms" to "1m"; default "250ms". The first calls to an address have at least a second. */
+  /** Timeout of a call, "1ms" to "1m"; default "250ms". The first calls to an endpoint have at least a second. */
   readonly timeout?: string | number;
   /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
   readonly onServiceFailure?: OnStoreFailure;
@@ -73,7 +73,7 @@ export function readSettings(options: ClientOptions): ClientSettings {
   const { token, timeout = "250ms", onServiceFailure, expectedClients = 1, fetch } = options;
   const urls = [options.url].flat();
   if (urls.length === 0 || urls.length > MAX_URLS)
-    throw optionError("url", `1 to ${MAX_URLS} addresses`, urls.length);
+    throw optionError("url", `1 to ${MAX_URLS} URLs`, urls.length);
   for (const url of urls) validateUrl(url, options);
   if (token !== undefined && !(typeof token === "string" && /^[!-~]+$/.test(token))) {
     const remedy = "remove a line break at its end";
@@ -107,7 +107,7 @@ function validateUrl(url: unknown, { fetch }: ClientOptions): void {
   const text = typeof url === "string" ? url : "";
   if (text.startsWith("unix:/")) {
     if (!IS_PROCESS)
-      throw optionError("url", "an HTTP address, because this runtime has no Unix sockets", url);
+      throw optionError("url", "an HTTP URL, because this runtime has no Unix sockets", url);
     if (fetch !== undefined) throw optionError("fetch", "left out for a Unix socket", fetch);
   } else if (text.includes("@")) {
     const remedy = "use the option token";
@@ -115,7 +115,7 @@ function validateUrl(url: unknown, { fetch }: ClientOptions): void {
   } else if (!/^https?:\/\/[^?#]+$/.test(text) || !URL.canParse(text)) {
     throw optionError(
       "url",
-      'an address such as "http://127.0.0.1:8080" or "unix:/run/tidegate/http.sock"',
+      'a URL such as "http://127.0.0.1:8080" or "unix:/run/tidegate/http.sock"',
       url,
     );
   }

@@ -1,4 +1,4 @@
-// One address of the service, behind a circuit breaker.
+// One endpoint of the service, behind a circuit breaker.
 
 import type { InternalTelemetry } from "tidegate/internal";
 import { Circuit, systemRandom, type Timing } from "tidegate/internal";
@@ -11,7 +11,7 @@ import { type BatchTransport, createTransport, isUnsent } from "./transport.ts";
 /** Time to open a connection. A request goes on this long after its timeout, to keep its connection for the next. */
 export const CONNECT_MS = 1_000;
 
-/** The service has not carried out the batch, so another address may receive it. */
+/** The service has not carried out the batch, so another endpoint may receive it. */
 export class RejectedError extends Error {}
 
 export class Endpoint {
@@ -49,7 +49,7 @@ export class Endpoint {
     this.circuit.succeeded(generation);
   }
 
-  /** Counts a batch that failed. If it is the first, the address is probably wrong: the circuit opens at once. */
+  /** Counts a batch that failed. If it is the first, the endpoint is probably wrong: the circuit opens at once. */
   failed(generation: number, reason: string): void {
     this.circuit.report(new Error(reason));
     if (this.isNew) this.circuit.unreachable(reason);

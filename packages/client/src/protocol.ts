@@ -19,7 +19,7 @@ export interface BatchAnswer {
   /** For each request of the call: the limits of its key's override, or its own, or null. Absent if all are null. */
   readonly overrides?: readonly (PolicyDescription | null)[];
   readonly problem?: ServiceProblem;
-  /** Added by the client: the address that answered, unless that is the first. */
+  /** Added by the client: the endpoint that answered, unless that is the first. */
   url?: string;
 }
 

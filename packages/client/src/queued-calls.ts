@@ -22,7 +22,7 @@ export interface QueuedCall {
   readonly requests: readonly CheckRequest[];
   /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
   readonly isChange: boolean;
-  /** The address to try first. */
+  /** The endpoint to try first. */
   readonly url: string | undefined;
   /** Receives an answer that arrives after the timeout, or an empty one if it is lost. */
   readonly late: ((answer: BatchAnswer) => void) | undefined;
@@ -33,7 +33,7 @@ export class QueuedCalls {
   readonly #queue: CallQueue;
   /** For calls that wait. */
   readonly #timeout: Timeout;
-  /** For the others. Their batch has a timeout, which is longer for a new address. */
+  /** For the others. Their batch has a timeout, which is longer for a new endpoint. */
   readonly #backstop: Timeout;
 
   constructor(batches: Batches, timeoutMs: number, timing: Timing, telemetry: InternalTelemetry) {

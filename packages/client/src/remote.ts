@@ -40,7 +40,7 @@ export interface RemoteCall {
   readonly body: RequestsBody;
 }
 
-/** By request: a denial because of overload, or the one that a peek at another address has found. */
+/** By request: a denial because of overload, or the one that a peek at another endpoint has found. */
 export type RequestDenials = readonly (Decision | undefined)[];
 
 export interface CallHandlers<Result> {
@@ -62,14 +62,14 @@ export class Remote {
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
-  /** By result: the address that returned it, unless that is the first. */
+  /** By result: the endpoint that returned it, unless that is the first. */
   readonly #origins = new WeakMap<object, string>();
   #refreshAtUs = 0;
   #closing: Promise<void> | undefined;
 
   constructor(settings: ClientSettings, timer: Timer) {
     const timing = createTiming();
-    // One for each address: after its first warning, it is silent until the outage ends.
+    // One for each endpoint: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
       withWarnings(settings.telemetry ?? {}, this.#clock, SERVICE_TEXTS);
     const endpoints = settings.urls.map(

@@ -1,4 +1,4 @@
-// Posts a batch to one address: with node:http in Node and for Unix sockets, otherwise with fetch.
+// Posts a batch to one endpoint: with node:http in Node and for Unix sockets, otherwise with fetch.
 
 import { IS_NODE } from "tidegate/internal";
 import type { ClientSettings } from "./client-options.ts";

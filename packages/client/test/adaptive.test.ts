@@ -27,7 +27,7 @@ test("sends the priority, the outcome and the latency, and the metrics show the 
   assert.match(text, /^rate_limiter_adaptive_limit\{policy="load",priority="high"\} 6$/m);
 });
 
-test("extends and settles at the address that granted the permit", async (t) => {
+test("extends and settles at the endpoint that granted the permit", async (t) => {
   const [first, second] = [await serve(t, { policies }), await serve(t, { policies })];
   let rejects = false;
   const proxy = await listen(
@@ -44,7 +44,7 @@ test("extends and settles at the address that granted the permit", async (t) => 
   rejects = true;
   const held = await client.reserve(normal);
   rejects = false;
-  assert.equal((await client.peek(normal)).remaining, 8, "the first address answers again");
+  assert.equal((await client.peek(normal)).remaining, 8, "the first endpoint answers again");
   assert.equal(await client.extend(held), true);
   assert.equal((await client.settle(held, 1, { outcome: "overload" })).settled, true);
   assert.equal((await connect(t, { url: second.url }).peek(normal)).limit, 6);

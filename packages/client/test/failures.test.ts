@@ -187,7 +187,7 @@ test("close() gives a pending settlement a last try", async (t) => {
   assert.equal(await decide(connect(t, { url }), JOB), "local allows");
 });
 
-test("a call that was not carried out goes to the next address", async (t) => {
+test("a call that was not carried out goes to the next endpoint", async (t) => {
   const { url } = await serve(t);
   const stopped = await serve(t);
   await stopped.service.drain();
@@ -216,7 +216,7 @@ test("trap 4: a call whose answer was lost is not sent again", async (t) => {
   assert.equal((await client.check(API)).remaining, 2);
 });
 
-test("after a lost answer, the next address still denies blocked and exhausted keys", async (t) => {
+test("after a lost answer, the next endpoint still denies blocked and exhausted keys", async (t) => {
   const { url, port } = await serve(t);
   const proxy = await startFaultProxy({ target: port });
   t.after(() => proxy.stop());
@@ -323,7 +323,7 @@ test("trap 24: a wrong token causes an error and a warning at the first call", a
   );
 });
 
-test("each address has its own warning, so the loss of the last one is reported", async (t) => {
+test("each endpoint has its own warning, so the loss of the last one is reported", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
   const client = createClient({
     url: [`unix:${socketPath()}`, `unix:${socketPath()}`],
@@ -334,7 +334,7 @@ test("each address has its own warning, so the loss of the last one is reported"
   assert.equal(warn.mock.callCount(), 2);
 });
 
-test("any failure to connect sends the call to the next address", async (t) => {
+test("any failure to connect sends the call to the next endpoint", async (t) => {
   const { url } = await serve(t);
   assert.equal(
     await decide(connect(t, { url: ["unix:/dev/null/http.sock", url] })),
@@ -355,7 +355,7 @@ test("any failure to connect sends the call to the next address", async (t) => {
   }
 });
 
-test("an untrusted certificate sends the call to the next address", async (t) => {
+test("an untrusted certificate sends the call to the next endpoint", async (t) => {
   const pem = (name: string) =>
     readFileSync(new URL(`../../../test/fixtures/tls/nodes/${name}.pem`, import.meta.url));
   const server = createServer({ key: pem("key"), cert: pem("certificate") }, () =>
@@ -368,7 +368,7 @@ test("an untrusted certificate sends the call to the next address", async (t) =>
     assert.equal(await decide(connect(t, options)), "local allows");
 });
 
-test("a rejected token sends the call to the next address", async (t) => {
+test("a rejected token sends the call to the next endpoint", async (t) => {
   const client = connect(t, {
     url: ["http://other", (await serve(t)).url],
     fetch: async (to, init) =>

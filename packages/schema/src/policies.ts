@@ -63,7 +63,7 @@ export const overrideEntries = {
       asWritten<string>((_, key) => validateOverride([], { key: key as string, blocked: true })),
       { minLength: 1, maxLength: MAX_KEY_LENGTH },
     ),
-    'a key; a pattern such as `"user:vip-*"`, `"*@example.com"`, `"*"`; or an address range such as `10.0.0.0/8`, ' +
+    'a key; a pattern such as `"user:vip-*"`, `"*@example.com"`, `"*"`; or an IP range such as `10.0.0.0/8`, ' +
       '`"2001:db8::/32"`. Write quotes if YAML would read the text differently; `42` and `0123` need none',
   ),
   plan: optional(text("a plan's name"), {

@@ -20,7 +20,7 @@ export {
   DEFAULT_IPV6_PREFIX,
   forwardedAddress,
   validateIpv6Prefix,
-} from "./options/client-address.ts";
+} from "./options/client-ip.ts";
 export {
   type DurationBounds,
   MAX_WAIT_MS,
@@ -59,7 +59,7 @@ export { redactRedisUrl } from "./options/redact-redis-url.ts";
 export {
   DEFAULT_KEY_PREFIX,
   parseRedisUrl,
-  type RedisAddress,
+  type RedisUrl,
   validateKeyPrefix,
 } from "./options/redis-url.ts";
 export { asTrustAnchors } from "./options/trust-anchors.ts";

@@ -211,7 +211,7 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
   const { policies } = all;
   const use = { policy: "web", ...feature.proxy };
   const proxies = {
-    "forward auth": { forwardAuth: { web: { ...use, key: "address" } } },
+    "forward auth": { forwardAuth: { web: { ...use, key: "ip" } } },
     Envoy: { envoy: { domains: { edge: { descriptors: [{ ...use, key: "user" }] } } } },
   };
   const tries = [];

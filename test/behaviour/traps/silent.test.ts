@@ -176,7 +176,7 @@ describe("a library without access to Redis", { skip: withoutRedis }, () => {
     const limiter = createLimiter({ store: redisStore({ url }), policies: { api: { limits } } });
     context.after(() => limiter.close());
     await limiter.check(request);
-    await eventually(() => assert.match(warnings[0]!.message, /ECONNREFUSED.*Check .* address/));
+    await eventually(() => assert.match(warnings[0]!.message, /ECONNREFUSED.*Check .* URL/));
   });
 });
 

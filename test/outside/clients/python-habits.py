@@ -75,7 +75,7 @@ class Calls(unittest.TestCase):
 
         def check_behind(ending):
             client, since = Client(URL, timeout=1), time.monotonic() - 2
-            client._own.remote._addresses[0].is_new = False
+            client._own.remote._endpoints[0].is_new = False
             with mock.patch.object(client._own.remote, "_post", side_effect=ending):
                 client.check("api", "ahead")
                 queued.since = since
@@ -105,7 +105,7 @@ class Calls(unittest.TestCase):
 
     def test_a_connection_that_was_closed_while_the_process_was_frozen_is_no_outage(self):
         self.client.check("api", "frozen", cost=3)
-        for connection, _ in self.client._own.remote._addresses[0].connections._idle:
+        for connection, _ in self.client._own.remote._endpoints[0].connections._idle:
             connection.sock.shutdown(socket.SHUT_WR)
             connection.sock.settimeout(20)
             self.assertEqual(connection.sock.recv(1), b"")

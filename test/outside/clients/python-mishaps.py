@@ -90,7 +90,7 @@ class Mishaps(unittest.TestCase):
 
     def test_a_client_that_is_dropped_closes_its_connections(self):
         (own := Client(URL, timeout=20)).ping()
-        ((connection, _),) = own._own.remote._addresses[0].connections._idle
+        ((connection, _),) = own._own.remote._endpoints[0].connections._idle
         del own
         gc.collect()
         self.assertIsNone(connection.sock)
@@ -103,7 +103,7 @@ class Mishaps(unittest.TestCase):
 
         def hang(*_):
             if in_flight.wait(30) == 0:
-                remote._addresses[0].succeeded()
+                remote._endpoints[0].succeeded()
                 answered.set()
             answered.wait(30)
             raise TimeoutError

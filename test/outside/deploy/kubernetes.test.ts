@@ -28,8 +28,8 @@ const TLS_FILES = { "tls.crt": "certificate.pem", "tls.key": "key.pem", "ca.crt"
 
 /** Ways to install the chart. */
 const OPTIONS: Readonly<Record<string, readonly string[]>> = {
-  "a Redis whose address is in a Secret": REDIS,
-  "the address of a Redis": ["--set", "counts.redisUrl=redis://:hunter2@redis:6379"],
+  "a Redis whose URL is in a Secret": REDIS,
+  "the URL of a Redis": ["--set", "counts.redisUrl=redis://:hunter2@redis:6379"],
   gossip: ["--set", "counts.gossipSecret=my-peers"],
   "a trial Valkey": ["--set", "counts.trialValkey=true"],
   "tokens, mutual TLS and a volume for changes": SECURE,
@@ -231,8 +231,8 @@ test("the autoscaler has a metric, a target and a range", () => {
   assert.deepEqual([spec.minReplicas, spec.maxReplicas], [3, 10]);
 });
 
-test("the address of a Redis stands in its Secret only", () => {
-  const objects = objectsOf(render(OPTIONS["the address of a Redis"]!));
+test("the URL of a Redis stands in its Secret only", () => {
+  const objects = objectsOf(render(OPTIONS["the URL of a Redis"]!));
   const holders = objects.filter((one) => JSON.stringify(one).includes("hunter2"));
   assert.deepEqual(
     holders.map(({ kind }) => kind),

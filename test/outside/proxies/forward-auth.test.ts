@@ -185,7 +185,7 @@ async function visit(url: string, [name, status, options, body]: Visit) {
 test("nginx without @tidegate passes on the status that the endpoint has chosen", async (context) => {
   const tidegate = await startTidegate(
     context,
-    YAML.replace("key: address", "key: address, cost: 4, deniedStatus: 403"),
+    YAML.replace("key: ip", "key: ip, cost: 4, deniedStatus: 403"),
   );
   const url = await startProxy(context, "nginx", tidegate.port, (file) =>
     patiently(file).replace("error_page 500 = @tidegate;", ""),
@@ -194,10 +194,7 @@ test("nginx without @tidegate passes on the status that the endpoint has chosen"
 });
 
 test("Traefik behind a load balancer sends the address of the client", async (context) => {
-  const tidegate = await startTidegate(
-    context,
-    YAML.replace("key: address", "key: address, trustedHops: 1"),
-  );
+  const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: ip, trustedHops: 1"));
   const url = await startProxy(context, "Traefik", tidegate.port, (file) =>
     file
       .replace("trustForwardHeader: false", "trustForwardHeader: true")
@@ -225,7 +222,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
         assert.match(String(ratelimit), new RegExp(`^"visitors";r=${99 - index};t=\\d+$`), one[0]);
     }
 
-    await tidegate.reload(yaml.replace("key: address", "key: address, cost: 101"));
+    await tidegate.reload(yaml.replace("key: ip", "key: ip, cost: 101"));
     const never = await visit(url, ["a cost above the limit", 429, {}]);
     assert.deepEqual([never["retry-after"], never["x-should-retry"]], [undefined, "false"]);
 
@@ -259,8 +256,8 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const plans = `  visitors:\n    plans: { free: ${planOf(2)}, pro: ${planOf(9)} }\n`;
     await tidegate.reload(
       YAML.replace("  visitors:\n", plans).replace(
-        "key: address",
-        "key: address, cost: 3, planHeader: X-Plan",
+        "key: ip",
+        "key: ip, cost: 3, planHeader: X-Plan",
       ),
     );
     const forged = await fetch(url, { headers: { "X-Plan": "pro" } });
@@ -287,7 +284,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const access = `access: { callers: { proxy: { tokenHash: "${hashToken("YOUR_TOKEN")}", permissions: [check] } } }`;
     const tidegate = await startTidegate(
       context,
-      YAML.replace("address", "[address, header:X-Api-Key, method, path]") + access,
+      YAML.replace("ip", "[ip, header:X-Api-Key, method, path]") + access,
     );
     const url = await startProxy(context, name, tidegate.port, (file) =>
       patiently(file).replace(/(#|--) (?=.*YOUR_TOKEN)/, ""),

@@ -9,7 +9,7 @@ import { ipKeyGenerator, type Options, rateLimit as theirs } from "express-rate-
 import { parseList } from "structured-headers";
 import { fixedWindow, type Limiter, memoryStore, slidingWindow } from "tidegate";
 import { expressRateLimitStore } from "tidegate/drop-in";
-import { clientAddress, rateLimit } from "tidegate/express";
+import { clientIp, rateLimit } from "tidegate/express";
 import { freePort } from "../../support/free-port.ts";
 import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 import {
@@ -104,7 +104,7 @@ row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
   const gets = await serveBoth(
     t,
     { keyGenerator },
-    { key: (req) => `${req.path} ${clientAddress(req)}` },
+    { key: (req) => `${req.path} ${clientIp(req)}` },
   );
   await assertBoth(gets, [200, 200, 200, 201, [200, "192.0.2.9"]], [200, 200, 429, 201, 200]);
 });

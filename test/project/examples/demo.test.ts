@@ -136,8 +136,8 @@ const rejected: readonly (readonly [string, readonly string[], Record<string, st
       /--redis must be one server without TLS.*got "redis\+cluster:\/\/\*\*\*@a:1,b:2"/,
     ],
     ["TLS", ["--redis", "rediss://a:1"], {}, /--redis must be one server without TLS/],
-    ["no address", ["--redis", "memory"], {}, /--redis must be the address of a Redis/],
-    ["a wrong address", ["--redis", "http://a"], {}, /--redis must be a Redis address such as /],
+    ["no URL", ["--redis", "memory"], {}, /--redis must be the URL of a Redis/],
+    ["a wrong URL", ["--redis", "http://a"], {}, /--redis must be a Redis URL such as /],
     [
       "unreachable Redis",
       ["--redis", "redis://:hunter2@127.0.0.1:1"],

@@ -74,7 +74,7 @@ class Client:
         """Connects at the first call. Create one client for the application, before or after a fork."""
         urls = [url] if isinstance(url, str) else list(url)
         if not urls or not all(re.fullmatch(r"https?://[^?#@\s]+", one) for one in urls):
-            raise ValueError('url must be an address such as "http://127.0.0.1:8080" without a user, or a list of them')
+            raise ValueError('url must be a URL such as "http://127.0.0.1:8080" without a user, or a list of them')
         if token is not None and not re.fullmatch("[!-~]+", token):
             raise ValueError("token must be printable ASCII without spaces; remove a line break at its end")
         if not 0 < timeout <= 60:
@@ -183,7 +183,7 @@ class Client:
         self._own.remote.call("block", body_of(policy, key, choice) | {"duration": duration(seconds)})
 
     def ping(self) -> None:
-        """Raises TidegateError unless an address answers."""
+        """Raises TidegateError unless an endpoint answers."""
         self._own.remote.send([])
 
     def close(self) -> None:

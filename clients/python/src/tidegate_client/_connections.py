@@ -19,11 +19,11 @@ MAX_RESPONSE_BYTES = 2**26
 
 
 class NotSentError(Exception):
-    """The address has certainly not carried out the call."""
+    """The endpoint has certainly not carried out the call."""
 
 
 class Connections:
-    """The connections to one address."""
+    """The connections to one endpoint."""
 
     def __init__(self, url: str, headers: dict[str, str], context: ssl.SSLContext | None) -> None:
         self._url, self._headers, self._context = urlsplit(url), headers, context

@@ -27,7 +27,7 @@ class Options(TypedDict, Generic[R], total=False):
 
     policy: Required[str]
     key: Of[R, str | None]
-    """Default, also for None: the client's address."""
+    """Default, also for None: the client's IP address."""
     cost: Cost | Of[R, Cost]
     plan: Of[R, str | None]
     limits: Of[R, Limits | None]

@@ -1,4 +1,4 @@
-"""Sends a call to the first address that is available."""
+"""Sends a call to the first endpoint that is available."""
 
 import json
 import logging
@@ -17,11 +17,11 @@ MAX_BYTES = 500_000
 MAX_FAILURES = 5
 OVERLOADED = "the client has more calls than it can make in time"
 UNAVAILABLE = (
-    "The Tidegate service at %s is unavailable (%s). Unless another address answers, limits are not enforced as "
+    "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
     "configured. Check that the service runs, and the url, token and timeout of the client."
 )
 REJECTED = (
-    "The Tidegate service at %s rejects the client (%s). Unless another address answers, every call fails. Check the "
+    "The Tidegate service at %s rejects the client (%s). Unless another endpoint answers, every call fails. Check the "
     "token or the certificate of the client."
 )
 
@@ -36,12 +36,12 @@ class OverloadError(UnavailableError):
 
 
 class RejectedError(NotSentError):
-    """The address has rejected the credentials."""
+    """The endpoint has rejected the credentials."""
 
 
 @dataclass
-class Address:
-    """One address behind its circuit breaker."""
+class Endpoint:
+    """One endpoint behind its circuit breaker."""
 
     url: str
     connections: Connections
@@ -78,7 +78,7 @@ class Remote:
     def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, timeout: float) -> None:
         self.catalog: Json | None = None
         headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._addresses = [Address(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
+        self._endpoints = [Endpoint(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
         self._turns = threading.Semaphore(MAX_IN_FLIGHT)
         self._lock = threading.RLock()
         self._timeout = timeout
@@ -86,14 +86,14 @@ class Remote:
         self._rejection = ""
 
     def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
-        """Returns the address that answered, and its answer."""
+        """Returns the endpoint that answered, and its answer."""
         url, (answer,) = self.send([{"method": method, "body": body}], first)
         if problem := answer.get("problem"):
             raise (UnavailableError if problem["status"] >= 500 else TidegateError)(problem["detail"])
         return url, answer
 
     def send(self, calls: list[Json], first: str = "") -> tuple[str, list[Json]]:
-        """`first` is for a settlement or an extension: the address that granted the reservation."""
+        """`first` is for a settlement or an extension: the endpoint that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
         version = self.catalog["version"] if self.catalog else ""
         batch = {"ready": True, "timeoutMs": round(self._timeout * 1000), "catalogVersion": version, "calls": calls}
@@ -110,39 +110,39 @@ class Remote:
             waited = 0 if first else monotonic() - started
             if waited > self._timeout / 10 or not self._has_free_turn():
                 self._crowded_at = monotonic()
-            for address in sorted(self._addresses, key=lambda one: one.url != first):
+            for endpoint in sorted(self._endpoints, key=lambda one: one.url != first):
                 with self._lock:
-                    if not address.may_send():
+                    if not endpoint.may_send():
                         continue
-                timeout = max(self._timeout, 1 if address.is_new else 0)
+                timeout = max(self._timeout, 1 if endpoint.is_new else 0)
                 # A late call shows no outage if others were answered while it waited, or if none has failed.
                 if waited > timeout / 2 and (self._answered_at > started or self._failed_at <= started):
                     raise OverloadError(OVERLOADED)
                 if (end := started + timeout) <= monotonic() and self._failed_at > started:
                     break
                 try:
-                    answers = self._post(address, data, len(calls), end)
+                    answers = self._post(endpoint, data, len(calls), end)
                 except (NotSentError, HTTPException, OSError, ValueError) as error:
-                    # Nor does a timeout in a burst, if the address has answered others.
+                    # Nor does a timeout in a burst, if the endpoint has answered others.
                     is_late = isinstance(error.__cause__ or error, TimeoutError)
-                    if is_late and min(self._crowded_at, address.answered_at) > started:
+                    if is_late and min(self._crowded_at, endpoint.answered_at) > started:
                         raise OverloadError(OVERLOADED) from None
-                    self._fail(address, error)
+                    self._fail(endpoint, error)
                     if calls and not isinstance(error, NotSentError):
                         break
                 else:
-                    address.succeeded()
+                    endpoint.succeeded()
                     self._answered_at = monotonic()
-                    return address.url, answers
+                    return endpoint.url, answers
         # Without policies, the fallback would allow everybody for ever.
         if self._rejection and self.catalog is None:
             raise TidegateError(self._rejection)
-        reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._addresses if one.failures)
+        reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._endpoints if one.failures)
         raise UnavailableError(f"the service is unavailable ({reasons})")
 
     def close(self) -> None:
-        for address in self._addresses:
-            address.connections.close()
+        for endpoint in self._endpoints:
+            endpoint.connections.close()
 
     def _has_free_turn(self) -> bool:
         """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""
@@ -150,17 +150,17 @@ class Remote:
             self._turns.release()
         return is_free
 
-    def _fail(self, address: Address, error: Exception) -> None:
+    def _fail(self, endpoint: Endpoint, error: Exception) -> None:
         self._failed_at = monotonic()
         if is_mistake := isinstance(error, RejectedError) and self.catalog is None:
-            self._rejection = REJECTED % (address.url, error)
+            self._rejection = REJECTED % (endpoint.url, error)
         with self._lock:
-            has_opened = address.failed(str(error))
+            has_opened = endpoint.failed(str(error))
         if has_opened:
-            log.warning(REJECTED if is_mistake else UNAVAILABLE, address.url, error)
+            log.warning(REJECTED if is_mistake else UNAVAILABLE, endpoint.url, error)
 
-    def _post(self, address: Address, data: str, count: int, end: float) -> list[Json]:
-        status, text = address.connections.post("/v1/batch", data.encode(), end, self._timeout / 2)
+    def _post(self, endpoint: Endpoint, data: str, count: int, end: float) -> list[Json]:
+        status, text = endpoint.connections.post("/v1/batch", data.encode(), end, self._timeout / 2)
         reply = json.loads(text) if text.startswith(b"{") else {}
         if status == 200 and isinstance(answers := reply.get("answers"), list) and len(answers) == count:
             self.catalog = reply.get("catalog", self.catalog)

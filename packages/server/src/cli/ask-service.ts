@@ -38,7 +38,7 @@ export async function askService(
 ): Promise<ServiceResponse> {
   const base = readUrl(url)?.href.replace(/\/+$/, "");
   if (base === undefined) {
-    const right = "an address without user or password, such as http://127.0.0.1:8080";
+    const right = "a URL without user or password, such as http://127.0.0.1:8080";
     throw new CommandError(`--url must be ${right}, got "${redactText(url)}"`);
   }
   const credentials = isProbe ? PROBE : readCredentials(context);
@@ -73,7 +73,7 @@ export function rejectionError({ url, status, body }: ServiceResponse): CommandE
     status === 401 ? "Set TIDEGATE_TOKEN, or TIDEGATE_CERT and TIDEGATE_KEY." : undefined;
   if (typeof problem?.detail === "string") return new CommandError(problem.detail, remedy);
   return new CommandError(
-    `${url} returned ${status}, but no answer of Tidegate. Is this the address of another service?`,
+    `${url} returned ${status}, but no answer of Tidegate. Is this the URL of another service?`,
   );
 }
 
@@ -86,7 +86,7 @@ function readUrl(text: string): URL | undefined {
 
 function connectionError(base: string, { code, message }: NodeJS.ErrnoException): CommandError {
   if (code === "ECONNRESET" && base.startsWith("http:")) {
-    const remedy = "If the service has TLS, pass its address with https:// in --url.";
+    const remedy = "If the service has TLS, pass its URL with https:// in --url.";
     return new CommandError(`${base} closed the connection`, remedy);
   }
   if (code === "EPROTO") {
@@ -95,7 +95,7 @@ function connectionError(base: string, { code, message }: NodeJS.ErrnoException)
   }
   return new CommandError(
     `nothing answers at ${base}${code === "ECONNREFUSED" ? "" : ` (${message})`}`,
-    "Start the service with `tidegate serve`, or pass its address with --url.",
+    "Start the service with `tidegate serve`, or pass its URL with --url.",
   );
 }
 

@@ -94,7 +94,7 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
     .option("--plan <plan>", "a plan of the policy; needs the permission choose")
     .option("--priority <priority>", "normal or high, for an adaptive limit; high needs choose")
     .option("--peek", "return the current state and take nothing")
-    .option("--url <url>", "address of the service", "http://127.0.0.1:8080")
+    .option("--url <url>", "URL of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")
     .action(async (policy: string, key: string, options) => {
       const { check } = await import("./check/check.ts");
@@ -108,7 +108,7 @@ function addReady(program: Command, context: Context, done: (code: number) => vo
     .description(
       "Check whether the service on this machine is ready. Exits with 0 if it is ready, or 1.",
     )
-    .option("--url <url>", "address of the service (default: the one that `tidegate serve` uses)")
+    .option("--url <url>", "URL of the service (default: the one that `tidegate serve` uses)")
     .action(async ({ url }: { url?: string }) => {
       const { ready } = await import("./ready/ready.ts");
       done(await ready(url, context));
@@ -187,7 +187,10 @@ function addRecommend(program: Command, context: Context, done: (code: number) =
       (text) => text.split(",").map(wholeNumber(1, MAX_UNITS)),
     )
     .option("--deny <percent>", "most callers that the result may deny", parsePercent, 1)
-    .option("--key <field>", "field with the caller (default: key, or else the client's address)")
+    .option(
+      "--key <field>",
+      "field with the caller (default: key, or else the client's IP address)",
+    )
     .option("--cost <field>", "field with the units of a request (default: each costs 1)")
     .option("--time <field>", "field with the time, if it has an unusual name")
     .option("--policy <policy>", "the policy in the printed command", "api")

@@ -6,7 +6,7 @@ import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tid
 import type { KeyForm } from "../node/control/policy-rules.ts";
 
 /** A part of a key. The name of a header is in lower case. */
-export type KeyPart = "address" | "path" | "method" | `header:${string}`;
+export type KeyPart = "ip" | "path" | "method" | `header:${string}`;
 
 /** Percent-encodes "|" and "%", so that different parts give different keys. */
 export function escapePart(text: string): string {
@@ -30,7 +30,7 @@ export function singleForm(source: string, policy: string, only: string): KeyFor
 export function joinedForm(source: string, policy: string, parts: readonly KeyPart[]): KeyForm {
   const names = parts.map((part) => part.replace("header:", "").toUpperCase());
   const example = parts.map((part) => EXAMPLES[part] ?? "value").join("|");
-  const pattern = parts.at(-1) === "address" ? "*|ADDRESS" : `${names[0]}|*`;
+  const pattern = parts.at(-1) === "ip" ? "*|IP" : `${names[0]}|*`;
   const remedy = parts.length > 1 ? `; an override can be a pattern such as "${pattern}"` : "";
   return {
     policy,
@@ -52,7 +52,7 @@ export function joinedForm(source: string, policy: string, parts: readonly KeyPa
 }
 
 const EXAMPLES: Readonly<Record<string, string>> = {
-  address: "192.0.2.1",
+  ip: "192.0.2.1",
   method: "POST",
   path: "/login",
 };
@@ -61,12 +61,12 @@ function canBe(part: KeyPart, text: string): boolean {
   if (part === "method") return text === text.toUpperCase();
   if (part === "path")
     return posix.resolve("/", text) === text && !/[A-Z]/.test(text.replaceAll("%7C", ""));
-  if (part !== "address" || text === "unknown") return true;
+  if (part !== "ip" || text === "unknown") return true;
   return addressKey(text.split("/")[0]!, DEFAULT_IPV6_PREFIX) === text;
 }
 
 function canBegin(part: KeyPart, text: string): boolean {
-  if (part === "address") return /^[\da-f.:/]*$/.test(text);
+  if (part === "ip") return /^[\da-f.:/]*$/.test(text);
   return text === "" || canBe(part, `${text}_`);
 }
 
@@ -74,5 +74,5 @@ function canBegin(part: KeyPart, text: string): boolean {
 function isRange(part: KeyPart, text: string): boolean {
   const [address, length] = text.split("/") as [string, string?];
   const isAddress = addressKey(address, DEFAULT_IPV6_PREFIX) !== undefined;
-  return part === "address" && isAddress && Number(length) <= DEFAULT_IPV6_PREFIX;
+  return part === "ip" && isAddress && Number(length) <= DEFAULT_IPV6_PREFIX;
 }

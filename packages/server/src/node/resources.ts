@@ -168,7 +168,7 @@ const nodeStatus = resource("Node", {
   name: text(),
   version: text(),
   startedAt: time(),
-  store: text('"memory", or the address of Redis without its password'),
+  store: text('"memory", or the URL of Redis without its password'),
   readiness,
   leases: about(v.record(text(), v.number()), "Units that the node has leased, by policy"),
   revision: count(),

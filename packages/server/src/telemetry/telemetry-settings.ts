@@ -38,12 +38,12 @@ export type TelemetrySettings = SectionOf<typeof telemetrySchema>;
 /** The least severe level to log; "silent" logs nothing. */
 export type LogLevel = TelemetrySettings["log"]["level"];
 
-/** Without a path, the address gets the default path of OTLP. */
+/** Without a path, the URL gets the default path of OTLP. */
 function validateCollector(field: string, value: unknown): string {
   const address = typeof value === "string" ? URL.parse(value) : null;
   if (!address || !/^https?:$/.test(address.protocol) || address.username || address.password) {
     const expected =
-      "the address of an OTLP/HTTP collector without user or password, such as http://collector:4318";
+      "the URL of an OTLP/HTTP collector without user or password, such as http://collector:4318";
     throw optionError(field, expected, value);
   }
   if (address.pathname === "/") address.pathname = "/v1/traces";

@@ -28,7 +28,7 @@ test("without a running service, check prints how to start one", async (t) => {
     stdout: "",
     stderr:
       `tidegate: nothing answers at http://127.0.0.1:${free}.\n` +
-      "Start the service with `tidegate serve`, or pass its address with --url.\n",
+      "Start the service with `tidegate serve`, or pass its URL with --url.\n",
   });
   const tls = await runHere(["check", "api", "a", "--url", `https://127.0.0.1:${port}`]);
   assert.equal(tls.code, 2);
@@ -52,7 +52,7 @@ for (const [status, body] of strangers) {
     const url = await answering(t, status, body);
     const { code, stdout, stderr } = await runHere(["check", "api", "a", "--url", url]);
     assert.deepEqual([code, stdout], [2, ""]);
-    const expected = `${url} returned ${status}, but no answer of Tidegate. Is this the address of another service?`;
+    const expected = `${url} returned ${status}, but no answer of Tidegate. Is this the URL of another service?`;
     assert.equal(stderr, `tidegate: ${expected}\n`);
   });
 }
@@ -94,7 +94,7 @@ test("an address with a password is rejected without printing the password", asy
       code: 2,
       stdout: "",
       stderr:
-        "tidegate: --url must be an address without user or password, such as http://127.0.0.1:8080, " +
+        "tidegate: --url must be a URL without user or password, such as http://127.0.0.1:8080, " +
         'got "http://***@127.0.0.1:1"\n',
     });
   }

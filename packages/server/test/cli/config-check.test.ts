@@ -30,7 +30,7 @@ test("an invalid file exits with 2 and prints every problem", async () => {
     assert.deepEqual(outcome, {
       code: 2,
       stdout: "",
-      stderr: `bad.yaml:1:8: store must be a Redis address such as redis://host:6379, \
+      stderr: `bad.yaml:1:8: store must be a Redis URL such as redis://host:6379, \
 rediss://user:password@host:6379/0, unix:///run/redis.sock, redis+cluster://host1:7000,host2:7000 or \
 redis+sentinel://host1:26379,host2:26379/master-name, got "redis://***@h:x"
 bad.yaml:2:29: policies.api.limits[0] must be a map such as \

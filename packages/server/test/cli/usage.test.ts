@@ -45,7 +45,7 @@ const mistakes: readonly (readonly [string, readonly string[], RegExp])[] = [
   [
     "url",
     ["check", "api", "a", "--url", "localhost:8080"],
-    /--url must be an address without user or password, such as http/,
+    /--url must be a URL without user or password, such as http/,
   ],
   ["config alone", ["config"], /check <file>/],
 ];

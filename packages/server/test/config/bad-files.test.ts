@@ -116,7 +116,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unsupported store",
     `${POLICIES}store: mysql://u:secret@h/db\n`,
-    "2:8: store must be a Redis address such as redis://host:6379, rediss://user:password@host:6379/0, " +
+    "2:8: store must be a Redis URL such as redis://host:6379, rediss://user:password@host:6379/0, " +
       "unix:///run/redis.sock, " +
       "redis+cluster://host1:7000,host2:7000 or redis+sentinel://host1:26379,host2:26379/master-name, " +
       'got "mysql://***@h/db"',

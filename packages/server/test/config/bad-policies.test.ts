@@ -265,7 +265,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `7:16: ${O}[2].key "a" is written twice, first in line 5`,
   ],
   [
-    "two notations of one address range",
+    "two notations of one IP range",
     overrides("{ key: 10.1.2.3, blocked: true }", '{ key: "::ffff:10.1.2.3", blocked: true }'),
     `6:16: ${O}[1].key "::ffff:10.1.2.3" is written twice, first in line 5`,
   ],

@@ -182,7 +182,7 @@ const badVariables: readonly (readonly [string, string, string])[] = [
   [
     "TIDEGATE_STORE",
     "redis://user:hunter2@host:99999",
-    "TIDEGATE_STORE must be a Redis address such as redis://host:6379, rediss://user:password@host:6379/0, " +
+    "TIDEGATE_STORE must be a Redis URL such as redis://host:6379, rediss://user:password@host:6379/0, " +
       "unix:///run/redis.sock, " +
       "redis+cluster://host1:7000,host2:7000 or redis+sentinel://host1:26379,host2:26379/master-name, " +
       'got "redis://***@host:99999"',

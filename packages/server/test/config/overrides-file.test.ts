@@ -86,7 +86,7 @@ test("only the first hundred problems are listed", async () => {
 });
 
 test("warnings name the line of a row", async () => {
-  const forwardAuth = "forwardAuth: { web: { policy: api, key: address } }";
+  const forwardAuth = "forwardAuth: { web: { policy: api, key: ip } }";
   const { warnings } = await load(
     `${H}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`,
     YAML + forwardAuth,

@@ -80,7 +80,7 @@ test("warns about a prefix for a store in memory", async () => {
   });
   accepted(loaded);
   assert.deepEqual(loaded.warnings, [
-    "redis.prefix has no effect with the store in memory; set store to the address of a Redis",
+    "redis.prefix has no effect with the store in memory; set store to the URL of a Redis",
   ]);
 });
 

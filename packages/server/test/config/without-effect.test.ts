@@ -11,7 +11,7 @@ import { serveFiles } from "../frontends/envoy/support.ts";
 import { accepted, load, POLICIES, rejected } from "./support.ts";
 
 const forwardAuth = (key: string) => `forwardAuth: { web: { policy: api, key: ${key} } }\n`;
-const FORMS = forwardAuth("[address, method, path]");
+const FORMS = forwardAuth("[ip, method, path]");
 const rule = (text: string) => `envoy: { domains: { edge: { descriptors: [${text}] } } }`;
 const quota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${more} }] }`;
 const policy = (options: string) =>
@@ -24,11 +24,7 @@ for (const [frontends, fitting, others] of [
     ["192.0.2.1", "192.0.2.0/24", "192.0.2.0/24|*", "2001:db8::1|*", "user:*", "*|get|/a", "*|/A"],
   ],
   [FORMS, ["2001:db8::/64|*"], ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"]],
-  [
-    forwardAuth("address"),
-    ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"],
-    ["ann", "2001:db8::1/128"],
-  ],
+  [forwardAuth("ip"), ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"], ["ann", "2001:db8::1/128"]],
   [forwardAuth("header:X-User"), ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"], ["ann|/a"]],
   [rule("{ key: a, descriptors: [{ key: b, policy: api }] }"), ["x|y", "x|*"], ["x", "x|y|z"]],
   [rule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"), ["y"], ["x|y"]],
@@ -55,7 +51,7 @@ for (const [frontends, fitting, others] of [
 }
 
 test("every key that a forward auth endpoint builds fits its form", async () => {
-  const key: KeyPart[] = ["header:x-user", "address", "method", "path"];
+  const key: KeyPart[] = ["header:x-user", "ip", "method", "path"];
   const configuration = accepted(await load(POLICIES + forwardAuth(JSON.stringify(key))));
   const forms = policyRulesOf(configuration).keyForms.get("api");
   for (const user of ["", "Ann|%*", "x".repeat(9_000)])
@@ -78,7 +74,7 @@ test("a block, a reset and an explanation tell that a forward auth endpoint has 
   const problems = async () => (await admin.status()).nodes[0]!.problems.join();
   const key = "203.0.113.9";
   const block = await admin.override({ key, blocked: true });
-  assert.match(block.summary, /^blocked, but it has no effect on forwardAuth.web, .*"ADDRESS\|\*"/);
+  assert.match(block.summary, /^blocked, but it has no effect on forwardAuth.web, .*"IP\|\*"/);
   assert.match(
     await problems(),
     new RegExp(`^change #${block.revision} has no effect on forwardAuth.web`),
@@ -93,10 +89,10 @@ test("a block, a reset and an explanation tell that a forward auth endpoint has 
   assert.equal(await problems(), "");
   const headers = { "x-forwarded-for": key, "x-forwarded-method": "GET", "x-forwarded-uri": "/" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
-  await service.reload(await load(POLICIES + forwardAuth("[path, address]")));
+  await service.reload(await load(POLICIES + forwardAuth("[path, ip]")));
   assert.match(
     await problems(),
-    /has no effect on forwardAuth.web, whose keys are PATH\|ADDRESS.*"\*\|ADDRESS"/,
+    /has no effect on forwardAuth.web, whose keys are PATH\|IP.*"\*\|IP"/,
   );
 });
 
@@ -141,7 +137,7 @@ for (const [text, environment, warning] of [
     {},
     /^forwardAuth.web.trustedHops has no effect/,
   ],
-  [POLICIES + forwardAuth("address, trustedHops: 1"), {}, /^$/],
+  [POLICIES + forwardAuth("ip, trustedHops: 1"), {}, /^$/],
   [POLICIES, { TIDEGATE_REGION: "eu" }, /^region has no effect/],
   [REDIS + policy("regions: { eu: 1 }"), { TIDEGATE_REGION: "eu" }, /^$/],
   [POLICIES, { TIDEGATE_REDIS_URL: "redis://a" }, /^TIDEGATE_REDIS_URL is not a variable/],

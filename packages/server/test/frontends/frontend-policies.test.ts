@@ -8,7 +8,7 @@ import { startResp } from "./resp/support.ts";
 const ONE = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
 const QUEUE = [{ algorithm: "leaky-bucket", rate: "1/h", queue: 100 }];
 const PERMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1m" }];
-const FORWARD_AUTH = { forwardAuth: { web: { policy: "api", key: "address" } } };
+const FORWARD_AUTH = { forwardAuth: { web: { policy: "api", key: "ip" } } };
 const PEERS = {
   policies: { api: { limits: ONE }, other: { limits: ONE, coordination: "gossip" } },
   peers: { members: ["127.0.0.1:1"], port: 0, secret: "a-secret-for-this-test" },
@@ -48,7 +48,7 @@ for (const [name, sections] of Object.entries({
 test("a new forward auth endpoint suspends an earlier change that it cannot enforce", async (context) => {
   const { put, service, configuration, http, log } = await serve(context, {});
   await put("api", { definition: { limits: PERMITS } });
-  const endpoint = { policy: "api", key: ["address" as const], cost: 2, trustedHops: 0 };
+  const endpoint = { policy: "api", key: ["ip" as const], cost: 2, trustedHops: 0 };
   await service.reload({ configuration: { ...configuration, forwardAuth: { web: endpoint } } });
   const headers = { "x-forwarded-for": "192.0.2.1" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);

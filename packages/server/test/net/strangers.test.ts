@@ -197,14 +197,14 @@ test("trap 39: a health check may be compressed, but not large, and is not echoe
 });
 
 test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
-  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: address } }");
+  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
   const cookies = `Cookie: a=${"x".repeat(7_490)}\r\n`.repeat(8);
   const request = `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\n${cookies}X-Forwarded-For: 192.0.2.1\r\n\r\n`;
   assert.match(await (await open("http")).ask(request), /^HTTP\/1.1 200/);
 });
 
 test("large headers of a proxy's clients end its connection in order, and never cut it", async (context) => {
-  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: address } }");
+  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
   let proxy = await open("http");
   for (let place = 0; place < 180; place += 1) {
     const large = "x".repeat(58_000);

@@ -118,8 +118,5 @@ test("an address without a path gets that of OTLP, and a wrong one is rejected",
   const read = (url: string) => load(undefined, { TIDEGATE_TRACING_URL: url });
   assert.equal(accepted(await read("http://c:4318")).tracing?.url, "http://c:4318/v1/traces");
   assert.equal(accepted(await read("https://c/own")).tracing?.url, "https://c/own");
-  assert.match(
-    rejected(await read("c:4317"))[0]!,
-    /must be the address of an OTLP\/HTTP collector/,
-  );
+  assert.match(rejected(await read("c:4317"))[0]!, /must be the URL of an OTLP\/HTTP collector/);
 });

@@ -30,7 +30,7 @@ const FORMATS = [
     String.raw`(?: \S+ \S+ \S+ (?<remote>\S+))?`,
 ].map((format) => new RegExp(format));
 
-/** Names of the time and the client's address in JSON, CSV and W3C logs. The first that has a value is read. */
+/** Names of the time and the client's IP address in JSON, CSV and W3C logs. The first that has a value is read. */
 const TIMES = [
   "StartUTC",
   "time",

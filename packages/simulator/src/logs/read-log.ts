@@ -17,7 +17,7 @@ import { INSTANTS, parseInstant } from "./parse-instant.ts";
 /** Names of the fields to read from each line. */
 export interface LogFields {
   readonly time?: string;
-  /** If it is absent: "key" if the line has it, or else the client's address. */
+  /** If it is absent: "key" if the line has it, or else the client's IP address. */
   readonly key?: string;
   /** If it is absent, each request costs 1. */
   readonly cost?: string;

@@ -8,7 +8,7 @@ import { HEADER_OPTIONS } from "./core/options.ts";
 
 export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
   options: HEADER_OPTIONS,
-  clientAddress(req) {
+  clientIp(req) {
     const trust: unknown = req.app?.get("trust proxy");
     return clientKey(req, {
       address: req.ip,

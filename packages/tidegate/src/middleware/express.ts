@@ -70,8 +70,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * anonymous callers. It reads `req.ip`, and so follows the setting "trust proxy".
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(req: Request): string {
-  return EXPRESS.clientAddress(req);
+export function clientIp(req: Request): string {
+  return EXPRESS.clientIp(req);
 }
 
 function deny(_req: Request, res: Response, decision: Decision): void {

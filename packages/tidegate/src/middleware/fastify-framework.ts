@@ -8,7 +8,7 @@ import { HEADER_OPTIONS } from "./core/options.ts";
 
 export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, FastifyReply> = {
   options: HEADER_OPTIONS,
-  clientAddress(request) {
+  clientIp(request) {
     const address = request.ip;
     const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
     const isOfSocket = address === request.raw.socket?.remoteAddress;

@@ -106,8 +106,8 @@ export function rateLimitHook<Name extends string>(
  * anonymous callers. It reads `request.ip`, and so follows Fastify's option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(request: FastifyRequest): string {
-  return FASTIFY.clientAddress(request);
+export function clientIp(request: FastifyRequest): string {
+  return FASTIFY.clientIp(request);
 }
 
 type RouteConfig = FastifyRequest["routeOptions"]["config"];

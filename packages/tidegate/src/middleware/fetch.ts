@@ -5,7 +5,7 @@ import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
 
 export type { KeyFunction } from "./core/options.ts";
 export type { WebOutcome } from "./core/web-exchange.ts";
-export { clientAddress, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
+export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
 
 /**
  * Returns a handler that limits its requests and adds the headers to its responses. Call it once, at start. A denial is

@@ -73,7 +73,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const guardOf = createNamedRoutes(defaults, methods, (one: MethodOptions) =>
     createCallGuard(
       one,
-      clientAddress,
+      clientIp,
       (result) => Number.isInteger(Object(result).code),
       HEADER_OPTIONS,
     ),
@@ -142,7 +142,7 @@ function pushbackMs({ retryAfterMs }: Denial, deadline: Deadline): number {
  * anonymous callers. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(call: GrpcCall): string {
+export function clientIp(call: GrpcCall): string {
   // grpc-js appends the port to an IPv6 address without brackets.
   return forwardedKey(
     call,

@@ -32,7 +32,7 @@ export interface RateLimitOptions<Name extends string = string>
     HeaderOptions,
     ProxyOptions {
   /** Returns the client's IP address. Default: the address from Node, Bun, Deno or Cloudflare Workers. */
-  readonly address?: (c: Context) => string | null | undefined;
+  readonly ip?: (c: Context) => string | null | undefined;
   /** Returns a response instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
   readonly onDenied?: (
     c: Context,
@@ -45,7 +45,7 @@ export interface RateLimitOptions<Name extends string = string>
 
 const HONO: Framework<Context, WebExchange> = {
   ...WEB,
-  clientAddress,
+  clientIp,
   publish: (c, _exchange, decision) => c.set("rateLimit", decision),
   fingerprint: (c) => fingerprintOf(c.req.raw),
 };
@@ -59,9 +59,9 @@ const addresses = new WeakMap<Context, () => unknown>();
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): MiddlewareHandler {
   const guard = new Guard(HONO, options);
-  const { address, onDenied } = options;
+  const { ip, onDenied } = options;
   return async function rateLimited(c, next) {
-    if (address !== undefined) addresses.set(c, () => address(c));
+    if (ip !== undefined) addresses.set(c, () => ip(c));
     const exchange = new WebExchange(c.req.raw, () => workerContextOf(c));
     try {
       const verdict = await guard.decide(c, exchange);
@@ -98,13 +98,13 @@ function workerContextOf(c: Context): unknown {
 
 /**
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
- * anonymous callers. It follows the options `trustProxy` and `address` of the middleware.
+ * anonymous callers. It follows the options `trustProxy` and `ip` of the middleware.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(c: Context): string {
+export function clientIp(c: Context): string {
   return webKey(c, {
     request: c.req.raw,
     server: c.env?.server ?? c.env,
-    address: addresses.get(c),
+    ip: addresses.get(c),
   });
 }

@@ -22,7 +22,7 @@ export interface RateLimitOptions<Name extends string = string>
 
 const KOA: Framework<Context, undefined> = {
   options: HEADER_OPTIONS,
-  clientAddress,
+  clientIp,
   exchange: (ctx) => watchExchange(ctx.req, ctx.res),
   publish(ctx, _response, decision, headers) {
     ctx.state.rateLimit = decision;
@@ -69,7 +69,7 @@ function restoreHeadersAtEnd(ctx: Context): void {
  * anonymous callers. It reads `ctx.ip`, and so follows Koa's options `proxy` and `maxIpsCount`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(ctx: Context): string {
+export function clientIp(ctx: Context): string {
   const { proxy, maxIpsCount, proxyIpHeader } = ctx.app;
   return clientKey(ctx, {
     address: ctx.ip,

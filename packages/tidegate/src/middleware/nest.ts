@@ -122,8 +122,8 @@ export class RateLimitModule {
  * anonymous callers. It reads `request.ip`, and so follows the proxy setting of Express or Fastify.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(request: object): string {
-  return platformOf(request).clientAddress(request);
+export function clientIp(request: object): string {
+  return platformOf(request).clientIp(request);
 }
 
 function platformOf(request: object): Framework<PlatformObject, PlatformObject> {
@@ -132,7 +132,7 @@ function platformOf(request: object): Framework<PlatformObject, PlatformObject> 
 
 const NEST: Framework<object, unknown> = {
   options: HEADER_OPTIONS,
-  clientAddress,
+  clientIp,
   exchange: (request, response) => platformOf(request).exchange(request, response),
   publish: (request, ...rest) => platformOf(request).publish!(request, ...rest),
 };

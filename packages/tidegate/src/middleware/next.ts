@@ -7,11 +7,11 @@ import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
 
 export type { KeyFunction } from "./core/options.ts";
 export type { WebOutcome } from "./core/web-exchange.ts";
-export { clientAddress, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
+export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
 
 /**
  * Returns a route handler or proxy that limits its requests. A denial is a 429 or 503; errors reject the promise.
- * Next.js does not reveal the client's address, so set `trustProxy`, `address` or `key`. Permits and refunds work only
+ * Next.js does not reveal the client's IP address, so set `trustProxy`, `ip` or `key`. Permits and refunds work only
  * in route handlers, because a proxy ends before the route runs.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
@@ -30,7 +30,7 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
       throw error;
     }
   }, options);
-  if (options.key || options.address || options.trustProxy) return limited;
+  if (options.key || options.ip || options.trustProxy) return limited;
   throw new TidegateError("INVALID_OPTION", NO_ADDRESS, { field: "trustProxy" });
 }
 
@@ -50,7 +50,7 @@ function statusOf(error: unknown): number {
 }
 
 const NO_ADDRESS =
-  "trustProxy, address or key must be set, because Next.js does not reveal the client's address; behind one proxy " +
+  "trustProxy, ip or key must be set, because Next.js does not reveal the client's IP address; behind one proxy " +
   "that sets X-Forwarded-For, as on Vercel, write trustProxy: 1";
 
 const NOT_IN_PROXY =

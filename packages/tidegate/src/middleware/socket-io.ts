@@ -64,7 +64,7 @@ export function limitConnections<Name extends string>(
 ): (socket: Socket, next: (error?: Error) => void) => void {
   const decide = createCallGuard<Socket, object | string, RequestOutcome>(
     options,
-    clientAddress,
+    clientIp,
     isAnswer,
   );
   return async (socket, next) => {
@@ -99,7 +99,7 @@ export function limitMessages<Name extends string>(
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
   const guardOf = createNamedRoutes(defaults, events, (one: EventOptions) =>
-    createCallGuard(one, clientAddress, isAnswer),
+    createCallGuard(one, clientIp, isAnswer),
   );
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.
@@ -153,7 +153,7 @@ function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOu
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(source: Socket | SocketIoMessage): string {
+export function clientIp(source: Socket | SocketIoMessage): string {
   const { address, headers } = ("handshake" in source ? source : source.socket).handshake;
   return forwardedKey(source, address, headers["x-forwarded-for"]);
 }

@@ -70,7 +70,7 @@ export function limitConnections<Name extends string>(
 ): VerifyClientCallbackAsync {
   const decide = createCallGuard<IncomingMessage, UpgradeAnswer, RequestOutcome>(
     options,
-    clientAddress,
+    clientIp,
     (result) => Number.isInteger(Object(result).status) && requireJson(Object(result).body),
     HEADER_OPTIONS,
   );
@@ -108,7 +108,7 @@ export function limitMessages<Name extends string>(
   requireFunction("handler", handler);
   const decide = createCallGuard<WsMessage, string | Uint8Array, WsOutcome>(
     options,
-    clientAddress,
+    clientIp,
     (result) => typeof result === "string" || ArrayBuffer.isView(result),
   );
   async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {
@@ -142,7 +142,7 @@ export function limitMessages<Name extends string>(
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(source: IncomingMessage | WsMessage): string {
+export function clientIp(source: IncomingMessage | WsMessage): string {
   const { socket, headers } = "headers" in source ? source : source.request;
   return forwardedKey(source, socket.remoteAddress, headers["x-forwarded-for"]);
 }

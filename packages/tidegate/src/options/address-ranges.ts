@@ -1,4 +1,4 @@
-// Finds the entry of the smallest address range that contains a key, such as "10.0.0.0/8" for "10.1.2.3".
+// Finds the entry of the smallest IP range that contains a key, such as "10.0.0.0/8" for "10.1.2.3".
 
 import {
   formatAddress,
@@ -105,7 +105,7 @@ export function isAddressRange(field: FieldName, key: string): boolean {
   const range = parseRange(key);
   const bits = range === undefined ? 0 : range.address.length * 16;
   if (range === undefined ? OTHER_NOTATION.test(key) : range.length > bits) {
-    throw optionError(field, 'an address range such as "10.0.0.0/8" or "2001:db8::/32"', key);
+    throw optionError(field, 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"', key);
   }
   if (range === undefined) return false;
   const { address, length } = range;

@@ -8,7 +8,7 @@ const COLON = 58;
 
 /**
  * Parses an address in any notation of RFC 4291; undefined if it is invalid. A port or a zone id makes it invalid. It
- * runs in each check of a policy with address ranges, so it reads characters: regular expressions took several times as
+ * runs in each check of a policy with IP ranges, so it reads characters: regular expressions took several times as
  * long.
  */
 export function parseAddress(text: string): IpAddress | undefined {

@@ -62,7 +62,7 @@ export function within<Result>(prefix: FieldName, check: () => Result): Result {
   }
 }
 
-/** Formats a value for a message: on one line, shortened, and without the password of an address. */
+/** Formats a value for a message: on one line, shortened, and without the password of a URL. */
 export function show(value: unknown): string {
   if (value === undefined) return "nothing";
   if (typeof value === "string") return JSON.stringify(clip(redact(value)));

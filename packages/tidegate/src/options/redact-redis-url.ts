@@ -1,8 +1,8 @@
-// Removes passwords from addresses, for error messages.
+// Removes passwords from URLs, for error messages.
 
 /**
- * Returns an address that is safe for messages and logs: `redis://***@host:6379/0`, without user, password and
- * parameters. It hides too much rather than too little, because the address may be malformed.
+ * Returns a URL that is safe for messages and logs: `redis://***@host:6379/0`, without user, password and
+ * parameters. It hides too much rather than too little, because the URL may be malformed.
  */
 export function redactRedisUrl(url: string): string {
   const schemeEnd = url.indexOf(":") + 1;

@@ -1,12 +1,12 @@
-// Parses Redis addresses: one server, a Unix socket, a Cluster, or Sentinels. Also checks the prefix of keys.
+// Parses Redis URLs: one server, a Unix socket, a Cluster, or Sentinels. Also checks the prefix of keys.
 
 import type { TidegateError } from "../errors.ts";
 import { optionError } from "./options.ts";
 import { type FieldName, invalid } from "./problem.ts";
 import { redactRedisUrl } from "./redact-redis-url.ts";
 
-/** A parsed Redis address. */
-export interface RedisAddress {
+/** A parsed Redis URL. */
+export interface RedisUrl {
   readonly kind: "single" | "socket" | "cluster" | "sentinel";
   readonly tls: boolean;
   readonly username: string | undefined;
@@ -29,7 +29,7 @@ const SHAPE =
   /^(?:(?:redis|valkey)(s?)(?:\+(cluster|sentinel|unix))?|(unix)):\/\/(?:(.*)@)?([^/?#@]*)(\/[^?#]*)?(?:\?([^#]*))?$/;
 const PARAMETER = /^(db|family|sentinelUsername|sentinelPassword)=(.*)$/;
 const EXPECTED =
-  "a Redis address such as redis://host:6379, rediss://user:password@host:6379/0, unix:///run/redis.sock, " +
+  "a Redis URL such as redis://host:6379, rediss://user:password@host:6379/0, unix:///run/redis.sock, " +
   "redis+cluster://host1:7000,host2:7000 or redis+sentinel://host1:26379,host2:26379/master-name";
 
 /**
@@ -37,11 +37,11 @@ const EXPECTED =
  * schemes of Valkey, `valkey://` and `valkeys://`, mean the same as those of Redis.
  * @throws TidegateError INVALID_OPTION, field "url"; the message never shows the password.
  */
-export function parseRedisUrl(url: string): RedisAddress {
+export function parseRedisUrl(url: string): RedisUrl {
   const match = typeof url === "string" ? SHAPE.exec(url.trim()) : null;
   if (match === null) throw urlError(EXPECTED, url);
   const [, secure, topology = match[3], , user, hosts = "", path = "", query = ""] = match;
-  const kind = topology === "unix" ? "socket" : ((topology ?? "single") as RedisAddress["kind"]);
+  const kind = topology === "unix" ? "socket" : ((topology ?? "single") as RedisUrl["kind"]);
   const parameters = parseParameters(query, url);
   const address = {
     kind,
@@ -76,7 +76,7 @@ export function parseRedisUrl(url: string): RedisAddress {
   const database = parseDatabase(parts, parameters.get("db"), url);
   if (kind === "cluster" && database !== 0) {
     throw urlError(
-      "a Cluster address without a database number, because a Cluster has one database",
+      "a Cluster URL without a database number, because a Cluster has one database",
       url,
     );
   }
@@ -89,7 +89,7 @@ function parseParameters(query: string, url: string): Map<string, string> {
     const [, name, value] = PARAMETER.exec(part) ?? [];
     if (name === undefined || parameters.has(name)) {
       const known = "db, family, sentinelUsername and sentinelPassword";
-      throw urlError(`an address with no parameters but ${known}, each once`, url);
+      throw urlError(`a URL with no parameters but ${known}, each once`, url);
     }
     parameters.set(name, decode(value!, url));
   }
@@ -105,12 +105,12 @@ function parseDatabase(
   const found = parameter === undefined ? path : [...path, parameter];
   const [database = "0"] = found;
   if (/^\d{1,5}$/.test(database) && found.length < 2) return Number(database);
-  throw urlError("an address with one number of a database, such as /0 or ?db=0", url);
+  throw urlError("a URL with one number of a database, such as /0 or ?db=0", url);
 }
 
-function parseFamily(text = "0", url: string): RedisAddress["family"] {
-  if (/^[046]$/.test(text)) return Number(text) as RedisAddress["family"];
-  throw urlError("an address with family=4 for IPv4, family=6 for IPv6, or family=0 for both", url);
+function parseFamily(text = "0", url: string): RedisUrl["family"] {
+  if (/^[046]$/.test(text)) return Number(text) as RedisUrl["family"];
+  throw urlError("a URL with family=4 for IPv4, family=6 for IPv6, or family=0 for both", url);
 }
 
 function parseUser(text: string | undefined, url: string) {
@@ -125,11 +125,11 @@ function decode(text: string, url: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw urlError("a percent-encoded address (% is %25)", url);
+    throw urlError("a percent-encoded URL (% is %25)", url);
   }
 }
 
-function parseNode(text: string, kind: RedisAddress["kind"], url: string) {
+function parseNode(text: string, kind: RedisUrl["kind"], url: string) {
   const match = /^(\[[0-9a-fA-F:.]+\]|[^:[\]\s]+)(?::(\d{1,5}))?$/.exec(text);
   const port = match?.[2] === undefined ? (kind === "sentinel" ? 26379 : 6379) : Number(match[2]);
   if (match === null || port < 1 || port > 65_535) throw urlError(EXPECTED, url);

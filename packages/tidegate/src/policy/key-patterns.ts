@@ -1,4 +1,4 @@
-// Finds the most specific entry for a key, among exact keys, address ranges and patterns. The time depends on the
+// Finds the most specific entry for a key, among exact keys, IP ranges and patterns. The time depends on the
 // number of pattern shapes, not on the number of entries.
 
 import { AddressRanges, isAddressRange } from "../options/address-ranges.ts";
@@ -25,7 +25,7 @@ interface Shape<Entry> {
 }
 
 /**
- * Entries by exact key, by address range, or by a pattern with one `*` for any run of characters, also an empty one. A
+ * Entries by exact key, by IP range, or by a pattern with one `*` for any run of characters, also an empty one. A
  * `*` cannot be escaped; a key that contains one matches patterns like any other key. Characters are UTF-16 code units,
  * and case matters, except in addresses.
  */
@@ -47,7 +47,7 @@ export class KeyPatterns<Entry> {
 
   /**
    * Returns the entry of the most specific match, among those that `accepts` returns true for. An exact key comes
-   * first, then the smallest address range, then the pattern with the most literal characters; of two equally long
+   * first, then the smallest IP range, then the pattern with the most literal characters; of two equally long
    * ones, the one with more characters before the `*`.
    */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
@@ -139,7 +139,7 @@ function joinedHash(before: number, after: number): number {
   return Math.imul(hashesBefore[before]!, HASH_PRIME) ^ hashesAfter[after]!;
 }
 
-/** @throws TidegateError INVALID_OPTION naming `field`, if the text is no key, address range or pattern. */
+/** @throws TidegateError INVALID_OPTION naming `field`, if the text is no key, IP range or pattern. */
 export function validatePattern(field: FieldName, pattern: unknown): void {
   if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_LENGTH) {
     throw optionError(field, `a key or pattern of 1 to ${MAX_LENGTH} characters`, pattern);

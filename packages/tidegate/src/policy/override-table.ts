@@ -1,4 +1,4 @@
-// The overrides of one policy, by exact key, address range or pattern. The most specific one applies, until it ends.
+// The overrides of one policy, by exact key, IP range or pattern. The most specific one applies, until it ends.
 // A look-up and a change each cost the same, however many overrides there are.
 
 import { canonicalKey } from "../options/address-ranges.ts";

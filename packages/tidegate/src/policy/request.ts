@@ -27,7 +27,7 @@ export interface KeyRequest<Name extends string = string> extends LimitChoice {
   /** Default: the limiter's `defaultPolicy`, which also decides requests that name an unknown policy. */
   readonly policy?: Name | undefined;
   /**
-   * The caller that is counted, such as a user, an API key or an address: 1 to 65,536 characters. A key of more than
+   * The caller that is counted, such as a user, an API key or an IP address: 1 to 65,536 characters. A key of more than
    * 200 characters is counted by its hash.
    */
   readonly key: string;

@@ -25,7 +25,7 @@ const TEXTS = {
     return (
       `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it answers, ` +
       "onStoreFailure of each policy decides; the default allows all requests. Check that it runs, and its " +
-      "address, password and permissions."
+      "URL, password and permissions."
     );
   },
 };
@@ -36,7 +36,7 @@ export type OutageTexts = typeof TEXTS;
 export const SERVICE_TEXTS = {
   back: "The Tidegate service answers again.",
   unavailable: (node: string, reason: string | undefined) =>
-    `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
+    `The Tidegate service at ${node} is unavailable (${reason}). Unless another endpoint answers, limits are not ` +
     "enforced as configured: the fallback decides, and by default allows all requests; but if the token was never " +
     "accepted, every call fails. Check that the service runs, and the url, token and timeout of the client.",
 };

@@ -18,7 +18,7 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     return body.key ?? body;
   }
 
-  it("counts by the client's address by default", async () => {
+  it("counts by the client's IP address by default", async () => {
     const { limiter } = createSetup();
     const warnings: string[] = [];
     const onWarning = ({ code }: { code: string }) => warnings.push(code);

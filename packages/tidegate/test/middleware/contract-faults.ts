@@ -54,7 +54,7 @@ export function describeFaults(
     const server = await serve({ guards: [{ limiter, policy: "api", key: () => undefined }] });
     const { message } = (await (await get(server)).json()) as { message: string };
     assert.match(message, /key function returned nothing; return a key for every request/);
-    assert.match(message, /clientAddress|skip/);
+    assert.match(message, /clientIp|skip/);
   });
 
   const throwing: [string, Partial<GuardOptions>][] = [

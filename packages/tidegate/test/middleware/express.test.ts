@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { describe, it } from "node:test";
 import express from "express";
 import { createLimiter, fixedWindow } from "tidegate";
-import { clientAddress, rateLimit } from "tidegate/express";
+import { clientIp, rateLimit } from "tidegate/express";
 import { InMemory, shareStore, wrapStore } from "tidegate/internal";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSetup } from "./contract-setup.ts";
@@ -18,7 +18,7 @@ import { watchChanges } from "./until.ts";
 testMiddleware(EXPRESS);
 
 describe("rateLimit on Express", () => {
-  it("a key function can fall back to the client's address, with the middleware's prefix", async () => {
+  it("a key function can fall back to the client's IP address, with the middleware's prefix", async () => {
     const application = express();
     application.set("trust proxy", 1);
     application.use(
@@ -26,7 +26,7 @@ describe("rateLimit on Express", () => {
         limiter: createTestLimiter(),
         policy: "api",
         ipv6Prefix: 48,
-        key: (req) => req.get("x-user") ?? clientAddress(req),
+        key: (req) => req.get("x-user") ?? clientIp(req),
       }),
     );
     application.use((req, res) => void res.send(req.rateLimit?.key));
@@ -39,10 +39,10 @@ describe("rateLimit on Express", () => {
     );
   });
 
-  it("clientAddress uses /64 outside a middleware", async () => {
+  it("clientIp uses /64 outside a middleware", async () => {
     const application = express();
     application.set("trust proxy", 1);
-    application.use((req, res) => void res.send(clientAddress(req)));
+    application.use((req, res) => void res.send(clientIp(req)));
     const url = await serve(application);
     const headers = { "x-forwarded-for": "2001:db8:1:2::3" };
     assert.equal(await (await fetch(url, { headers })).text(), "2001:db8:1:2::/64");

@@ -79,7 +79,7 @@ describe("withRateLimit", () => {
     assert.equal(await keyOf({ requestIP: () => ({ address: "::ffff:192.0.2.1" }) }), "192.0.2.1");
     assert.equal(await keyOf({ remoteAddr: { hostname: "192.0.2.2" } }), "192.0.2.2");
     assert.equal(
-      await keyOf("2001:db8::1", { address: (_: Request, given: string) => given }),
+      await keyOf("2001:db8::1", { ip: (_: Request, given: string) => given }),
       "2001:db8::/64",
     );
     await assert.rejects(keyOf(undefined), { field: "key" });

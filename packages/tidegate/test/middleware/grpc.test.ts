@@ -17,7 +17,7 @@ import {
 } from "@grpc/grpc-js";
 import { tokenBucket } from "tidegate";
 import {
-  clientAddress,
+  clientIp,
   decisionOf,
   type MethodOptions,
   type RateLimitOptions,
@@ -187,7 +187,7 @@ describe("rateLimit on gRPC", () => {
 
   it("removes the port of an IPv6 peer", () => {
     for (const peer of ["2001:db8::1:50000", "[2001:db8::1]:50000"]) {
-      assert.equal(clientAddress({ path: "", metadata: new Metadata(), peer }), "2001:db8::/64");
+      assert.equal(clientIp({ path: "", metadata: new Metadata(), peer }), "2001:db8::/64");
     }
   });
 });

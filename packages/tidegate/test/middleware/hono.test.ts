@@ -39,9 +39,7 @@ describe("rateLimit on Hono", () => {
       c.header("x-trace", "7");
       return next();
     });
-    app.use(
-      rateLimit({ limiter: createSetup().limiter, policy: "api", cost: 4, address: () => "::1" }),
-    );
+    app.use(rateLimit({ limiter: createSetup().limiter, policy: "api", cost: 4, ip: () => "::1" }));
     const { status, headers } = await app.request("/");
     assert.deepEqual(
       [status, headers.get("access-control-allow-origin"), headers.get("x-trace")],

@@ -1,4 +1,4 @@
-// Addresses of Redis in their usual spellings.
+// URLs of Redis in their usual spellings.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -54,7 +54,7 @@ const table: [patterns: string[], key: string, found: string | undefined][] = [
   [["*ab", "ab*"], "aab", "*ab"],
   [["tenant:*:read", "tenant:7:*"], "tenant:7:read", "tenant:*:read"],
   [["tenant:*:r", "tenant:7:*"], "tenant:7:r", "tenant:7:*"],
-  // Address ranges contain keys in any notation. The smallest applies, before any pattern.
+  // IP ranges contain keys in any notation. The smallest applies, before any pattern.
   [["10.0.0.0/8"], "10.255.1.2", "10.0.0.0/8"],
   [["10.0.0.0/8"], "11.0.0.0", undefined],
   [["10.0.0.0/8"], "10.1.2", undefined],
@@ -98,7 +98,7 @@ for (const [patterns, key, found] of table) {
 const long = "x".repeat(1_025);
 const EXPECTED = "a key or pattern of 1 to 1024 characters";
 const OTHER = "unique among the keys and patterns";
-const RANGE = 'an address range such as "10.0.0.0/8" or "2001:db8::/32"';
+const RANGE = 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"';
 const wrong: [before: string[], pattern: unknown, message: string][] = [
   [[], "", `${EXPECTED}, got ""`],
   [[], long, `${EXPECTED}, got "${"x".repeat(77)}..."`],

@@ -17,7 +17,7 @@ export function addAdminCommands(
   done: (code: number) => void,
 ): void {
   const add: Add = (parent, usage, action) => {
-    const url = new Option("--url <url>", "address of the admin port").env("TIDEGATE_ADMIN_URL");
+    const url = new Option("--url <url>", "URL of the admin port").env("TIDEGATE_ADMIN_URL");
     const command = parent.command(usage).addOption(url.default("http://127.0.0.1:8082"));
     if (action !== "exportPolicies") command.option("--json", "print the answer as JSON");
     return command.action(async () => {

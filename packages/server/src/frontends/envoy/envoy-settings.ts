@@ -41,7 +41,7 @@ const ruleEntries = {
   ipv6Prefix: optional(
     checked(validateIpv6Prefix, { type: "integer", minimum: 32, maximum: 128 }),
     {
-      description: "the value is an address, and IPv6 addresses are counted by their first bits",
+      description: "the value is an IP address, and IPv6 addresses are counted by their first bits",
     },
   ),
   replaces: optional(oneOrMany(policyReference, { mayBeEmpty: true }), {

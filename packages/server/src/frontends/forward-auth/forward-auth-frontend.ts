@@ -14,7 +14,7 @@ export const forwardAuthFrontend: Frontend<typeof forwardAuthSchema> = {
       requirePolicy(settings, ["forwardAuth", name, "policy"], policy, loading);
       if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
         loading.unused.push(
-          `forwardAuth.${name}.trustedHops has no effect, because the key has no address`,
+          `forwardAuth.${name}.trustedHops has no effect, because the key has no ip`,
         );
     }
   },

@@ -20,16 +20,16 @@ export function forwardAuthKey(
 }
 
 function escapedPart(part: KeyPart, headers: IncomingHttpHeaders, trustedHops: number): string {
-  if (part === "address") return clientAddress(headers, trustedHops);
+  if (part === "ip") return clientIp(headers, trustedHops);
   if (part === "path") return escapePart(normalPath(required(headers, "x-forwarded-uri")));
   if (part === "method") return escapePart(required(headers, "x-forwarded-method").toUpperCase());
   const value = headers[part.slice("header:".length)]?.toString();
   // No other part is empty, so a client cannot send a header that has the key of an address.
-  return value ? escapePart(value) : `|${clientAddress(headers, trustedHops)}`;
+  return value ? escapePart(value) : `|${clientIp(headers, trustedHops)}`;
 }
 
 /** The result needs no escapes. `trustedHops` counts the proxies in front of the one that asks the endpoint. */
-function clientAddress(headers: IncomingHttpHeaders, trustedHops: number): string {
+function clientIp(headers: IncomingHttpHeaders, trustedHops: number): string {
   const address = forwardedAddress(required(headers, "x-forwarded-for"), trustedHops + 1);
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }

@@ -18,12 +18,12 @@ import type { KeyPart } from "../key-forms.ts";
 /** The start of the path of every endpoint. */
 export const FORWARD_AUTH_PREFIX = "/forward-auth/";
 
-const EXAMPLE = "{ policy: api, key: address }";
+const EXAMPLE = "{ policy: api, key: ip }";
 
 const keyPart = text(
-  "address, path, method, or a header such as header:X-Api-Key (without a space)",
-  /^(address|path|method|header:[\w-]+)$/,
-  { examples: ["address", "path", "method", "header:X-Api-Key"] },
+  "ip, path, method, or a header such as header:X-Api-Key (without a space)",
+  /^(ip|path|method|header:[\w-]+)$/,
+  { examples: ["ip", "path", "method", "header:X-Api-Key"] },
 );
 
 /** A repeated header could make the key too long. */
@@ -34,7 +34,7 @@ const key = convert(oneOrMany(keyPart), (parts): readonly KeyPart[] => [
 const endpoint = section(
   {
     policy: described(policyReference, "the policy that decides"),
-    key: described(key, "the parts of the key: `address`, `path`, `method` or `header:NAME`"),
+    key: described(key, "the parts of the key: `ip`, `path`, `method` or `header:NAME`"),
     cost: optional(whole(1, MAX_UNITS), { default: 1, description: "units that a request takes" }),
     plan: optional(text("a plan's name"), {
       description: "the plan of requests for which `planHeader` names none",

@@ -20,7 +20,7 @@ export interface KeyForm {
   readonly policy: string;
   /** Names the forward auth endpoint or rule, and shows its keys. */
   readonly description: string;
-  /** Whether a key can be one of them. `isOverride` also allows patterns and address ranges. */
+  /** Whether a key can be one of them. `isOverride` also allows patterns and IP ranges. */
   fits(key: string, isOverride: boolean): boolean;
 }
 

@@ -58,7 +58,7 @@ const tls = {
 const redis = {
   prefix: optional(checkedText(validateKeyPrefix), {
     default: DEFAULT_KEY_PREFIX,
-    description: "[the prefix of all keys in Redis](redis.md#addresses-tls-cluster-and-sentinel)",
+    description: "[the prefix of all keys in Redis](redis.md#urls-tls-cluster-and-sentinel)",
   }),
   replicas: optional(whole(1, 16), {
     description: "number of replicas that must confirm each write, 1 to 16",
@@ -70,7 +70,7 @@ const schema = {
   store: optional(checked(validateStore, { type: "string", pattern: "^memory$|:" }), {
     default: "memory",
     description:
-      "the place of the counts: [`memory` or a Redis](redis.md#addresses-tls-cluster-and-sentinel)",
+      "the place of the counts: [`memory` or a Redis](redis.md#urls-tls-cluster-and-sentinel)",
   }),
   redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
   coordination: optional(word(COORDINATIONS), {
@@ -156,7 +156,7 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
   const [unused] = loading.setIn("redis");
   if (unused)
     loading.warnings.push(
-      `${unused} has no effect with the store in memory; set store to the address of a Redis`,
+      `${unused} has no effect with the store in memory; set store to the URL of a Redis`,
     );
 }
 

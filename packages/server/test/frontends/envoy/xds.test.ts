@@ -332,7 +332,7 @@ test("the checks of the file expect the policies of xDS", async () => {
   await create({ store, policies: { own: { ...OWN, coordination: "local" } } });
   await assert.rejects(create({ store, coordination: "local" }), /no policy would use it/);
   for (const settings of [
-    { forwardAuth: { shop: { policy: "api", key: "address" } } },
+    { forwardAuth: { shop: { policy: "api", key: "ip" } } },
     { defaultPolicy: "api" },
   ])
     await assert.rejects(create(settings), /must be the name of a policy.*none in the file/);

@@ -11,7 +11,7 @@ import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";
 import { createManualStore, POLICIES, startTestService } from "../../service-support.ts";
 
-const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["address"], cost: 60, trustedHops: 0 };
+const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["ip"], cost: 60, trustedHops: 0 };
 const FROM = { "x-forwarded-for": "192.0.2.1" };
 
 async function start(
@@ -42,7 +42,7 @@ test("an endpoint answers 200, then 429 with headers and problem details", async
 
 test("an endpoint chooses the status of its denials", async (context) => {
   const file = (status: number) =>
-    `${FILE}forwardAuth: { web: { policy: api, key: address, deniedStatus: ${status} } }`;
+    `${FILE}forwardAuth: { web: { policy: api, key: ip, deniedStatus: ${status} } }`;
   const { deniedStatus } = accepted(await load(file(403))).forwardAuth.web!;
   const { ask } = await start(context, {
     forwardAuth: { web: { ...ENDPOINT, deniedStatus: deniedStatus! } },
@@ -148,13 +148,13 @@ test("trap 31: a header too long for a key is counted by its hash", async (conte
 test("a reload replaces the endpoints", async (context) => {
   const { ask, service, log } = await start(context);
   const configuration = accepted(
-    await load(`${FILE}forwardAuth: { new: { policy: api, key: [header:X-User, address] } }`),
+    await load(`${FILE}forwardAuth: { new: { policy: api, key: [header:X-User, ip] } }`),
   );
   await service.reload({ configuration });
   assert.deepEqual([(await ask("new")).status, (await ask("web")).status], [200, 404]);
   assert.doesNotMatch(JSON.stringify(log.lines), /forwardAuth was changed/);
   assert.deepEqual(forwardAuthFrontend.describe!(configuration)["Forward auth"], [
-    "/forward-auth/new: api by header:x-user and address",
+    "/forward-auth/new: api by header:x-user and ip",
   ]);
 });
 

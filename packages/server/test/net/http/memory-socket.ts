@@ -57,7 +57,7 @@ export class MemorySocket extends Duplex {
 
 const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0 };
 const ENDPOINTS = new Map([
-  ["web", { ...ENDPOINT, key: ["address"] }],
+  ["web", { ...ENDPOINT, key: ["ip"] }],
   ["keyed", { ...ENDPOINT, key: ["header:x-api-key", "method", "path"], deniedStatus: 499 }],
 ]) as Map<string, ForwardAuthEndpoint>;
 

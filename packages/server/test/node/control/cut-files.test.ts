@@ -40,7 +40,7 @@ const RULES = `policies:
   login:
     limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }]
 forwardAuth:
-  web: { policy: api, key: address }
+  web: { policy: api, key: ip }
 envoy:
   domains:
     edge:

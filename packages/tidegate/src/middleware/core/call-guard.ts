@@ -73,14 +73,14 @@ export async function reportError<Request>(
  */
 export function createCallGuard<Request extends object, Answer, Result extends RequestOutcome>(
   options: CallGuardOptions<Request, Answer, Result>,
-  clientAddress: (request: Request) => string,
+  clientIp: (request: Request) => string,
   isAnswer: (result: unknown) => boolean,
   own: readonly string[] = [],
 ): (request: Request, exchange: ManualExchange<Result>) => Promise<Verdict<Answer>> {
   const guard = new Guard<Request, ManualExchange<Result>>(
     {
       options: ["trustProxy", "onError", ...own],
-      clientAddress,
+      clientIp,
       exchange: (_request, exchange) => exchange,
       outcome: (exchange) => exchange.outcome,
     },

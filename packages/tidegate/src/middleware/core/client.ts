@@ -1,6 +1,6 @@
-// The client's address as a key. Proxy settings that make addresses useless as keys are reported.
+// The client's IP address as a key. Proxy settings that make addresses useless as keys are reported.
 
-import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "../../options/client-address.ts";
+import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "../../options/client-ip.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportOnce } from "./misuse.ts";
@@ -34,7 +34,7 @@ export function clientKey(request: object, client: Client): string {
   } else if (client.ignoresProxy) {
     const message =
       "A request has the header X-Forwarded-For, but its sender is not a trusted proxy. If this application is " +
-      `behind a proxy, all clients share one limit, under the proxy's address: trust it, as in ${example}. If it ` +
+      `behind a proxy, all clients share one limit, under the proxy's IP address: trust it, as in ${example}. If it ` +
       "is not, the header is forged, and ignored.";
     reportOnce(warn, "TIDEGATE_FORWARDED_FOR_IGNORED", message);
   }

@@ -28,7 +28,7 @@ export interface Framework<Request, Response> {
   /** Names of its options besides the common ones. */
   readonly options: readonly string[];
   /** The default key. */
-  clientAddress(request: Request): string;
+  clientIp(request: Request): string;
   exchange(request: Request, response: Response): Exchange;
   /** Returns the second argument of `refundWhen`. Default: the response. */
   outcome?(response: Response): unknown;
@@ -82,7 +82,7 @@ export class Guard<Request extends object, Response> {
       !priority;
     const decide: Decide<Request, Response> =
       isSimple && !limiter.connecting
-        ? this.#createFastPath(policy, key ?? framework.clientAddress)
+        ? this.#createFastPath(policy, key ?? framework.clientIp)
         : this.#decideAny.bind(this);
     this.decide = (request, response) => {
       try {
@@ -130,8 +130,8 @@ export class Guard<Request extends object, Response> {
 
   async #decideAny(request: Request, response: Response): Promise<GuardResult> {
     this.#begin(request);
-    const { clientAddress } = this.#framework;
-    const { limiter, skip, policy, key = clientAddress } = this.#options;
+    const { clientIp } = this.#framework;
+    const { limiter, skip, policy, key = clientIp } = this.#options;
     if (await skip?.(request)) return "proceed";
     await limiter.connecting?.();
     const policies = policyList(typeof policy === "function" ? await policy(request) : policy);
@@ -139,7 +139,7 @@ export class Guard<Request extends object, Response> {
       typeof key === "function"
         ? Array(policies.length).fill(key(request))
         : policies.map(async (name) =>
-            ((Object.hasOwn(key, name) && key[name]) || clientAddress)(request),
+            ((Object.hasOwn(key, name) && key[name]) || clientIp)(request),
           );
     return this.#count(request, response, policies, keys);
   }
@@ -324,7 +324,7 @@ function validateKey(key: unknown): string {
   if (typeof key === "string" && key.length > 0) return key;
   const expected = `a non-empty string, and the key function returned ${show(key)}`;
   const remedy =
-    "return a key for every request, such as clientAddress(req) for anonymous callers, or exclude requests with skip";
+    "return a key for every request, such as clientIp(req) for anonymous callers, or exclude requests with skip";
   throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");
 }
 

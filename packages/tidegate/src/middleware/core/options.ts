@@ -2,7 +2,7 @@
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import type { Cost, Limiter, Priority } from "../../limiter.ts";
-import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-address.ts";
+import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
 import {
   MAX_UNITS,
   optionError,
@@ -39,7 +39,7 @@ export interface CommonOptions<Request, Name extends string = string> {
     | ((request: Request) => string | readonly string[] | Promise<string | readonly string[]>);
   /**
    * The caller to count: a function, or one for each policy, as in `{ user: (req) => req.user.id }`. Default, also for
-   * the policies that such an object leaves out: the client's address.
+   * the policies that such an object leaves out: the client's IP address.
    */
   readonly key?:
     | KeyFunction<Request>
@@ -132,7 +132,7 @@ export function validateSettings(
   }
   if (typeof options.priority !== "function")
     validateWord("priority", options.priority ?? "normal", ["normal", "high"]);
-  for (const field of [...CALLBACKS, "onError", "address"])
+  for (const field of [...CALLBACKS, "onError", "ip"])
     validateFunction(field, Reflect.get(options, field));
   if (typeof key !== "object" || key === null) validateFunction("key", key);
   else {

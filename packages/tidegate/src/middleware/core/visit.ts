@@ -13,7 +13,7 @@ export interface MiddlewareCheck extends DecisionHeaders {
 }
 
 export interface Visit {
-  /** Settings of the latest middleware, for `clientAddress()`. */
+  /** Settings of the latest middleware, for `clientIp()`. */
   settings: MiddlewareSettings;
   checks: readonly MiddlewareCheck[];
 }

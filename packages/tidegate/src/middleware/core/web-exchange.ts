@@ -167,7 +167,7 @@ function createPipe(body: ReadableStream): Pick<TransformStream, "readable" | "w
 
 /** The part of a `Framework` that these entry points share. */
 export const WEB = {
-  options: [...HEADER_OPTIONS, "trustProxy", "address"],
+  options: [...HEADER_OPTIONS, "trustProxy", "ip"],
   exchange: (_request: unknown, exchange: WebExchange) => exchange.listen(),
   outcome: (exchange: WebExchange) => exchange.outcome,
 };
@@ -189,16 +189,16 @@ export interface WebClient {
   readonly request: Request;
   /** The second argument of the handler. */
   readonly server: unknown;
-  /** Calls the option `address`, if it is set. */
-  readonly address: (() => unknown) | undefined;
+  /** Calls the option `ip`, if it is set. */
+  readonly ip: (() => unknown) | undefined;
 }
 
 /** Returns the key for a client. `visitor` is the object that the guard receives. */
-export function webKey(visitor: object, { request, server, address }: WebClient): string {
+export function webKey(visitor: object, { request, server, ip }: WebClient): string {
   const forwardedFor = request.headers.get("x-forwarded-for");
   // Only on Cloudflare: anywhere else, clients could set that header themselves.
-  if (address !== undefined || IS_WORKER) {
-    const peer = address === undefined ? request.headers.get("cf-connecting-ip") : address();
+  if (ip !== undefined || IS_WORKER) {
+    const peer = ip === undefined ? request.headers.get("cf-connecting-ip") : ip();
     // The platform's proxy always sends X-Forwarded-For, which deserves no warning.
     return forwardedKey(
       visitor,

@@ -26,7 +26,7 @@ export interface RateLimitOptions<
     HeaderOptions,
     ProxyOptions {
   /** Returns the client's IP address. Default: the address from Bun, Deno, Cloudflare Workers or @hono/node-server. */
-  readonly address?: (request: Input, ...rest: Rest) => string | null | undefined;
+  readonly ip?: (request: Input, ...rest: Rest) => string | null | undefined;
   /** Returns a response instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
   readonly onDenied?: (
     request: Input,
@@ -46,10 +46,10 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
   options: RateLimitOptions<string, Input, Rest>,
 ): (request: Input, ...rest: Rest) => Promise<Response> {
   const guard = new Guard<Input, WebExchange>(
-    { ...WEB, clientAddress, fingerprint: fingerprintOf },
+    { ...WEB, clientIp, fingerprint: fingerprintOf },
     options,
   );
-  const { address, onDenied } = options;
+  const { ip, onDenied } = options;
   return async function rateLimited(request, ...rest) {
     const outer = clients.get(request);
     // Tests often send the same Request again.
@@ -58,7 +58,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
     clients.set(request, {
       request,
       server,
-      address: address ? () => address(request, ...rest) : outer?.address,
+      ip: ip ? () => ip(request, ...rest) : outer?.ip,
     });
     const exchange = new WebExchange(request, () => rest[1]);
     const next = () => handler(request, rest, exchange);
@@ -85,14 +85,11 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
 
 /**
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
- * anonymous callers. It follows the options `trustProxy` and `address` of `withRateLimit()`.
+ * anonymous callers. It follows the options `trustProxy` and `ip` of `withRateLimit()`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(request: Request): string {
-  return webKey(
-    request,
-    clients.get(request) ?? { request, server: undefined, address: undefined },
-  );
+export function clientIp(request: Request): string {
+  return webKey(request, clients.get(request) ?? { request, server: undefined, ip: undefined });
 }
 
 /** Returns the decision of the last rate limiter that ran. Undefined if the request was skipped. */

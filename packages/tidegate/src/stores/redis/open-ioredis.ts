@@ -5,7 +5,7 @@ import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
 // Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
 import { invalid } from "../../options/problem.ts";
-import type { RedisAddress } from "../../options/redis-url.ts";
+import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import { isReadOnly } from "./faults.ts";
 
@@ -50,10 +50,10 @@ export function reconnectMs(failures: number, random: Random): number {
 
 /**
  * Creates a client. It reconnects by itself, and never repeats a command.
- * @param tls used if the address asks for TLS.
+ * @param tls used if the URL asks for TLS.
  * @param delayMs returns the time until the next attempt to connect.
  */
-export function openIoredis(address: RedisAddress, tls: ConnectionOptions, delayMs: () => number) {
+export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: () => number) {
   const { Redis, Cluster } = loadIoredis();
   const { username, password, family, database: db } = address;
   const shared = {
@@ -87,7 +87,7 @@ export function openIoredis(address: RedisAddress, tls: ConnectionOptions, delay
   });
 }
 
-function serverOf(address: RedisAddress, tls: ConnectionOptions): object {
+function serverOf(address: RedisUrl, tls: ConnectionOptions): object {
   const { kind, nodes, path, masterName: name } = address;
   // twemproxy closes the connection on HELLO and INFO.
   const plain = { protocol: 2, enableReadyCheck: false };

@@ -23,7 +23,7 @@ import { adaptUpstash, isUpstash, type UpstashLike } from "./upstash.ts";
 /** Options of the Redis store: a `url`, a `client` or `send`. */
 export interface RedisStoreOptions {
   /**
-   * Address of Redis or Valkey. ioredis connects to it: redis://, rediss:// (TLS), unix:///path,
+   * URL of Redis or Valkey. ioredis connects to it: redis://, rediss:// (TLS), unix:///path,
    * redis+cluster://host,host or redis+sentinel://host,host/master-name.
    */
   readonly url?: string;

@@ -5,9 +5,9 @@ import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { messageOf } from "../../errors.ts";
 import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
-import type { RedisAddress } from "../../options/redis-url.ts";
+import type { RedisUrl } from "../../options/redis-url.ts";
 
-/** Certificates for a `rediss://` address; texts in PEM. */
+/** Certificates for a `rediss://` URL; texts in PEM. */
 export interface RedisTls {
   /** The authorities that may sign the certificate of Redis; default: those of Node. */
   readonly ca?: string;
@@ -15,7 +15,7 @@ export interface RedisTls {
   readonly cert?: string;
   /** The private key of `cert`. */
   readonly key?: string;
-  /** The name in the certificate of Redis; default: the host of the address. */
+  /** The name in the certificate of Redis; default: the host of the URL. */
   readonly name?: string;
 }
 
@@ -23,7 +23,7 @@ export interface RedisTls {
  * Returns the options of TLS connections.
  * @throws TidegateError INVALID_OPTION naming the option, also for a certificate that cannot be read.
  */
-export function readTls(tls: RedisTls | undefined, address: RedisAddress): ConnectionOptions {
+export function readTls(tls: RedisTls | undefined, address: RedisUrl): ConnectionOptions {
   if (tls === undefined) return {};
   validateOptions(["tls"], tls, ["ca", "cert", "key", "name"]);
   if (!address.tls) {

@@ -2,7 +2,7 @@
 // seconds, and then drops them. Only for connections that Tidegate opens.
 
 import type { Redis, RedisOptions } from "ioredis";
-import type { RedisAddress } from "../../options/redis-url.ts";
+import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { loadIoredis } from "./open-ioredis.ts";
@@ -15,7 +15,7 @@ const SILENT: Warning = {
   code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
   message:
     `No Sentinel has answered within ${HEARTBEAT_MS} ms, so a failover may go unnoticed, and counts may be stale. ` +
-    "Check the Sentinels of the address, and the network.",
+    "Check the Sentinels of the URL, and the network.",
 };
 
 /**
@@ -25,7 +25,7 @@ const SILENT: Warning = {
  */
 export function followSentinels(
   client: Redis,
-  { nodes, masterName, family, sentinelUsername, sentinelPassword }: RedisAddress,
+  { nodes, masterName, family, sentinelUsername, sentinelPassword }: RedisUrl,
   timer: Timer,
   warn: (warning: Warning) => void,
 ): () => void {

@@ -68,7 +68,7 @@ function OverrideFields({ draft }) {
   const plans = Object.keys(definition?.plans ?? {});
   const [end, setEnd] = useState(existing ? endOf(existing) : "1 hour");
   const others = otherMatches(key.trim());
-  const keyField = html`<label>Key, pattern or address range
+  const keyField = html`<label>Key, pattern or IP range
     <input name="key" required placeholder="e.g. user:42, trial-* or 10.0.0.0/8" onInput=${withValue(setKey)} />
   </label>`;
   const warning = html`<label class="notice warn choice">

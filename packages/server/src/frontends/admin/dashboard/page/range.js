@@ -1,4 +1,4 @@
-// The time range of a page. It is in the address: `last=24h`, `from` and `to`, or `at` from an alert.
+// The time range of a page. It is in the URL: `last=24h`, `from` and `to`, or `at` from an alert.
 
 import { useState } from "preact/hooks";
 import { withFields } from "./components.js";
@@ -38,7 +38,7 @@ export function currentRange() {
   return minutes === undefined ? undefined : lastMinutes(minutes);
 }
 
-/** Returns the address of this page with another range. @param {Record<string, string>} range */
+/** Returns the URL of this page with another range. @param {Record<string, string>} range */
 export function withRange(range) {
   const { page, query } = pageOf(location.hash);
   return linkTo(page, Object.fromEntries(query), range);

@@ -5,7 +5,7 @@ import { isIPv6 } from "node:net";
 import { describe, it } from "node:test";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
-import { addressKey, validateIpv6Prefix } from "../../src/options/client-address.ts";
+import { addressKey, validateIpv6Prefix } from "../../src/options/client-ip.ts";
 
 describe("addressKey", () => {
   // [address, prefix, key]

@@ -32,7 +32,7 @@ async function count(options: RedisStoreOptions): Promise<string> {
   return key;
 }
 
-describe("Redis addresses", { skip: withoutRedis }, () => {
+describe("Redis URLs", { skip: withoutRedis }, () => {
   const directory = temporaryFolder("addresses");
   const socket = join(directory, "redis.sock");
   let server: RedisServer;

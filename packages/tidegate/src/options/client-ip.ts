@@ -17,7 +17,7 @@ export function validateIpv6Prefix(field: FieldName, value: unknown): number {
 }
 
 /**
- * Returns the client's address from X-Forwarded-For, behind this number of proxies. Each proxy appends its peer, so
+ * Returns the client's IP address from X-Forwarded-For, behind this number of proxies. Each proxy appends its peer, so
  * only the last entries can be trusted: the client may have written the others.
  */
 export function forwardedAddress(forwardedFor: string, proxies: number): string {
