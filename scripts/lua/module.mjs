@@ -6,11 +6,11 @@ import { readFileSync } from "node:fs";
 const INPUTS = /^local ([\w\s,]+) = \.\.\.\n/;
 const OUTPUTS = /^return ([\w\s,]+)$(?![\s\S])/m;
 const LOCALS = /^local (?:function (\w+)|(\w+(?:, \w+)*))/gm;
-/** Names in capitals whose values are texts, or arithmetic on numbers. */
+/** Names in capitals whose values are strings, or arithmetic on numbers. */
 const CONSTANTS = /^local ([A-Z_]+(?:, [A-Z_]+)*) = ((?:[\d ,*^]|'[^',]*')+)\n/gm;
 /** Names for functions of Lua's library. To look one up in each use is cheaper than to share its variable. */
 const ALIASES = /^local ([\w, ]+) = ((?:(?:math|string)\.\w+(?:, )?)+)\n/gm;
-/** A text, a field, a key in a table, or else a name. */
+/** A string, a field, a key in a table, or else a name. */
 const TOKENS =
   /'(?:\\.|[^'\\])*'|\.\.+|[.:]\w+|(?<=[{,]\s+)\w+(?= = [^\n]*[,}]\n)(?<!local [\w, ]*)|(\w+)/g;
 

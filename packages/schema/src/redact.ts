@@ -1,4 +1,4 @@
-// Removes passwords from the URLs in a text. If in doubt, it removes too much.
+// Removes passwords from the URLs in a string. If in doubt, it removes too much.
 
 // Both match to the end of a word, and from the last letter of a scheme. Otherwise a long word takes quadratic time.
 const AFTER_SCHEME = /([a-z][\d+.-]*:\/{0,2})([^\s"']*)/gi;

@@ -33,10 +33,10 @@ export function kindOf(input: unknown): string {
   if (input instanceof Unquoted) return String(input.value);
   if (input === null || input === undefined) return "nothing";
   if (typeof input === "object") return Array.isArray(input) ? "a list" : "a map";
-  return typeof input === "string" ? "a text" : String(input);
+  return typeof input === "string" ? "a string" : String(input);
 }
 
-/** Makes a schema of a check. Numbers may have grouped digits, such as 1_000, which YAML 1.2 reads as a text. */
+/** Makes a schema of a check. Numbers may have grouped digits, such as 1_000, which YAML 1.2 reads as a string. */
 export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
   const isNumber = keywords.type === "integer" || keywords.type === "number";
   return withRun(v.pipe(v.unknown(), v.metadata(keywords)), (input, report) => {
@@ -55,13 +55,13 @@ export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
 /** A whole number in groups of three digits. */
 export const GROUPED = /^[1-9]\d{0,2}(_\d{3})+$/;
 
-/** Like `checked`, for a text that needs no quotes in YAML, even if it looks like a number. */
+/** Like `checked`, for a string that needs no quotes in YAML, even if it looks like a number. */
 export function checkedText<T>(check: Check<T>, keywords: Keywords = {}): Schema<T> {
   return checked(check, { type: "string", asWritten: true, ...keywords });
 }
 
-/** A text. A `pattern` must have no flags, because JSON Schema has none. */
-export function text(expected = "a text", pattern?: RegExp, keywords?: Keywords): Schema<string> {
+/** A string. A `pattern` must have no flags, because JSON Schema has none. */
+export function text(expected = "a string", pattern?: RegExp, keywords?: Keywords): Schema<string> {
   const check = (field: string, value: unknown) => {
     if (typeof value === "string" && pattern?.test(value) !== false) return value;
     throw optionError(field, expected, value);
@@ -130,7 +130,7 @@ export function size(least: number, most: number, range: string): Schema<number>
   return checked(check, { type: ["string", "integer"], pattern: SIZE.source });
 }
 
-/** Marks a text as secret: its problems show only its length. */
+/** Marks a string as secret: its problems show only its length. */
 export function secret<T>(schema: Schema<T>): Schema<T> {
   return withRun(schema, (input, report) => {
     const written = input instanceof Unquoted ? input.source : input;

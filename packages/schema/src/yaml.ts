@@ -193,7 +193,7 @@ export class YamlFile {
   #entriesOf(map: NodeId, path: Path): ReadonlyMap<string | number, Nodes> {
     const own = this.#ownEntries(map, (key, name, first) => {
       if (name === undefined)
-        return this.#add(key, "a key must be a text, and not a map, a list or an alias");
+        return this.#add(key, "a key must be a string, and not a map, a list or an alias");
       const wrong = `is written twice, first in line ${this.#placeAt(this.#offsetOf(first)).line}`;
       this.#add(key, describeProblem({ path: [...path, name], wrong }));
     });
@@ -222,7 +222,9 @@ export class YamlFile {
     return this.#entries.get(map)!;
   }
 
-  /** Returns the entries of a map or a list, and follows aliases. `skipped` gets keys that are repeated or no texts. */
+  /**
+   * Returns the entries of a map or a list, and follows aliases. `skipped` gets keys that are repeated or not strings.
+   */
   #ownEntries(
     node: NodeId,
     skipped?: (key: NodeId, name?: string, first?: NodeId) => void,
@@ -305,7 +307,7 @@ function describeSyntax(reason: string): string {
   if (reason === "deficient indentation")
     return "not valid YAML: close the bracket or quote before this line, or indent the line";
   const remedy = reason.startsWith("bad indentation")
-    ? ': check the spaces, and quote a text that has ": " or starts with @'
+    ? ': check the spaces, and quote a string that has ": " or starts with @'
     : "";
   return `not valid YAML: ${redactText(reason)}${remedy}`;
 }

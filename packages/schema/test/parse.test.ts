@@ -47,7 +47,7 @@ test("reports every unknown key, every invalid value and every missing key", () 
     [
       'unknown key "nmae" of [0]; did you mean "name"?',
       'unknown key "leest" of [0]; did you mean "least"?',
-      "[0].name is missing: write a text",
+      "[0].name is missing: write a string",
       "[0].most must be a whole number from 1 to 9999, got a map",
       "[0].tags must be one value, or a list of at least one, got 0 of them",
     ],
@@ -103,7 +103,7 @@ test("no problem contains a secret or a password", () => {
 test("works inside the schemas of valibot", () => {
   const schema = v.object({ pool, on: v.boolean() }) as Schema;
   assert.deepEqual(messagesOf(schema, { pool: {}, on: 1 }), [
-    "pool.name is missing: write a text",
+    "pool.name is missing: write a string",
     "on must be boolean, got 1",
   ]);
 });

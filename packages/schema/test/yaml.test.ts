@@ -16,7 +16,7 @@ function read(yaml: string, { isLenient = false, maxValues = 100 } = {}) {
   return { value, problems: all.map(formatProblem) };
 }
 
-test("a text keeps its spelling, and a number its value", () => {
+test("a string keeps its spelling, and a number its value", () => {
   assert.deepEqual(read("a: { id: 0123, count: 0x10 }").value, { a: { id: "0123", count: 16 } });
 });
 
@@ -24,9 +24,9 @@ test("a problem points at its value, at its key, or at the key of its parent", (
   assert.deepEqual(read("a: &a { id: x, count: 0 }\nb:\n  cuont: 1\nc: *a\nd: { id }").problems, [
     "f.yaml:1:23: a.count must be a whole number from 1 to 99, got 0",
     'f.yaml:3:3: unknown key "cuont" of b; did you mean "count"?',
-    "f.yaml:2:1: b.id is missing: write a text",
+    "f.yaml:2:1: b.id is missing: write a string",
     "f.yaml:1:23: c.count must be a whole number from 1 to 99, got 0",
-    "f.yaml:5:6: d.id must be a text, got nothing",
+    "f.yaml:5:6: d.id must be a string, got nothing",
   ]);
 });
 

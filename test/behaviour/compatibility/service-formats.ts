@@ -31,7 +31,7 @@ import {
   writeStory,
 } from "./story.ts";
 
-/** Texts by path, below the data directory. The history of a peer has the port for peers in its path. */
+/** Strings by path, below the data directory. The history of a peer has the port for peers in its path. */
 export type DataFiles = Record<string, string>;
 
 export async function startWith(context: TestContext, files: DataFiles = {}, settings = {}) {

@@ -87,7 +87,7 @@ export function ioredisOptions(
         await Promise.all(servers.map((server) => server.client.script("FLUSH")));
         await checkEach(1);
         await checkEach(0);
-        // The answer for a blocked key has a text among its numbers.
+        // The answer for a blocked key has a string among its numbers.
         await limiter.block(requests[0]!, "1000d");
         const blocked = await limiter.peek(requests[0]!);
         assert.partialDeepStrictEqual(blocked, { source: "store", limitName: "blocked" });

@@ -240,7 +240,7 @@ test("the code of the page has the right types", async () => {
   await run("tsc", ...options, ...files);
 });
 
-test("@upstash/redis keeps its settings, and no text becomes a number", async (t) => {
+test("@upstash/redis keeps its settings, and no string becomes a number", async (t) => {
   const { port, onAll } = await startServers(t, "rest");
   const { Redis } = load("@upstash/redis");
   for (const responseEncoding of [false, "base64"]) {

@@ -20,7 +20,7 @@ function lives(pid: string): boolean {
   }
 }
 
-/** Asserts that a text contains these patterns, in this order. */
+/** Asserts that a string contains these patterns, in this order. */
 function assertInOrder(text: string, patterns: readonly RegExp[]): void {
   let rest = text;
   for (const pattern of patterns) {

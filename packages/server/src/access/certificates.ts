@@ -10,7 +10,7 @@ import type { Secure } from "../net/tcp-server.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
-/** A certificate with its chain, its key, and the authority of the clients: paths, or texts in PEM. */
+/** A certificate with its chain, its key, and the authority of the clients: paths, or PEM strings. */
 interface TlsFiles {
   readonly cert?: string | undefined;
   readonly key?: string | undefined;

@@ -1,4 +1,4 @@
-// Converts between milliseconds since the epoch and texts.
+// Converts between milliseconds since the epoch and strings.
 
 /** The end of the year 9999. */
 const MAX_MS = 253_402_300_799_999;

@@ -3,7 +3,7 @@
 import { show } from "tidegate/validation";
 import { convert, type Keywords, type Schema, text } from "tidegate-schema";
 
-/** Rejects a URL, which may have a password, and a text in PEM, which may be a private key. */
+/** Rejects a URL, which may have a password, and a PEM string, which may be a private key. */
 export function fileName(expected: string, keywords?: Keywords): Schema<string> {
   return convert(text(expected, /\S/, keywords), (name, report) => {
     const isPem = name.includes("-----BEGIN");

@@ -61,7 +61,7 @@ export function checkPemFiles<Section extends PemFiles>(
   return { ...section, ...paths };
 }
 
-/** Returns the section with the texts of its files in place of their paths. */
+/** Returns the section with the contents of its files in place of their paths. */
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
   const texts = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
   const read = { ...section, ...Object.fromEntries(texts) };

@@ -24,7 +24,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "1:1: the file is empty: write at least `policies`, as in docs/configuration.md",
   ],
   ["a list", "- 1\n", `1:1: the file must be a map such as ${FILE}, got a list`],
-  ["a text", "memory\n", `1:1: the file must be a map such as ${FILE}, got a text`],
+  ["a string", "memory\n", `1:1: the file must be a map such as ${FILE}, got a string`],
   ["a number", "7\n", `1:1: the file must be a map such as ${FILE}, got 7`],
   [
     "no policies",
@@ -53,7 +53,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "a list as a key",
     `${POLICIES}[a]: 1\n`,
-    "2:1: a key must be a text, and not a map, a list or an alias",
+    "2:1: a key must be a string, and not a map, a list or an alias",
   ],
   // Syntax.
   ["tab", `policies:\n\tapi: 1\n`, "2:1: YAML is not indented with tabs: use spaces"],
@@ -71,7 +71,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "reserved character",
     "store: @x\n",
     "1:8: not valid YAML: bad indentation of a mapping entry: " +
-      'check the spaces, and quote a text that has ": " or starts with @',
+      'check the spaces, and quote a string that has ": " or starts with @',
   ],
   [
     "two documents",
@@ -154,7 +154,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   ["port negative", `${POLICIES}ports: { grpc: -1 }\n`, `2:16: ports.grpc must be ${PORT}, got -1`],
   [
-    "port a text",
+    "port a string",
     `${POLICIES}ports: { admin: "8082" }\n`,
     `2:17: ports.admin must be ${PORT}, got "8082"`,
   ],
@@ -181,7 +181,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "log a word",
     `${POLICIES}log: debug\n`,
-    "2:6: log must be a map such as { level: info }, got a text",
+    "2:6: log must be a map such as { level: info }, got a string",
   ],
   [
     "drain without unit",

@@ -21,7 +21,7 @@ const limit = (text: string) => `policies: { api: { limits: [${text}] } }\n`;
 const L = "policies.api.limits[0]";
 
 const cases: readonly (readonly [string, string, ...string[]])[] = [
-  ["limit a text", limit("100/s"), `1:29: ${L} must be a map such as ${LIMIT}, got a text`],
+  ["limit a string", limit("100/s"), `1:29: ${L} must be a map such as ${LIMIT}, got a string`],
   [
     "algorithm missing",
     limit("{ limit: 1, window: 1s }"),
@@ -53,7 +53,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `1:66: ${L}.capacity must be a positive integer, got 1.5`,
   ],
   [
-    "capacity a text",
+    "capacity a string",
     limit('{ algorithm: token-bucket, capacity: "9", refill: 1/s }'),
     `1:66: ${L}.capacity must be a positive integer, got "9"`,
   ],
@@ -134,7 +134,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `1:45: unknown key "quueu" of ${L}; did you mean "queue"?`,
   ],
   [
-    "soft a text",
+    "soft a string",
     limit('{ algorithm: sliding-log, limit: 1, window: 1s, soft: "yes" }'),
     `1:83: ${L}.soft must be true or false, got "yes"`,
   ],

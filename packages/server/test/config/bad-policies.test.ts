@@ -179,9 +179,9 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `4:16: ${O} must be a list of overrides such as [{ key: "user:vip-*", unlimited: true }], got a map`,
   ],
   [
-    "an override a text",
+    "an override a string",
     overrides("user:vip-*"),
-    `5:9: ${O}[0] must be a map such as { key: "user:vip-*", unlimited: true }, got a text`,
+    `5:9: ${O}[0] must be a map such as { key: "user:vip-*", unlimited: true }, got a string`,
   ],
   [
     "override without a key",

@@ -20,7 +20,7 @@ const schema = JSON.parse(
 );
 const validate = new Ajv({ strictTypes: false }).compile(schema);
 
-/** Whether the service accepts each setting of a text on its own. */
+/** Whether the service accepts each setting of a string on its own. */
 function isValid(text: string): boolean {
   const file = new YamlFile("f.yaml", Buffer.from(text), { least: "", maxValues: 10_000 });
   return file.problems.length + parseWith(configurationSchema, file.data).problems.length === 0;

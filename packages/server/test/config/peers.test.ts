@@ -153,13 +153,13 @@ policies:
 
 const ADDRESS = "an address such as 10.0.0.1:8083 or tidegate-1:8083";
 const LIST = "a list of 1 to 1024 addresses such as [tidegate-1:8083, tidegate-2:8083]";
-const TEXT = "a text of at least 16 characters, the same on all nodes";
+const TEXT = "a string of at least 16 characters, the same on all nodes";
 const SOURCE =
   "peers must list the nodes that gossip: write peers.members: [tidegate-1:8083, tidegate-2:8083] " +
   "or peers.dns: name:8083 (or TIDEGATE_PEERS_MEMBERS or TIDEGATE_PEERS_DNS)";
 const NO_SECRET =
   "peers.secret is missing: without it, any program could change the counts of this node; " +
-  "set TIDEGATE_PEERS_SECRET on all nodes to the same text of 16 characters or more, such as the output of " +
+  "set TIDEGATE_PEERS_SECRET on all nodes to the same string of 16 characters or more, such as the output of " +
   "`openssl rand -hex 24`, or set peers.tls";
 
 const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = [
@@ -193,7 +193,7 @@ const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = 
     "members without a list",
     withPeers("members: a"),
     TRUSTED,
-    `4:12: peers.members must be ${LIST}, got a text`,
+    `4:12: peers.members must be ${LIST}, got a string`,
   ],
   [
     "invalid member",

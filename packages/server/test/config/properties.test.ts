@@ -128,7 +128,7 @@ const policy = fc
   });
 const policies = fc.dictionary(name, policy, { minKeys: 1, maxKeys: 5 });
 
-/** Returns the limits that the configuration must contain for these texts. */
+/** Returns the limits that the configuration must contain for these strings. */
 function made(written: readonly Written[]): Limit[] {
   return written.flatMap(({ algorithm, ...rest }) => {
     return FACTORIES[algorithm](rest as never);

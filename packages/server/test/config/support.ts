@@ -1,4 +1,4 @@
-// Loads configurations of texts, from files in a directory that goes with the test.
+// Loads configurations of strings, from files in a directory that goes with the test.
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,7 +26,7 @@ export async function inDirectory<T>(
   return await work(directory);
 }
 
-/** Loads a text as tidegate.yaml, or nothing. */
+/** Loads a string as tidegate.yaml, or nothing. */
 export function load(
   text: string | undefined,
   environment: Environment = {},
@@ -46,6 +46,6 @@ export function rejected(loaded: LoadedConfiguration): string[] {
   return "problems" in loaded ? loaded.problems.map(formatProblem) : [];
 }
 
-/** The smallest policies, for texts about something else. */
+/** The smallest policies, for strings about something else. */
 export const POLICIES =
   "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";

@@ -128,7 +128,7 @@ export function limitMessages<Name extends string>(
   };
 }
 
-/** Accepts a text, an array or a plain object. Under Jest, plain objects may have another `Object.prototype`. */
+/** Accepts a string, an array or a plain object. Under Jest, plain objects may have another `Object.prototype`. */
 function isAnswer(result: unknown): boolean {
   const isData = Array.isArray(result) || result?.constructor?.name === "Object";
   return isData ? requireJson(result) : typeof result === "string";

@@ -91,7 +91,7 @@ function parseRange(key: string): Range | undefined {
   return /^\d{1,3}$/.test(length) ? { address, length: Number(length) } : undefined;
 }
 
-/** Returns one text for all notations of an address or a range, and any other key as it is. */
+/** Returns one string for all notations of an address or a range, and any other key as it is. */
 export function canonicalKey(key: string): string {
   const range = parseRange(key);
   return range === undefined ? key : `${formatAddress(range.address)}/${range.length}`;

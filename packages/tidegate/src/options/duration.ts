@@ -1,4 +1,4 @@
-// Parses durations: "500ms", "1h30m", "2 weeks". Texts that are ambiguous or have no fixed length are rejected with a
+// Parses durations: "500ms", "1h30m", "2 weeks". Strings that are ambiguous or have no fixed length are rejected with a
 // hint.
 
 import { optionError } from "./options.ts";
@@ -96,7 +96,7 @@ function unread(read: string, problem: string): DurationReading {
   return { kind: "unread", read: read.trimEnd(), problem };
 }
 
-/** A power of ten with as many digits as a text can have decimals, so that decimals add up as exact integers. */
+/** A power of ten with as many digits as a string can have decimals, so that decimals add up as exact integers. */
 const SCALE = 10n ** BigInt(MAX_TEXT_LENGTH);
 const PART = /(\d[\d.,_]*)\s*([a-zµμ]*)\s*/iy;
 

@@ -6,7 +6,7 @@ const DEFAULT_PORT = 8083;
 
 const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
 
-/** Whether a text is a DNS name. An IP address is none. */
+/** Whether a string is a DNS name. An IP address is none. */
 export function isHostName(text: string): boolean {
   return HOST_NAME.test(text);
 }

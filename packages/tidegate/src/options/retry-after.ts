@@ -16,7 +16,7 @@ export function readRetryAfter(value: unknown, nowMs: number): number {
 function millisecondsOf(value: unknown, nowMs: number): number {
   if (typeof value !== "string") return typeof value === "number" ? value : Number.NaN;
   if (/^\d+(\.\d+)?$/.test(value)) return 1_000 * Number(value);
-  // Date.parse() accepts almost any text. HTTP's oldest form of a date has no zone, and means GMT.
+  // Date.parse() accepts almost any string. HTTP's oldest form of a date has no zone, and means GMT.
   if (/^[A-Z][a-z]+,? .* \d\d:\d\d:\d\d (GMT|\d{4})$/.test(value))
     return Date.parse(value.replace(/\d$/, "$& GMT")) - nowMs;
   const reading = readDuration(value);

@@ -1,9 +1,9 @@
-// SHA-256 (FIPS 180-4) of a text, without a promise. Web Crypto returns a promise, which a check in memory cannot
+// SHA-256 (FIPS 180-4) of a string, without a promise. Web Crypto returns a promise, which a check in memory cannot
 // await. The hash shortens long keys; it protects no secret.
 
 import { nodeModule } from "./node-module.ts";
 
-/** Returns the hash of a text in UTF-16LE, in base64url. UTF-8 would encode all lone surrogates alike. */
+/** Returns the hash of a string in UTF-16LE, in base64url. UTF-8 would encode all lone surrogates alike. */
 export function sha256(text: string): string {
   const native = nodeModule("crypto")?.createHash("sha256");
   return native?.update(text, "utf16le").digest("base64url") ?? portableSha256(text);

@@ -1,4 +1,4 @@
-// A map that grows without a long pause. A Map copies all its entries when it is full: 14 ms for 65,536 texts.
+// A map that grows without a long pause. A Map copies all its entries when it is full: 14 ms for 65,536 strings.
 
 const PART_SIZE = 16_384;
 

@@ -20,7 +20,7 @@ export interface OverrideLimits {
   readonly over: (chosen: LimitSet) => LimitSet;
 }
 
-/** Returns a text that is equal for overrides with the same plan and limits. */
+/** Returns a string that is equal for overrides with the same plan and limits. */
 export function effectText({ plan = "", limits, only }: OverrideOptions): string {
   return limits === undefined ? plan : `${plan} ${only} ${jsonOf(limits)}`;
 }

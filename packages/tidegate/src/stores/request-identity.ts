@@ -5,7 +5,7 @@ import { invalid, show } from "../options/problem.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
 import type { HeldCommand, Part, TakeCommand } from "../ports/store.ts";
 
-/** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
+/** Returns a string that identifies a request. The first policy and key are missing: they are in the record's name. */
 export function askedOf(
   kind: "take" | "give",
   parts: readonly Part[],
@@ -17,7 +17,7 @@ export function askedOf(
   return `${kind === "give" ? "-" : ""}${first!.cost}${others.map(textOf).join("")}${all}`;
 }
 
-/** Returns a text that identifies parts in any order. */
+/** Returns a string that identifies parts in any order. */
 export function listText(parts: readonly Part[]): string {
   return parts.map(textOf).sort().join("");
 }
@@ -26,7 +26,7 @@ function textOf({ policy, key, cost }: Part): string {
   return `;${policy.name}:${key.length}:${key}:${cost}`;
 }
 
-/** Returns a text that identifies the limits of a request. If it has changed, a recorded answer needs new numbers. */
+/** Returns a string that identifies the limits of a request. If it has changed, a recorded answer needs new numbers. */
 export function limitsOf(parts: readonly Part[]): string {
   return parts.map(({ policy }) => policy.identity).join(";");
 }

@@ -164,7 +164,7 @@ test("a warning of starvation does not hide that of a target that is too low", a
   );
 });
 
-test("schedule passes on an error whose fields are no text", async () => {
+test("schedule passes on an error whose fields are not strings", async () => {
   const limiter = createLimiter({ policies: { api: { limits: [adaptive({ target: 60 })] } } });
   const error = { code: Symbol(), name: Object.create(null), status: Symbol() };
   await assert.rejects(

@@ -36,7 +36,7 @@ test("the most specific override applies: the exact key, then the longest patter
     ["user:1:vip", 4],
     ["user:42:vip", 5],
     ["User:1", 1],
-    // The texts before and after the star must not overlap.
+    // The strings before and after the star must not overlap.
     ["user:vip", 2],
   ];
   for (const [key, limit] of table) assert.equal(await limitOf(key), limit, key);

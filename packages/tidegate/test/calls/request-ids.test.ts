@@ -62,7 +62,7 @@ test("a repeated denial is denied again, even if there is room now", async () =>
   assert.equal((await limiter.check(...splitId({ ...request, id: "r2" }))).allowed, true);
 });
 
-test("an id belongs to one policy key, and can be any text", async () => {
+test("an id belongs to one policy key, and can be any string", async () => {
   const { limiter, left } = create();
   const ids = ["1", "1 ", "\0", "\n", "\ud800", "a".repeat(128), "__proto__", "id:1"];
   for (const id of ids) await limiter.check(a, { id });

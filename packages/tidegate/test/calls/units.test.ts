@@ -207,7 +207,7 @@ test("pending settlements are bounded; one more is rejected", async () => {
   await assert.rejects(fill(), { code: "STORE_UNAVAILABLE" });
 });
 
-test("the texts of a pending settlement count towards that bound", async () => {
+test("the strings of a pending settlement count towards that bound", async () => {
   const { limiter, store } = create();
   store.endings.push(...Array.from({ length: 200 }, () => "lost" as const));
   const cost = { tokens: 1, microdollars: 1, ["u".repeat(500_000)]: 1 };

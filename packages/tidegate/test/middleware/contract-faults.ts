@@ -27,7 +27,7 @@ export function describeFaults(
 ): void {
   const failing: [string, Partial<GuardOptions>, Record<string, unknown>][] = [
     ["undefined", { key: () => undefined }, { code: "INVALID_REQUEST", field: "key" }],
-    ["an empty text", { key: async () => "" }, { code: "INVALID_REQUEST", field: "key" }],
+    ["an empty string", { key: async () => "" }, { code: "INVALID_REQUEST", field: "key" }],
   ];
   for (const [answer, options, expected] of failing) {
     it(`passes on an error if the key function returns ${answer}`, async () => {

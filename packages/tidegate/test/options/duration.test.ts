@@ -188,7 +188,7 @@ test("every text is a whole number of milliseconds or rejected", () => {
   );
 });
 
-test("a text of a million characters is rejected at once", () => {
+test("a string of a million characters is rejected at once", () => {
   for (const part of ["1", "1h", " ", "1 ", "h", "1.", "1,000", "_", "1h ", "µ"]) {
     const text = `1${part.repeat(1_000_000)}x`;
     assertRejected(() => parseDuration("window", text), "window");

@@ -182,7 +182,7 @@ test("every text is a valid rate or rejected", () => {
   );
 });
 
-test("a text of a million characters is rejected at once", () => {
+test("a string of a million characters is rejected at once", () => {
   for (const part of ["1", "1/", " ", "/ ", "s", " per ", "1,000", "_", "r"]) {
     assertRejected(() => parseRate("refill", `1${part.repeat(1_000_000)}x`), "refill");
   }

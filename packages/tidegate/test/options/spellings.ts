@@ -50,10 +50,10 @@ const grouped = lengthMs.map((milliseconds) => ({
   text: `${String(milliseconds).replace(/\B(?=(\d{3})+$)/g, "_")} ms`,
 }));
 
-/** A length and a text for it. */
+/** A length and a string for it. */
 export const spelledDuration = fc.oneof({ arbitrary: compound, weight: 3 }, inSeconds, grouped);
 
-/** Texts made of the pieces of durations and rates. */
+/** Strings made of the pieces of durations and rates. */
 export const nearlyRight = fc
   .array(
     fc.oneof(

@@ -34,7 +34,7 @@ const table: [patterns: string[], key: string, found: string | undefined][] = [
   [["a*c"], "a*c", "a*c"],
   [["a*c"], "abcd", undefined],
   [["a*c"], "a", undefined],
-  // The texts before and after the star must not overlap.
+  // The strings before and after the star must not overlap.
   [["ab*ba"], "aba", undefined],
   [["ab*ba"], "abba", "ab*ba"],
   [["a*a"], "a", undefined],

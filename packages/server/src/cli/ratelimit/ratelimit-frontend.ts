@@ -60,7 +60,7 @@ async function servePrometheus(
   { path = "/metrics", ...address }: NonNullable<RatelimitOptions["prometheus"]>,
 ): Promise<OpenFrontend> {
   const { metrics, timers, readiness } = context;
-  /** Scrapes at the same time share one text. */
+  /** Scrapes at the same time share one string. */
   const write = withoutOverlap(() => metrics.write(timers, rules.read()));
   const page = get(async (_, response) => {
     sendBody(response, readiness, 200, await write(), { "Content-Type": METRICS_TYPE });

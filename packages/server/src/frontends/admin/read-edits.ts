@@ -54,7 +54,7 @@ function changeBody<Own extends Entries>(title: string, own: Own) {
 
 export const changeRequest = changeBody("ChangeRequest", {});
 
-const key = about(text("a text that is not empty", /[\s\S]/), { minLength: 1 });
+const key = about(text("a string that is not empty", /[\s\S]/), { minLength: 1 });
 
 export const keyRequest = changeBody("KeyRequest", { key });
 

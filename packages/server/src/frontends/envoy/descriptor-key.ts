@@ -18,7 +18,7 @@ export function keyOf(values: readonly string[]): string {
   return key === EVERYBODY ? escapeByte(key) : key;
 }
 
-/** Returns the UTF-8 bytes of a text as Latin-1, to compare it with the values of a request. */
+/** Returns the UTF-8 bytes of a string as Latin-1, to compare it with the values of a request. */
 export function toBytes(text: string): string {
   return /[^\x20-\x7e]/.test(text) ? Buffer.from(text).toString("latin1") : text;
 }

@@ -9,7 +9,7 @@ const URL_EXAMPLE = "https://envoy-gateway:18001";
 const TLS_SETTINGS = ["ca", "cert", "key", "serverName"] as const;
 
 const headerName = text("the name of a header in lower case", /^[a-z\d_.-]+$/);
-const headerValue = secret(text("a text of printable ASCII", /^[ -~]*$/, { asWritten: false }));
+const headerValue = secret(text("a string of printable ASCII", /^[ -~]*$/, { asWritten: false }));
 
 export const xdsSection = section(
   {

@@ -1,4 +1,4 @@
-// CL.THROTTLE, with the arguments, replies and error texts of redis-cell 0.5.0 (github.com/brandur/redis-cell).
+// CL.THROTTLE, with the arguments, replies and error messages of redis-cell 0.5.0 (github.com/brandur/redis-cell).
 
 import type { Decision, Limit } from "tidegate";
 import { MAX_UNITS, messageOf, validateLimit } from "tidegate/validation";

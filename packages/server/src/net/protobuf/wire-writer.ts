@@ -7,7 +7,7 @@ import { bytesTag, varintTag } from "./wire-reader.ts";
 
 const FIRST_SIZE = 16_384;
 const LARGEST_KEPT = 1_048_576;
-/** Longer texts are copied by Node. */
+/** Longer strings are copied by Node. */
 const SHORT = 24;
 /** The most bytes of a tag and a number together. */
 const HEAD_BYTES = 16;

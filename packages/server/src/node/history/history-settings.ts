@@ -26,7 +26,7 @@ const entries = {
     description: "how the history keeps keys: `plain`, `hashed` with `history.secret`, or `off`",
   }),
   secret: optional(
-    secret(text("a text of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
+    secret(text("a string of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
     { description: "for `history.keys: hashed`: at least 16 characters, the same on all nodes" },
   ),
 };

@@ -13,7 +13,7 @@ interface Found<Item> {
 }
 
 interface Search<Cursor> {
-  /** A text to find, in any case; "" matches all. */
+  /** A string to find, in any case; "" matches all. */
   readonly search: string;
   readonly after: Cursor | undefined;
   readonly limit: number;

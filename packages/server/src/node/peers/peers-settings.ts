@@ -74,7 +74,7 @@ const peers = {
       "resolved every 5 s",
   }),
   secret: optional(
-    secret(text("a text of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
+    secret(text("a string of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
     {
       description:
         "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are " +
@@ -195,7 +195,7 @@ function checkTrust(chosen: SettingPath, loading: Loading): void {
   else if (!loading.isSet("peers.secret")) {
     const wrong = "is missing: without it, any program could change the counts of this node";
     const remedy =
-      "set TIDEGATE_PEERS_SECRET on all nodes to the same text of 16 characters or more, such as the output of " +
+      "set TIDEGATE_PEERS_SECRET on all nodes to the same string of 16 characters or more, such as the output of " +
       "`openssl rand -hex 24`, or set peers.tls";
     loading.report("peers.secret", { wrong, remedy }, chosen);
   }

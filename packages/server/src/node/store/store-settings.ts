@@ -92,8 +92,8 @@ const schema = {
 };
 
 /**
- * After the load, `redis.tls` has the texts of its files. The store does not follow them, so a reload must report other
- * texts as a changed setting.
+ * After the load, `redis.tls` has the contents of its files. The store does not follow them, so a reload must report
+ * other strings as a changed setting.
  */
 export type StoreSettings = SectionOf<typeof schema>;
 type WithPolicies = StoreSettings & { readonly policies: Readonly<Record<string, PolicyOptions>> };

@@ -37,7 +37,7 @@ export async function startResp(
       socket.write(input);
       return text(socket);
     },
-    /** Connects ioredis. The function sends a command, and returns its reply or its error as a text. */
+    /** Connects ioredis. The function sends a command, and returns its reply or its error as a string. */
     open(options: Pick<RedisOptions, "password"> = {}) {
       const redis = new Redis({ ...address, ...options, retryStrategy: () => null });
       return (line: string) => {

@@ -259,8 +259,8 @@ const entry = (text: string, score = "2") => [
 ];
 /** The commands that cause a damage, and the keys that Redis alone still knows as blocked after it. */
 const DAMAGES: Record<string, [commands: string[][], left: string]> = {
-  "a text as the log": [[["SET", LOG, "text"]], ""],
-  "a text as the head": [[["SET", HEAD, "text"]], "abc"],
+  "a string as the log": [[["SET", LOG, "text"]], ""],
+  "a string as the head": [[["SET", HEAD, "text"]], "abc"],
   "JSON as the head": [[["SET", HEAD, '[1,2,3,{},"z"]']], "abc"],
   "a head with another digest": [[["SET", HEAD, "7|3|3|s||"]], "abc"],
   "a list as the head": [
@@ -271,7 +271,7 @@ const DAMAGES: Record<string, [commands: string[][], left: string]> = {
     "abc",
   ],
   "no head": [[["DEL", HEAD]], "abc"],
-  "a text as a change": [entry("text"), "ac"],
+  "a string as a change": [entry("text"), "ac"],
   "JSON as a change": [entry("null"), "ac"],
   "a change at no position": [entry("text", "inf"), "ac"],
   "a missing change": [entry("").slice(0, 1), "ac"],

@@ -27,7 +27,7 @@ const THREE_LETTERS = /^(cet|eet|est|gmt|hst|met|mst|prc|roc|rok|uct|utc|wet)$/i
 const FIXED_OFFSET = /^(?:utc|gmt)([+-])(\d\d?)(?::([0-5]\d))?$/i;
 const MAX_OFFSET_SECONDS = 14 * 3_600;
 
-/** Returns by how many seconds "UTC+05:30" or "GMT-3" is ahead of UTC; undefined for any other text. */
+/** Returns by how many seconds "UTC+05:30" or "GMT-3" is ahead of UTC; undefined for any other string. */
 function fixedOffset(timeZone: string): number | undefined {
   const match = FIXED_OFFSET.exec(timeZone);
   if (match === null) return undefined;

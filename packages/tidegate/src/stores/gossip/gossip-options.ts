@@ -21,7 +21,7 @@ export interface GossipOptions {
   /** How often regions exchange counts, through two nodes of each; at least `interval`, default "1s". */
   readonly regionInterval?: string | number;
   /**
-   * A text of at least 16 characters that all nodes share. It signs all messages, and unsigned ones are rejected. If
+   * A string of at least 16 characters that all nodes share. It signs all messages, and unsigned ones are rejected. If
    * left out, every message is accepted, which is safe only in a private network.
    */
   readonly secret?: string | undefined;
@@ -44,7 +44,7 @@ export function validateGossip(options: GossipOptions) {
     // The error must not contain the secret.
     throw optionError(
       ["gossip", "secret"],
-      "a text of at least 16 characters",
+      "a string of at least 16 characters",
       `${String(secret).length} characters`,
     );
   }
@@ -68,7 +68,7 @@ function validateTransport(transport: Transport): void {
   }
   const { address } = transport;
   if (typeof address !== "string" || address.length > MAX_ADDRESS) {
-    const expected = `a text of at most ${MAX_ADDRESS} characters`;
+    const expected = `a string of at most ${MAX_ADDRESS} characters`;
     throw optionError(["gossip", "transport", "address"], expected, address);
   }
 }

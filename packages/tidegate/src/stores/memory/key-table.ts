@@ -189,7 +189,7 @@ export class KeyTable {
     if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
   }
 
-  /** Adds a key with a copy of its state. The caller has made room, and passes a text of its own: see ownCopy(). */
+  /** Adds a key with a copy of its state. The caller has made room, and passes a string of its own: see ownCopy(). */
   insert(key: CountName, limits: readonly CompiledLimit[], state: State): number {
     let slot = this.#free.pop();
     if (slot === undefined) {

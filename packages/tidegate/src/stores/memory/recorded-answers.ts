@@ -31,7 +31,7 @@ export interface RecordedPart extends Part {
   readonly answer: PartAnswer;
 }
 
-/** Sizes in memory, in bytes, as measured: of a record without its texts and numbers, and of each part of a list. */
+/** Sizes in memory, in bytes, as measured: of a record without its strings and numbers, and of each part of a list. */
 const RECORD_BYTES = 190;
 const PART_BYTES = 120;
 /** A policy with the limits of a request may exist for one record alone. Its size, by character of its `choice`. */

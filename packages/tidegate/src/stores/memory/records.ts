@@ -85,6 +85,7 @@ export class Records<Value extends Remembered<Value>> {
 
 /** Returns the name of a record. Different policies, keys and ids never share a name. */
 export function recordName(policy: string, key: string, id: string): string {
-  // join() returns a text of its own. A template would refer to its parts, and keep the texts around them in memory.
+  // join() returns a string of its own. A template would refer to its parts, and keep the strings around them in
+  // memory.
   return [policy, key.length, key + id].join(":");
 }

@@ -55,13 +55,13 @@ export function recordKey(name: string, id: string): string {
   return `${name}:id:${nameOf(id)}`;
 }
 
-/** Returns a short text for use in a name. Different texts get different results. */
+/** Returns a short text for use in a name. Different strings get different results. */
 function nameOf(text: string): string {
   return escapeText(countedKey(text));
 }
 
 /**
- * Escapes a text for a name or a script. Different texts stay different. The result has no lone surrogate, which
+ * Escapes a string for a name or a script. Different strings stay different. The result has no lone surrogate, which
  * neither UTF-8 nor Lua's JSON accepts.
  */
 export function escapeText(text: string): string {

@@ -97,7 +97,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   }
   validateKeyPrefix("prefix", prefix);
   if (hashTag !== undefined && typeof hashTag !== "function") {
-    throw optionError("hashTag", "a function of a policy and a key that returns a text", hashTag);
+    throw optionError("hashTag", "a function of a policy and a key that returns a string", hashTag);
   }
   if (url === undefined && tls !== undefined) {
     const expected = "left out with a client: it is only for the connections of a url";

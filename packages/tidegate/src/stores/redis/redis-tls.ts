@@ -7,7 +7,7 @@ import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import type { RedisUrl } from "../../options/redis-url.ts";
 
-/** Certificates for a `rediss://` URL; texts in PEM. */
+/** Certificates for a `rediss://` URL; PEM strings. */
 export interface RedisTls {
   /** The authorities that may sign the certificate of Redis; default: those of Node. */
   readonly ca?: string;
@@ -45,7 +45,7 @@ export function readTls(tls: RedisTls | undefined, address: RedisUrl): Connectio
     return name === undefined ? { secureContext } : { secureContext, servername: name };
   } catch (cause) {
     const wrong =
-      'must have certificates and keys as texts in PEM, such as readFileSync("ca.pem", "utf8")';
+      'must have certificates and keys as PEM strings, such as readFileSync("ca.pem", "utf8")';
     throw invalid({ path: ["tls"], wrong, remark: messageOf(cause) }, "INVALID_OPTION", cause);
   }
 }

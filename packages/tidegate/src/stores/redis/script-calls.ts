@@ -90,7 +90,7 @@ export class ScriptCalls {
   #read(call: ScriptCall, got: unknown): readonly number[] {
     this.#report(call, "ok");
     const reply = Array.isArray(got) ? got : unpack(got);
-    // Texts may be Buffers, and some clients are configured to return numbers as strings.
+    // Strings may be Buffers, and some clients are configured to return numbers as strings.
     for (let at = 0; at < reply.length; at += 1) {
       if (typeof reply[at] === "number") continue;
       const text = String(reply[at]);

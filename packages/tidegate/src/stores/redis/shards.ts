@@ -10,7 +10,7 @@ import { routeOf, slotOf, tagOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
 /**
- * Texts for keys on all shards. A shard with a fifth of the keys has none of them in one case of a thousand. They are
+ * Strings for keys on all shards. A shard with a fifth of the keys has none of them in one case of a thousand. They are
  * hashes, because some hash functions send similar keys to the same server.
  */
 export const spreadTags = () =>

@@ -11,7 +11,7 @@ export interface UpstashLike {
 }
 
 /**
- * The HTTP layer of the client, in its field `client`. Tidegate uses it directly: the methods above it parse texts as
+ * The HTTP layer of the client, in its field `client`. Tidegate uses it directly: the methods above it parse strings as
  * JSON, so "123" becomes 123, and may join the commands of several requests.
  */
 interface UpstashRequester {

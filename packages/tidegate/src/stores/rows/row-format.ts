@@ -1,5 +1,5 @@
 // The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
-// text of JSON. Each of its rows replaces one key, ledger, record or common bucket as a
+// string of JSON. Each of its rows replaces one key, ledger, record or common bucket as a
 // whole, so the last row wins, and a row that is read twice counts nothing twice.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
@@ -10,7 +10,7 @@ import type { Recorded } from "../memory/recorded-answers.ts";
 /** Raise it with each change of the rows, or of the meaning of an algorithm's numbers under the same rule. */
 export const VERSION = 1;
 
-/** Rows refer to limits by their index in `limits`, which has texts of writeLimits(). */
+/** Rows refer to limits by their index in `limits`, which has strings of writeLimits(). */
 export type Page = [version: number, limits: string[], rows: SavedRow[], piecesBefore?: number];
 
 export type SavedRow =

@@ -77,7 +77,7 @@ export class RowWriter {
     return this.#weight >= PAGE_WEIGHT;
   }
 
-  /** Returns the rows so far as texts without line breaks, and begins anew. The store may be used between two. */
+  /** Returns the rows so far as strings without line breaks, and begins anew. The store may be used between two. */
   *pages(): Generator<string, void> {
     for (const [index, create] of this.#pieces.entries())
       this.#queue.push(() =>

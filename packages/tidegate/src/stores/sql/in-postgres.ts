@@ -1,4 +1,4 @@
-// Transactions in PostgreSQL, in two round trips: lock and read, then write and commit. Each is one text of several
+// Transactions in PostgreSQL, in two round trips: lock and read, then write and commit. Each is one string of several
 // statements. They leave no state in the session, so a pooler may pass each transaction to another one.
 
 import { messageOf } from "../../errors.ts";

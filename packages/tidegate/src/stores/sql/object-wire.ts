@@ -1,4 +1,4 @@
-// Calls and results as texts between a Worker and its Durable Objects. JSON alone lacks undefined, Infinity, typed
+// Calls and results as strings between a Worker and its Durable Objects. JSON alone lacks undefined, Infinity, typed
 // arrays, errors and shared objects, so each value that is not plain becomes an array with a tag.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";

@@ -128,7 +128,10 @@ test("invalid options are rejected by name", () => {
   rejected({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
   rejected({ interval_ms: 5 }, /interval_ms/);
   rejected({ region: "eu" }, /region/);
-  rejected({ secret: "short" }, /^gossip\.secret must be a text of at least 16 characters, got "5/);
+  rejected(
+    { secret: "short" },
+    /^gossip\.secret must be a string of at least 16 characters, got "5/,
+  );
   assert.throws(
     () => validateGossip({ transport: transport(), secret: "hunter2" }),
     ({ message }: Error) => !message.includes("hunter2"),

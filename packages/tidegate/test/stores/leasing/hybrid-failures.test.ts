@@ -106,7 +106,9 @@ for (const timeout of [2, 5, 6, 10]) {
 
 test("application errors are passed on, and not answered by the failure policy", async () => {
   const nodes = createHybridNodes([HOUR]);
-  const wrong = new TidegateError("INVALID_OPTION", "hashTag must be a text", { field: "hashTag" });
+  const wrong = new TidegateError("INVALID_OPTION", "hashTag must be a string", {
+    field: "hashTag",
+  });
   nodes.store.run = () => Promise.reject(wrong);
   for (let time = 0; time < 3; time += 1) {
     const told = assert.rejects(nodes.limiter.check(request), { code: "INVALID_OPTION" });

@@ -73,7 +73,7 @@ const table: Rejected[] = [
     (tls): Rejected => [
       `names of certificate files: ${Object.keys(tls)}`,
       () => redisStore({ url: "rediss://127.0.0.1", tls }),
-      'tls must have certificates and keys as texts in PEM, such as readFileSync("ca.pem", "utf8") ' +
+      'tls must have certificates and keys as PEM strings, such as readFileSync("ca.pem", "utf8") ' +
         "(error:0480006C:PEM routines::no start line)",
     ],
   ),

@@ -309,7 +309,7 @@ test("wrong rules are rejected with their place", async () => {
     ],
     [
       fileOf(undefined, "domain: a, policy: api, bucket: { name: [] }"),
-      /bucket\.name must be a text/,
+      /bucket\.name must be a string/,
     ],
     [fileOf(window), /must be a policy with one token bucket/],
     [fileOf(`${limits(9)}, overrides: [{ key: a, ${window} }]`), /also in each override/],

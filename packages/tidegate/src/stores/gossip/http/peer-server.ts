@@ -37,7 +37,7 @@ const ARRIVAL = {
   connectionsCheckingInterval: 1_000,
 };
 
-/** The certificate of a node, its key, and the authority that signed the certificates of all nodes; texts in PEM. */
+/** The certificate of a node, its key, and the authority that signed the certificates of all nodes; PEM strings. */
 export interface PeerTls {
   readonly cert: string;
   readonly key: string;
@@ -136,7 +136,7 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
     };
     return use(identity);
   } catch (error) {
-    // The message does not show the texts: one is the key.
+    // The message does not show the strings: one is the key.
     const expected = `cert, key and ca in PEM: ${messageOf(error)}`;
     throw invalid({ path: ["tls"], expected }, "INVALID_OPTION", error);
   }

@@ -1,4 +1,4 @@
-// Writes and reads the values of a message: bytes, whole numbers and texts. Messages may come from anyone, so the
+// Writes and reads the values of a message: bytes, whole numbers and strings. Messages may come from anyone, so the
 // reader checks each value.
 
 /** Thrown if a message is invalid. */
@@ -57,7 +57,7 @@ export class ByteWriter {
     this.number(value < 0 ? -2 * value - 1 : 2 * value);
   }
 
-  /** Writes a text in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
+  /** Writes a string in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
   text(value: string): void {
     if (this.#ascii(value)) return;
     const isWide = !value.isWellFormed();
@@ -65,7 +65,7 @@ export class ByteWriter {
     this.encoded(value, isWide ? "utf16le" : "utf8");
   }
 
-  /** Writes a text if it is ASCII. For a key, that takes a fraction of the time of a call into Node. */
+  /** Writes a string if it is ASCII. For a key, that takes a fraction of the time of a call into Node. */
   #ascii(value: string): boolean {
     const start = this.length;
     this.number(2 * value.length);
@@ -82,7 +82,7 @@ export class ByteWriter {
     return bits < 0x80;
   }
 
-  /** Writes a text in full once, and then by its number. */
+  /** Writes a string in full once, and then by its number. */
   repeatedText(text: string): void {
     const known = this.#texts.get(text);
     this.number(known ?? 0);
@@ -91,7 +91,7 @@ export class ByteWriter {
     this.text(text);
   }
 
-  /** Writes the bytes that a text stands for, without their number. */
+  /** Writes the bytes that a string stands for, without their number. */
   encoded(value: string, encoding: BufferEncoding): void {
     this.#makeRoom(3 * value.length);
     this.length += this.#bytes.write(value, this.length, encoding);
@@ -153,27 +153,27 @@ export class ByteReader {
     return value;
   }
 
-  /** Reads a text of at most `most` UTF-16 code units. */
+  /** Reads a string of at most `most` UTF-16 code units. */
   text(most: number): string {
     const size = this.number();
     const isWide = size % 2 === 1;
     const length = Math.floor(size / 2);
     const bytes = isWide ? 2 * length : length;
-    if (bytes > Math.min(3 * most, this.left)) throw new MalformedMessage("a text is too long");
+    if (bytes > Math.min(3 * most, this.left)) throw new MalformedMessage("a string is too long");
     const text = isWide
       ? Buffer.from(this.raw(bytes)).toString("utf16le")
       : decode(this.raw(bytes));
-    if (text.length > most) throw new MalformedMessage("a text is too long");
+    if (text.length > most) throw new MalformedMessage("a string is too long");
     return text;
   }
 
-  /** Reads a text of repeatedText(). */
+  /** Reads a string of repeatedText(). */
   repeatedText(most: number): string {
     const number = this.number();
     if (number === 0) this.#texts.push(this.text(most));
     const text = number === 0 ? this.#texts.at(-1) : this.#texts[number - 1];
     if (text === undefined || text.length > most)
-      throw new MalformedMessage("unknown number of a text");
+      throw new MalformedMessage("unknown number of a string");
     return text;
   }
 
@@ -189,6 +189,6 @@ function decode(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch {
-    throw new MalformedMessage("a text is not UTF-8");
+    throw new MalformedMessage("a string is not UTF-8");
   }
 }

@@ -6,7 +6,7 @@
 //
 //   header: "TG", layout version (byte), kind (byte), 1 if the sender has joined + 2 if it declines a push + 4 if it
 //     has all counts (byte), instance (8 bytes), address, region, address of the receiver, address at which the sender
-//     was asked (texts), timestamp, timestamp of the message that this one answers, requested page + 1, its listing
+//     was asked (strings), timestamp, timestamp of the message that this one answers, requested page + 1, its listing
 //   digest: number of nodes; for each its instance, version, version less low watermark, age in ms, age of its
 //   knowledge in ms deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version
 //   after which the
@@ -15,8 +15,8 @@
 //   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
 //   register: version less the one before; id less the one before (signed);
 //     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
-//     if the version is the id: policy (0 and a text, or the number of an earlier text), key, later writes in versions,
-//     life (byte); age in ms; units (signed), demand (byte), levels (bytes);
+//     if the version is the id: policy (0 and a string, or the number of an earlier text), key, later writes in
+//     versions, life (byte); age in ms; units (signed), demand (byte), levels (bytes);
 //     if long: resets, number of windows; for each its age in ms, and 0 if all units belong to it, or else its
 //     units + 1 and those of the window before
 

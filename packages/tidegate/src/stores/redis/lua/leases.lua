@@ -12,7 +12,7 @@ local requests
 -- Reads a lease request: "l", the node's id of eight characters, then with commas the units that it can use soon, the
 -- units that its oldest check lacks, the largest useful grant (-1: no maximum), the fraction of unclaimed units that is
 -- granted on top, the time in which granted units may be given back, in microseconds, the units that the node keeps,
--- those that its waiting checks will spend, and the smallest useful grant. Returns nil for other texts.
+-- those that its waiting checks will spend, and the smallest useful grant. Returns nil for other strings.
 local function readLeaseRequest(text)
   requests = requests or {}
   local request = requests[text]

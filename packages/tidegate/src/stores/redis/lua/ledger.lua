@@ -27,7 +27,7 @@ local function loadLedger(state, position)
     return ends
   end
   local holds = from < to and sub(value, from, to - 1) or ''
-  -- The refunds stay a text until ledgerOf() is called.
+  -- The refunds stay a string until ledgerOf() is called.
   state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and sub(value, to) }
   return ends
 end

@@ -12,8 +12,8 @@ local function named(limit, text)
   return limit
 end
 
--- Reads a limit without a capacity from its text. Returns nil for any other text: values of other programs must not be
--- misread. The kinds of later versions begin with their count of numbers, as "3xy,…", and get no `kind`.
+-- Reads a limit without a capacity from its text. Returns nil for any other string: values of other programs must not
+-- be misread. The kinds of later versions begin with their count of numbers, as "3xy,…", and get no `kind`.
 local function limitOf(text)
   local rule = match(text, '^[^=]*=(.*)$') or text
   local kind, first, second = match(rule, '^(%l%l),(%d+),(%d+)$')

@@ -47,7 +47,7 @@ test("values survive encoding in order, without remaining bytes", () => {
   );
 });
 
-test("numbers take a byte for each seven bits, and a text one byte more than its length", () => {
+test("numbers take a byte for each seven bits, and a string one byte more than its length", () => {
   const lengthOf = (write: (writer: ByteWriter) => void) => {
     const writer = new ByteWriter();
     write(writer);
@@ -92,7 +92,7 @@ test("a count that exceeds the remaining bytes is rejected before memory is allo
   assert.equal(new ByteReader(few.written).count(10, 10), 10);
 });
 
-test("a text that is too long, truncated or not UTF-8 is rejected", () => {
+test("a string that is too long, truncated or not UTF-8 is rejected", () => {
   const write = (text: string) => {
     const writer = new ByteWriter();
     writer.text(text);
