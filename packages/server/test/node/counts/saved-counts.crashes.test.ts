@@ -11,6 +11,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTick } from "node:timers/promises";
 import { type Clock, createLimiter, fixedWindow, manualClock, tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { SEED } from "../../../../../test/support/seed.ts";
 import {
   createSeededRandom,
@@ -49,7 +50,7 @@ async function startService(directory: string, clock: Clock) {
   const logger = createLogLines();
   const files = new SavedCounts({ directory, name: "", maxBytes: 2 ** 24, clock, timers, logger });
   await files.load();
-  const limiter = createLimiter({ policies: { api }, store: files.store, clock });
+  const limiter = createLimiter({ policies: { api }, store: wrapStore(files.store), clock });
   const take = (key: string, cost: number, plan: "narrow" | "wide") =>
     limiter.checkNow({ policy: "api", key, cost, plan })!;
   const loaded = KEYS.map((key) => LIMIT - take(key, 0, "narrow").remaining);

@@ -11,7 +11,7 @@ test("an aborted request fails, although the client returns a result for it", as
   const request = ({ signal }: { signal: AbortSignal }) =>
     once(signal, "abort").then(() => ({ result: null }));
   const upstash = { readYourWritesSyncToken: undefined, client: { request } };
-  const reply = adaptUpstash(upstash).send("key", ["GET", "key"]);
+  const reply = adaptUpstash(upstash).send("key", ["GET", "key"], 1_000);
   t.mock.timers.tick(CALL_TIMEOUT_MS);
   await assert.rejects(reply, /no answer within/);
 });
