@@ -38,7 +38,7 @@ async function stop(gateway: Server, limiter: Limiter): Promise<void> {
   setInterval(() => gateway.closeIdleConnections(), 100);
   setTimeout(() => gateway.closeAllConnections(), STOP_MS);
   await once(gateway.close(), "close");
-  // The last response closes one turn after the server. Its settlement starts then, and close() waits for that.
+  // The last response closes one tick after the server. Its settlement starts then, and close() waits for that.
   await new Promise((resolve) => setTimeout(resolve, 100));
   await limiter.close();
   process.exit(0);

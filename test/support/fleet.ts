@@ -212,7 +212,7 @@ class Worker {
   }
 }
 
-/** Calls `call` after some microseconds. Blocks the event loop, since the worker could finish within a turn. */
+/** Calls `call` after some microseconds. Blocks the event loop, since the worker could finish within a tick. */
 function spin(us: number, call: () => void): void {
   const endMs = performance.now() + us / 1_000;
   while (performance.now() < endMs);

@@ -130,10 +130,10 @@ export function looksAfter({ policy, cost }: Step): Ask[] {
   ]);
 }
 
-/** Returns the operation of a step, and others of the same turn. */
+/** Returns the operation of a step, and others of the same tick. */
 export function asksOf(step: Step, index: number): Ask[] {
   const asks = [askOf(step, index)];
-  // Sometimes a burst: several checks of two keys in one script call. Not with operations that take several turns.
+  // Sometimes a burst: several checks of two keys in one script call. Not with operations that take several ticks.
   if (index % 4 === 0 && !["reset", "whole", "again"].includes(step.act)) {
     for (const { key, cost } of step.others) {
       asks.push(async ({ store, policies }) => {

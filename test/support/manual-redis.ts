@@ -26,7 +26,7 @@ export function openManualRedis(
     prefix,
     nameOf: createKeyNames(prefix, undefined),
     maxBatch: 128,
-    scheduler: { afterTurn: (work) => setImmediate(work) },
+    scheduler: { afterTick: (work) => setImmediate(work) },
     timer: { after: () => () => {} },
     clock,
   });

@@ -14,7 +14,7 @@ test("an extended timeout of 1 s lasts 30 s", (t) => {
   });
   t.after(extendTimeouts());
   const turns: (() => void)[] = [];
-  const scheduler = { afterTurn: (work: () => void) => void turns.push(work) };
+  const scheduler = { afterTick: (work: () => void) => void turns.push(work) };
   const timing = { clock: manualClock(), timer: systemTimer, scheduler, store: {} };
   new Timeout(1_000, timing).add({ giveUp() {} });
   turns[0]!();

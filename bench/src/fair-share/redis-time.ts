@@ -75,7 +75,7 @@ export async function measureRedisTime(redis: RedisServer, effort: Effort): Prom
   await Promise.all(rows.map(({ limiter }) => limiter.close()));
   return {
     title: "Processor time of Redis",
-    how: "For each allowed check. The checks of one turn of the event loop share a script call.",
+    how: "For each allowed check. The checks of one tick of the event loop share a script call.",
     measurements: rows.map(({ contender, values }) => ({ contender, unit: "µs", values })),
   };
 }

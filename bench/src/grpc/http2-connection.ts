@@ -1,5 +1,5 @@
 // A minimal gRPC client, so that a benchmark measures the server and not the client. It has one HTTP/2 connection,
-// encodes header blocks and messages in advance, sends the frames of a turn in one write, and keeps responses as bytes.
+// encodes header blocks and messages in advance, sends the frames of a tick in one write, and keeps responses as bytes.
 // It is no general client: it relies on small messages.
 
 import { once } from "node:events";
@@ -39,7 +39,7 @@ export function encodeHeaders(path: string, token?: string): Buffer {
   ]);
 }
 
-/** One connection. Calls of one turn of the event loop share a write. */
+/** One connection. Calls of one tick of the event loop share a write. */
 export class Http2Connection {
   readonly #socket: Socket;
   readonly #pending = new Map<number, Pending>();

@@ -1,4 +1,4 @@
-// Compares leases with one Redis call per turn and with the usual recipe: five nodes, one Redis, four workloads.
+// Compares leases with one Redis call per tick and with the usual recipe: five nodes, one Redis, four workloads.
 
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { count, show } from "../report/figures.ts";

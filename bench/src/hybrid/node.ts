@@ -25,7 +25,7 @@ const { redisStore } = (await import(
 )) as typeof import("tidegate/redis");
 const { capacity, refillPerSecond } = workload;
 const names = Array.from({ length: workload.keys }, (_, place) => `user:${1_000_000 + place}`);
-/** After this many turns of the microtask queue every contender has returned a decision from memory. */
+/** After this many ticks of the microtask queue every contender has returned a decision from memory. */
 const MICROTASKS = 4;
 
 interface Decider {
@@ -128,16 +128,16 @@ function askWhenDue(
       if (unanswered === 0) resolve();
     };
     // Use a timer of one millisecond. Busy waiting would take processor time from the other nodes and from Redis.
-    const turn = async () => {
+    const tick = async () => {
       while (next < dueUs.length && dueUs[next]! <= (performance.now() - startMs) * 1_000) {
         void ask(next).then(answered);
         next += 1;
         // Let a decision from memory return before the next request is sent.
         for (let hop = 0; hop < MICROTASKS; hop += 1) await undefined;
       }
-      if (next < dueUs.length) setTimeout(turn, 1);
+      if (next < dueUs.length) setTimeout(tick, 1);
     };
-    void turn();
+    void tick();
   });
 }
 

@@ -1,9 +1,9 @@
-// One Envoy reports 50,000 buckets. Measures the longest turn of the node's event loop, by processor time: a check may
+// One Envoy reports 50,000 buckets. Measures the longest tick of the node's event loop, by processor time: a check may
 // have to wait that long. The node runs in this process, so the little work of the client counts too.
 
 import { once } from "node:events";
 import { connect } from "node:http2";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import { createConfiguration, startService } from "tidegate-server";
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
@@ -19,16 +19,16 @@ export const quotaReportBenchmark: Benchmark = {
   page: "quota.md",
   async run({ quick }) {
     const buckets = quick ? BUCKETS / 10 : BUCKETS;
-    const turns = await measure(buckets, quick ? PHASE_MS / 10 : PHASE_MS);
+    const ticks = await measure(buckets, quick ? PHASE_MS / 10 : PHASE_MS);
     return [
       {
         title: "A large report",
         how: `One Envoy reports ${count(buckets)} buckets, each with a key of its own, to a node without a store.`,
-        valuesTitle: "longest turn of the event loop, in processor time",
+        valuesTitle: "longest tick of the event loop, in processor time",
         measurements: PHASES.map((contender, at) => ({
           contender,
           unit: "ms",
-          values: [turns[at]!],
+          values: [ticks[at]!],
         })),
       },
     ];
@@ -56,29 +56,29 @@ async function measure(buckets: number, phaseMs: number): Promise<number[]> {
     stream.on("data", ({ length }: Buffer) => {
       received += length;
     });
-    const turns: number[] = [];
+    const ticks: number[] = [];
     for (const report of reports) {
       received = 0;
       stream.write(report);
-      turns.push(await longestTurnMs(phaseMs));
+      ticks.push(await longestTickMs(phaseMs));
       if (received < report.length) throw new Error("the node has not answered the whole report");
     }
     stream.close();
-    return [...turns, await longestTurnMs(phaseMs)];
+    return [...ticks, await longestTickMs(phaseMs)];
   } finally {
     session.destroy();
     await service.drain();
   }
 }
 
-async function longestTurnMs(forMs: number): Promise<number> {
+async function longestTickMs(forMs: number): Promise<number> {
   const usedMs = () => {
     const { user, system } = process.threadCpuUsage();
     return (user + system) / 1_000;
   };
   let longestMs = 0;
   for (let lastMs = usedMs(), endMs = lastMs + forMs; lastMs < endMs; ) {
-    await nextTurn();
+    await nextTick();
     const nowMs = usedMs();
     longestMs = Math.max(longestMs, nowMs - lastMs);
     lastMs = nowMs;

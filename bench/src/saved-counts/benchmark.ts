@@ -21,7 +21,7 @@ import { cpuMsOf } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { measureLongLists } from "./long-lists.ts";
-import type { LongestTimes } from "./longest-turn.ts";
+import type { LongestTimes } from "./longest-tick.ts";
 import { measureOverload } from "./overload.ts";
 
 const NAMES = ["in memory only", "saved"] as const;
@@ -58,14 +58,14 @@ export const savedCountsBenchmark: Benchmark = {
 };
 
 async function fill(yaml: string, keys: number) {
-  const turnPort = await freePort();
-  const preload = new URL(`./longest-turn.ts?${turnPort}`, import.meta.url);
+  const tickPort = await freePort();
+  const preload = new URL(`./longest-tick.ts?${tickPort}`, import.meta.url);
   const nodeOptions = ["--conditions=@tidegate/source", `--import=${preload}`];
   const service = await startTidegate(yaml, undefined, undefined, nodeOptions);
   const readings: LongestTimes[] = [];
-  const longestTurn = async () => {
-    readings.push((await (await fetch(`http://127.0.0.1:${turnPort}`)).json()) as LongestTimes);
-    return readings.at(-1)!.turn;
+  const longestTick = async () => {
+    readings.push((await (await fetch(`http://127.0.0.1:${tickPort}`)).json()) as LongestTimes);
+    return readings.at(-1)!.tick;
   };
   const load = await fillKeys(service, keys);
   const probe = new Worker(new URL("../changes/probe.ts", import.meta.url), {
@@ -74,19 +74,19 @@ async function fill(yaml: string, keys: number) {
   return {
     httpPort: service.httpPort,
     readings,
-    /** Returns the calls per second of processor time, the slowest answer, and the longest turn of the event loop. */
+    /** Returns the calls per second of processor time, the slowest answer, and the longest tick of the event loop. */
     async turn(used: number, sliceMs = TURN_MS) {
       const slowest = () =>
         new Promise<number>((resolve) => probe.once("message", resolve).postMessage(""));
       const before = await readTotals(service);
-      await Promise.all([slowest(), longestTurn()]);
+      await Promise.all([slowest(), longestTick()]);
       await load.measure({ sliceMs, keys: used });
-      const [slowestMs, turnMs] = await Promise.all([slowest(), longestTurn()]);
+      const [slowestMs, tickMs] = await Promise.all([slowest(), longestTick()]);
       const { decisions, seconds } = await readTotals(service);
       return {
         rate: (decisions - before.decisions) / (seconds - before.seconds),
         slowestMs,
-        turnMs,
+        tickMs,
       };
     },
     async stop() {
@@ -111,7 +111,7 @@ async function compare(
   return {
     title: `gRPC, with calls for ${count(used)} of ${count(keys)} keys`,
     how:
-      "Calls per second of the service's processor time. A turn of the event loop is in processor time too, and " +
+      "Calls per second of the service's processor time. A tick of the event loop is in processor time too, and " +
       "includes the calls and the garbage collector. The slowest answer is in real time, as another client sees it.",
     comparator: NAMES[0],
     measurements: turns.map((own, at) => ({
@@ -119,7 +119,7 @@ async function compare(
       unit: "per second",
       values: own.map(({ rate }) => rate),
       columns: [
-        { title: "longest turn", unit: "ms", value: Math.max(...own.map(({ turnMs }) => turnMs)) },
+        { title: "longest tick", unit: "ms", value: Math.max(...own.map(({ tickMs }) => tickMs)) },
         {
           title: "slowest answer",
           unit: "ms",

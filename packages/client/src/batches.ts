@@ -1,4 +1,4 @@
-// Sends the calls of one turn of the event loop together, to the first endpoint that is available. Each call ends by
+// Sends the calls of one tick of the event loop together, to the first endpoint that is available. Each call ends by
 // the timeout, and none is sent again if the service may have carried it out.
 
 import { type CheckRequest, TidegateError } from "tidegate";
@@ -98,7 +98,7 @@ export class Batches {
     return batches;
   }
 
-  /** Resolves when the service has answered the batch of this turn, which may be empty. Rejects like `send`. */
+  /** Resolves when the service has answered the batch of this tick, which may be empty. Rejects like `send`. */
   async ping(): Promise<void> {
     await (this.#open ?? this.#begin()).reply;
   }
@@ -117,7 +117,7 @@ export class Batches {
 
   #begin(): OpenBatch {
     const reply = new Promise<BatchReply>((resolve) => {
-      this.#context.timing.scheduler.afterTurn(() => {
+      this.#context.timing.scheduler.afterTick(() => {
         if (this.#open === batch) this.#open = undefined;
         resolve(this.#exchange(batch).finally(() => this.#inFlight.delete(reply)));
       });

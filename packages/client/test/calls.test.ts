@@ -123,7 +123,7 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
   });
 }
 
-test("the calls of a turn share a request, and a wrong one fails alone", async (t) => {
+test("the calls of a tick share a request, and a wrong one fails alone", async (t) => {
   const spy = t.mock.fn(fetch);
   const client = connect(t, { url: (await serve(t)).url, fetch: spy });
   const all = await Promise.allSettled([

@@ -11,7 +11,7 @@ const SLICE_MS = 2;
 export class JobQueue {
   readonly #timer: Timer & { now(): number };
   readonly #jobs = new Set<{ job: QuotaJob; resolve(): void; reject(error: unknown): void }>();
-  /** Time of all steps since the last pause. Many short jobs may share one turn of the event loop. */
+  /** Time of all steps since the last pause. Many short jobs may share one tick of the event loop. */
   #usedMs = 0;
 
   constructor(timer: Timer & { now(): number }) {

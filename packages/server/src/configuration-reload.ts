@@ -6,7 +6,7 @@ import type { OverrideOptions } from "tidegate";
 import { messageOf, show } from "tidegate/validation";
 import { type FileProblem, formatProblem, notesOf } from "tidegate-schema";
 import { hasOwnAccess } from "./access/access-settings.ts";
-import { inSlices, nextTurn, type Steps } from "./base/timers.ts";
+import { inSlices, nextTick, type Steps } from "./base/timers.ts";
 import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
@@ -101,11 +101,11 @@ function createApply(
   return async (next: Configuration, warnings: readonly string[] = []) => {
     const { fileHash } = policies;
     // Each of these steps takes some milliseconds with thousands of rules.
-    await nextTurn(timers);
+    await nextTick(timers);
     const isSame = isDeepStrictEqual({ ...inForce, policies: {} }, { ...next, policies: {} });
-    await nextTurn(timers);
+    await nextTick(timers);
     const rules = policyRulesOf(next, running);
-    await nextTurn(timers);
+    await nextTick(timers);
     const names = await policies.setFile(next, rules);
     const changed = { policies: names.slice(0, MAX_NAMES), count: names.length };
     if (names.length > 0)

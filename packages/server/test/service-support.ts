@@ -278,7 +278,7 @@ export function createManualTimers(): ManualTimers {
     },
     after: (ms, work) => add(ms, undefined, work),
     every: (ms, work) => add(ms, ms, work),
-    afterTurn: systemTimers.afterTurn,
+    afterTick: systemTimers.afterTick,
     advance(ms) {
       const untilMs = nowMs + ms;
       for (;;) {

@@ -185,7 +185,7 @@ class Run {
     let isUnsettled = true;
     for (const request of createRequests(this.#configuration.traffic, nodes, seed)) {
       const nowUs = START_US + request.atUs;
-      // Most decisions in memory need no turn of the real event loop. Those turns would take most of the run time.
+      // Most decisions in memory need no tick of the real event loop. Those ticks would take most of the run time.
       if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
       else time.nowUs = nowUs;
       isUnsettled = this.#send(request) || backend !== undefined;
@@ -201,8 +201,8 @@ class Run {
     this.#meter.arrived(request);
     // If no node is ready, one that is up answers anyway.
     const isAnyReady = this.#nodes.some(({ isDown, isReady }) => !isDown && isReady);
-    for (let turn = 0; turn < this.#nodes.length; turn += 1) {
-      const node = this.#nodes[(request.node + turn) % this.#nodes.length]!;
+    for (let index = 0; index < this.#nodes.length; index += 1) {
+      const node = this.#nodes[(request.node + index) % this.#nodes.length]!;
       if (node.isDown || (isAnyReady && !node.isReady)) continue;
       node.isUnsettled = false;
       node.ask(request);

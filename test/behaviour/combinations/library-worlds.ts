@@ -85,8 +85,8 @@ export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
   for (let seen: unknown; seen !== newest(); ) {
     seen = newest();
     await seen;
-    // A call in the background waits for the end of a turn in the limiter, and for the next one in the store.
-    for (let turn = 0; turn < 3; turn += 1) await settled();
+    // A call in the background waits for the end of a tick in the limiter, and for the next one in the store.
+    for (let tick = 0; tick < 3; tick += 1) await settled();
   }
 }
 

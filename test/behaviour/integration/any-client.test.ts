@@ -110,7 +110,7 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
   });
 
-  test("a turn's checks stay in one call if the client may reorder two", async (t) => {
+  test("a tick's checks stay in one call if the client may reorder two", async (t) => {
     const spy = t.mock.fn(send);
     const { limiter } = open(t, { send: spy });
     const checkMany = (round: number) => {

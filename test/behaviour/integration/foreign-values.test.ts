@@ -1,5 +1,5 @@
 // Values in Redis under Tidegate's names that Tidegate did not write, or that a newer version wrote. Both scripts
-// ignore them: they are never misread, and never an error for other requests of the same turn.
+// ignore them: they are never misread, and never an error for other requests of the same tick.
 
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
@@ -116,7 +116,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
   }
 
   /**
-   * Puts a value under one key with `prepare`. Then checks that key and another one in the same turn, with each script.
+   * Puts a value under one key with `prepare`. Then checks that key and another one in the same tick, with each script.
    */
   async function expectUnused(
     policy: Policy,

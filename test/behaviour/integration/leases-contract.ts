@@ -146,7 +146,7 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
     assert.equal(await left(store, larger), 21);
   });
 
-  test("leases, checks and peeks of one turn run in call order", async () => {
+  test("leases, checks and peeks of one tick run in call order", async () => {
     const store = open();
     const policy = policyOf([fixedWindow({ limit: 10, window: AGES })]);
     const [first, second, third, last] = await Promise.all([

@@ -1,4 +1,4 @@
-// Features of the Redis store alone: one call per turn, expiring keys, lost scripts, and outages.
+// Features of the Redis store alone: one call per tick, expiring keys, lost scripts, and outages.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -63,7 +63,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     await server.stop();
   });
 
-  test("checks of one turn share script calls of up to 128 checks", async () => {
+  test("checks of one tick share script calls of up to 128 checks", async () => {
     await server.client.config("RESETSTAT");
     const ask = (key: string) => limiter.check({ policy: "api", key });
     await Promise.all(Array.from({ length: 100 }, (_, index) => ask(`a${index}`)));
@@ -274,7 +274,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     await limiter.close();
   });
 
-  test("the calls of a turn reach each node in one write", async (t) => {
+  test("the calls of a tick reach each node in one write", async (t) => {
     const client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
     t.after(() => client.disconnect());
     const limiter = createLimiter({

@@ -1,4 +1,4 @@
-// Features of the Redis store alone, beyond plain checks: one call per turn, expiry of every kind of key, differing
+// Features of the Redis store alone, beyond plain checks: one call per tick, expiry of every kind of key, differing
 // clocks, and bounded logs.
 
 import assert from "node:assert/strict";
@@ -65,7 +65,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     operations.length = 0;
   });
 
-  test("the commands of one turn are one script call", async () => {
+  test("the commands of one tick are one script call", async () => {
     const asks = Array.from({ length: 20 }, (_, index) =>
       limiter.check({ policy: "log", key: `k${index}` }),
     );

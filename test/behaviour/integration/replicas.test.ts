@@ -67,7 +67,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     context.after(() => limiter.close());
     const name = redisKey("tidegate", "api", "k");
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
-    for (let turn = 0; turn < 50; turn += 1) {
+    for (let index = 0; index < 50; index += 1) {
       // A busy machine may time out. Then there is no promise.
       if ((await sourceOf(limiter)) !== "store") continue;
       const copy = await replica.client.getBuffer(name);
@@ -75,7 +75,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     }
   });
 
-  test("a busy turn stays one call, because a second would wait behind the WAIT of the first", async (context) => {
+  test("a busy tick stays one call, because a second would wait behind the WAIT of the first", async (context) => {
     const { master, replica } = await startPair();
     context.after(() => Promise.all([master.stop(), replica.stop()]));
     const sent = context.mock.method(master.client, "sendCommand").mock;
@@ -113,8 +113,8 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
       context.after(() => limiter.close().then(end));
       await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
       process.kill(replica.pid, "SIGSTOP");
-      for (let turn = 0; turn < 10; turn += 1) {
-        assert.equal(await sourceOf(limiter, `key-${turn}`), "fail-closed");
+      for (let index = 0; index < 10; index += 1) {
+        assert.equal(await sourceOf(limiter, `key-${index}`), "fail-closed");
       }
       await assert.rejects(
         limiter.ping(),

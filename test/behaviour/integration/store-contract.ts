@@ -250,7 +250,7 @@ export function storeContract(
       }
     });
 
-    test("a thousand keys in one turn", async () => {
+    test("a thousand keys in one tick", async () => {
       const { limiter, policy } = limiterWith([tokenBucket({ capacity: 2, refill: "1/1d" })]);
       const requests = Array.from({ length: 1_000 }, (_, index) => request(policy, `k${index}`));
       for (const expected of [1, 0]) {

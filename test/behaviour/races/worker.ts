@@ -111,7 +111,7 @@ function describe(error: unknown): NonNullable<Answer["error"]> {
 }
 
 process.on("message", (asks: Ask[]) => {
-  // All calls start in one turn, so that they share a batch, as in a busy process.
+  // All calls start in one tick, so that they share a batch, as in a busy process.
   for (const ask of asks) void answer(ask);
 });
 process.send!([]);

@@ -110,7 +110,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     assert.equal(await check(), "store 98");
   });
 
-  test("trap 37: a check in the turn in which the connection closes is counted", async (context) => {
+  test("trap 37: a check in the tick in which the connection closes is counted", async (context) => {
     const server = await startRedis();
     const { check } = open(context, { url: server.url });
     context.after(() => server.stop());

@@ -10,7 +10,7 @@ export interface Timers {
   /** Runs `work` every `ms`, but does not keep the process alive. Returns a function that stops it. */
   every(ms: number, work: () => void): () => void;
   /** Runs `work` once, after the event loop has handled all input that has already arrived. */
-  afterTurn(work: () => void): void;
+  afterTick(work: () => void): void;
 }
 
 /** The platform's timers. */
@@ -25,7 +25,7 @@ export const systemTimers: Timers = {
     const timer = setInterval(work, ms).unref();
     return () => clearInterval(timer);
   },
-  afterTurn(work) {
+  afterTick(work) {
     setImmediate(work);
   },
 };
@@ -42,41 +42,41 @@ export function within(
   });
 }
 
-export function nextTurn(timers: Pick<Timers, "afterTurn">): Promise<void> {
-  return new Promise((resolve) => timers.afterTurn(resolve));
+export function nextTick(timers: Pick<Timers, "afterTick">): Promise<void> {
+  return new Promise((resolve) => timers.afterTick(resolve));
 }
 
 /** A long calculation that yields wherever it may pause. */
 export type Steps<Result = void> = Generator<undefined, Result, undefined>;
 
-export type TurnTimers = Pick<Timers, "now" | "afterTurn">;
+export type TickTimers = Pick<Timers, "now" | "afterTick">;
 
-/** The longest time for which a calculation delays requests, besides one of its steps, unless turns are long. */
+/** The longest time for which a calculation delays requests, besides one of its steps, unless ticks are long. */
 const SLICE_MS = 2;
-/** The time of all calculations together, as a part of the turn before. */
+/** The time of all calculations together, as a part of the tick before. */
 const SHARE = 1 / 4;
 /** The number of calculations in a pause. They divide the share. */
 let pausing = 0;
 
 /**
- * Returns a function that lets the event loop answer requests, and returns the caller's share of a turn in
- * milliseconds. Under overload a turn takes hundreds of them, so slices of a fixed length would hardly advance.
+ * Returns a function that lets the event loop answer requests, and returns the caller's share of a tick in
+ * milliseconds. Under overload a tick takes hundreds of them, so slices of a fixed length would hardly advance.
  */
-export function createPause(timers: TurnTimers): () => Promise<number> {
+export function createPause(timers: TickTimers): () => Promise<number> {
   let shares = [0, 0, 0];
   return async () => {
     const startMs = timers.now();
     pausing += 1;
-    await nextTurn(timers);
+    await nextTick(timers);
     shares = [...shares.slice(1), (SHARE * (timers.now() - startMs)) / pausing];
     pausing -= 1;
-    // The median: one long turn is no overload.
+    // The median: one long tick is no overload.
     return shares.toSorted((a, b) => a - b)[1]!;
   };
 }
 
 /** Returns a function to call after each step of a calculation. If it returns a promise, wait for that. */
-export function createSlicer(timers: TurnTimers): () => Promise<void> | undefined {
+export function createSlicer(timers: TickTimers): () => Promise<void> | undefined {
   const pause = createPause(timers);
   let endMs = timers.now() + SLICE_MS;
   const startSlice = (shareMs: number) => {
@@ -86,7 +86,7 @@ export function createSlicer(timers: TurnTimers): () => Promise<void> | undefine
 }
 
 /** Runs a calculation, and lets the event loop answer requests every few milliseconds. */
-export async function inSlices<Result>(steps: Steps<Result>, timers: TurnTimers): Promise<Result> {
+export async function inSlices<Result>(steps: Steps<Result>, timers: TickTimers): Promise<Result> {
   for (const pauseIfDue = createSlicer(timers); ; ) {
     const step = steps.next();
     if (step.done) return step.value;
@@ -96,7 +96,7 @@ export async function inSlices<Result>(steps: Steps<Result>, timers: TurnTimers)
 }
 
 /** Like inSlices(), for a calculation that yields its result so far. */
-export async function lastOf<T>(steps: Iterable<T>, timers: TurnTimers): Promise<T | undefined> {
+export async function lastOf<T>(steps: Iterable<T>, timers: TickTimers): Promise<T | undefined> {
   const pauseIfDue = createSlicer(timers);
   let last: T | undefined;
   for (last of steps) await pauseIfDue();

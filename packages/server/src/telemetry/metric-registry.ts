@@ -1,6 +1,6 @@
 // Collects the metrics of all features for a scrape. Their names are public: they do not change.
 
-import { createSlicer, type TurnTimers } from "../base/timers.ts";
+import { createSlicer, type TickTimers } from "../base/timers.ts";
 import { histogramSamples, type Metric, writeMetric } from "./exposition.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
 
@@ -28,7 +28,7 @@ export class MetricRegistry {
   }
 
   /** Writes all metrics, and `more`. Pauses now and then, so that a scrape does not delay checks. */
-  async write(timers: TurnTimers, more: Iterable<Metric> = []): Promise<string> {
+  async write(timers: TickTimers, more: Iterable<Metric> = []): Promise<string> {
     const pauseIfDue = createSlicer(timers);
     let text = "";
     for (const source of [...this.#sources, () => more]) {

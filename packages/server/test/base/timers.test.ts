@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inSlices, lastOf, type Steps } from "../../src/base/timers.ts";
 import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
-import { timersWithTurnsOf } from "../long-turns.ts";
+import { timersWithTicksOf } from "../long-ticks.ts";
 
 function* work(timers: { nowMs: number }, ms: number): Steps {
   for (let step = 0; step < ms; step += 1) {
@@ -12,39 +12,39 @@ function* work(timers: { nowMs: number }, ms: number): Steps {
 }
 
 for (const run of [inSlices, lastOf]) {
-  for (const [turnMs, turns] of [
+  for (const [tickMs, ticks] of [
     [1, 500],
     [200, 21],
   ] as const) {
-    test(`${run.name}: a second of work takes ${turns} turns of ${turnMs} ms`, async () => {
-      const timers = timersWithTurnsOf(turnMs);
+    test(`${run.name}: a second of work takes ${ticks} ticks of ${tickMs} ms`, async () => {
+      const timers = timersWithTicksOf(tickMs);
       await run(work(timers, 1_000), timers);
-      assert.equal(timers.turns, turns);
+      assert.equal(timers.ticks, ticks);
     });
   }
 }
 
-test("one long turn does not lengthen a slice", async () => {
-  const timers = timersWithTurnsOf(1);
+test("one long tick does not lengthen a slice", async () => {
+  const timers = timersWithTicksOf(1);
   const done = inSlices(work(timers, 1_000), timers);
   timers.nowMs += 700;
   await done;
-  assert.equal(timers.turns, 500);
+  assert.equal(timers.ticks, 500);
 });
 
 test("many calculations do not lengthen each other's slices", async () => {
-  const timers = timersWithTurnsOf(200);
+  const timers = timersWithTicksOf(200);
   await Promise.all(Array.from({ length: 10 }, () => inSlices(work(timers, 1_000), timers)));
-  assert.ok(10_000 / timers.turns < 200 / 2, `${timers.turns} turns`);
+  assert.ok(10_000 / timers.ticks < 200 / 2, `${timers.ticks} ticks`);
 });
 
-test("a scrape under overload does not take a turn for each metric", async () => {
-  const timers = timersWithTurnsOf(200);
+test("a scrape under overload does not take a tick for each metric", async () => {
+  const timers = timersWithTicksOf(200);
   const metrics = new MetricRegistry();
   metrics.add(function* () {
     let count = 0;
     for (const _ of work(timers, 100)) yield { name: `m${count++}`, help: "", samples: 1 };
   });
   assert.match(await metrics.write(timers), /^m99 1$/m);
-  assert.equal(timers.turns, 3);
+  assert.equal(timers.ticks, 3);
 });

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
-import { nextTurn } from "../../src/base/timers.ts";
+import { nextTick } from "../../src/base/timers.ts";
 import type { DeniedRequest } from "../../src/node/denial-ids.ts";
 import { DenialLog } from "../../src/node/denial-log.ts";
 import { accepted, load } from "../config/support.ts";
@@ -38,7 +38,7 @@ function createLog(perSecond: number) {
     /** Returns the keys that the next second writes, and the number of skipped denials. */
     async second() {
       timers.advance(1_000);
-      await nextTurn(timers);
+      await nextTick(timers);
       return parse(disk.writes.splice(0).join(""))
         .map(({ key, skipped }) => key ?? skipped)
         .join("");
@@ -70,7 +70,7 @@ test("a disk that hangs gets one write, and every lost denial is counted afterwa
   }
   disk.outcome = async () => undefined;
   hanging.reject(Object.assign(new Error("full"), { syscall: "write" }));
-  await nextTurn(createManualTimers());
+  await nextTick(createManualTimers());
   assert.equal(await second(), "bc5");
 });
 

@@ -113,6 +113,6 @@ export function createLoop(
         cancel();
       };
     },
-    afterTurn: (callback) => void time.at(time.nowUs, () => run(callback)),
+    afterTick: (callback) => void time.at(time.nowUs, () => run(callback)),
   };
 }

@@ -55,15 +55,15 @@ test("a timer can be cancelled, even if its process was paused when it was due",
   const early = loop.after(1, () => ran.push("cancelled before"));
   const late = loop.after(2, () => ran.push("cancelled while down"));
   loop.after(2, () => ran.push("due while down"));
-  loop.afterTurn(() => ran.push("turn"));
+  loop.afterTick(() => ran.push("tick"));
   early();
   await time.runUntil(1_500);
   isDown = true;
   await time.runUntil(3_000);
-  assert.deepEqual(ran, ["turn"]);
+  assert.deepEqual(ran, ["tick"]);
   late();
   for (const work of waiting) work();
-  assert.deepEqual(ran, ["turn", "due while down"]);
+  assert.deepEqual(ran, ["tick", "due while down"]);
 });
 
 test("a limiter uses virtual time", async () => {
@@ -93,7 +93,7 @@ test("the random streams of a seed differ, and each is reproducible", () => {
 test("weights are respected, and a weight of 0 is never drawn", () => {
   const counts = [0, 0, 0];
   const draw = createWeighted([3, 0, 1], createSeededRandom(9));
-  for (let turn = 0; turn < 8_000; turn += 1) counts[draw()]! += 1;
+  for (let index = 0; index < 8_000; index += 1) counts[draw()]! += 1;
   assert.equal(counts[1], 0);
   assert.ok(Math.abs(counts[0]! / 8_000 - 0.75) < 0.02, `${counts[0]}`);
 });

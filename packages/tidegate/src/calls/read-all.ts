@@ -18,7 +18,7 @@ export function readingAll<Result>(
   async function readList(requests: readonly KeyRequest[], signal?: AbortSignal) {
     const results: Result[] = [];
     for (let from = 0; from < requests.length; from += BATCH) {
-      if (from > 0) await new Promise<void>((resolve) => scheduler.afterTurn(resolve));
+      if (from > 0) await new Promise<void>((resolve) => scheduler.afterTick(resolve));
       signal?.throwIfAborted();
       const reads: (() => Promise<Result>)[] = [];
       validateRequests(requests, (one) => reads.push(prepare(one)), from, from + BATCH);

@@ -1,6 +1,6 @@
 // Answers that memory gives at once, and a server later.
 
-/** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
+/** A minimal promise that `await` accepts. Call `then` once, in the same tick. */
 export interface Thenable<T> {
   then(resolve: (answer: T) => void, reject: (error: unknown) => void): void;
 }

@@ -28,14 +28,14 @@ export const systemTimer: Timer = {
   },
 };
 
-/** Runs work in the event loop's check phase: after all I/O callbacks of the turn, before it waits again. */
+/** Runs work in the event loop's check phase: after all I/O callbacks of the tick, before it waits again. */
 export const systemScheduler: Scheduler = {
   // While this file loads, the global function may be the fake of a test. Browsers have none.
-  afterTurn: ((nodeModule("timers") ?? globalThis).setImmediate ?? setTimeout).bind(globalThis),
+  afterTick: ((nodeModule("timers") ?? globalThis).setImmediate ?? setTimeout).bind(globalThis),
 };
 
 /** Runs work as soon as the running code has ended. In a Worker, that is still within the same request. */
-export const microtaskScheduler: Scheduler = { afterTurn: (work) => queueMicrotask(work) };
+export const microtaskScheduler: Scheduler = { afterTick: (work) => queueMicrotask(work) };
 
 /** The platform's random numbers; good for sampling and jitter, not for secrets. */
 export const systemRandom: Random = { next: () => Math.random() };

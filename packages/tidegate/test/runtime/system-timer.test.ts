@@ -56,14 +56,14 @@ test("cancelled timers with long delays leave nothing behind", async () => {
   assert.ok(bytes < 1_500_000, `${bytes} bytes`);
 });
 
-test("turns still end if the library was loaded under the fake timers of a test", async (t) => {
+test("ticks still end if the library was loaded under the fake timers of a test", async (t) => {
   const fake = t.mock.method(globalThis, "setImmediate", () => undefined);
   const { systemScheduler } = await import(
     `${import.meta.resolve("../../src/runtime/system.ts")}?again`
   );
   fake.mock.restore();
   const work = t.mock.fn();
-  systemScheduler.afterTurn(work);
+  systemScheduler.afterTick(work);
   await settled();
   assert.equal(work.mock.callCount(), 1);
 });

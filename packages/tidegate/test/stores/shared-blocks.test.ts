@@ -27,7 +27,7 @@ async function createNodes(
     const store = shared.open!({
       clock: withSteady(clock),
       timer,
-      scheduler: { afterTurn: (work) => void setImmediate(work) },
+      scheduler: { afterTick: (work) => void setImmediate(work) },
       random: { next: () => 0 },
       telemetry: undefined,
       expectedNodes: 2,

@@ -1,9 +1,9 @@
 import type { Scheduler } from "tidegate/internal";
 
-/** A scheduler whose turns end on command. */
+/** A scheduler whose ticks end on command. */
 export interface ManualScheduler extends Scheduler {
-  /** Runs the tasks that wait for the end of the turn. New tasks wait for the next one. */
-  endTurn(): void;
+  /** Runs the tasks that wait for the end of the tick. New tasks wait for the next one. */
+  endTick(): void;
   /** Number of waiting tasks. */
   readonly size: number;
 }
@@ -12,8 +12,8 @@ export interface ManualScheduler extends Scheduler {
 export function createManualScheduler(): ManualScheduler {
   let waiting: (() => void)[] = [];
   return {
-    afterTurn: (work) => void waiting.push(work),
-    endTurn() {
+    afterTick: (work) => void waiting.push(work),
+    endTick() {
       const ended = waiting;
       waiting = [];
       for (const work of ended) work();

@@ -11,7 +11,7 @@ const limiter = createLimiter({
 });
 const options = { limiter, policy: "jobs", key: () => "all" };
 
-/** Writes the bytes to a stream, in a later turn of the event loop. */
+/** Writes the bytes to a stream, in a later tick of the event loop. */
 function later(bytes, { readable, writable } = new TransformStream()) {
   const writer = writable.getWriter();
   setTimeout(() => writer.write(bytes).then(() => writer.close()), 20);

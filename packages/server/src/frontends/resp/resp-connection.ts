@@ -173,12 +173,12 @@ export class RespConnection implements RespClient, TcpConnection, Tenant {
       // Like Redis, read from all connections before writing to any. Clients then wake up less often.
       socket.cork();
       socket.write(withBinary(text));
-      this.#context.timers.afterTurn(() => socket.uncork());
+      this.#context.timers.afterTick(() => socket.uncork());
     }
     this.#account.update();
     if (this.#isOver) this.#end();
     else if (socket.writableNeedDrain) socket.once("drain", () => this.#runBatch());
-    else if (mayHaveMore) this.#context.timers.afterTurn(() => this.#runBatch());
+    else if (mayHaveMore) this.#context.timers.afterTick(() => this.#runBatch());
     else if (this.#isDraining) this.#end();
     else {
       this.#isWaiting = false;

@@ -1,6 +1,6 @@
-// The fast path in front of node:http. It answers plain requests one at a time, with the routes that node:http has too. At
-// anything else, it hands the connection to node:http for good, with all input that it has not answered. Its gain is in
-// docs/decisions/0054-a-fast-path-in-front-of-node-http.md.
+// The fast path in front of node:http. It answers plain requests one at a time, with the routes that node:http has too.
+// At anything else, it hands the connection to node:http for good, with all input that it has not answered. Its gain is
+// in docs/decisions/0054-a-fast-path-in-front-of-node-http.md.
 
 import type { Socket } from "node:net";
 import { httpDate } from "../../base/dates.ts";
@@ -13,7 +13,7 @@ import type { Router } from "./router.ts";
 
 export interface FastPathOptions extends Pick<Router, "answer"> {
   readonly readiness: { readonly draining: boolean };
-  readonly timers: Pick<Timers, "afterTurn">;
+  readonly timers: Pick<Timers, "afterTick">;
 }
 
 export const KEEP_ALIVE_MS = 72_000;
@@ -24,10 +24,10 @@ const BYTES_PER_BYTE = 4;
 const corked: Socket[] = [];
 
 /** Reads from all connections before it writes to any. Clients then wake up less often, which saves a fifth. */
-function corkForTurn(socket: Socket, timers: FastPathOptions["timers"]): void {
+function corkForTick(socket: Socket, timers: FastPathOptions["timers"]): void {
   socket.cork();
   if (corked.push(socket) > 1) return;
-  timers.afterTurn(() => {
+  timers.afterTick(() => {
     for (const one of corked.splice(0)) one.uncork();
   });
 }
@@ -117,7 +117,7 @@ export class FastPath implements HttpTenant {
     const fields = fieldsOf(body, headers, draining);
     let head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? "unknown"}\r\n`;
     for (const name in fields) head += `${name}: ${fields[name]}\r\n`;
-    corkForTurn(socket, this.#options.timers);
+    corkForTick(socket, this.#options.timers);
     socket.write(`${head}Date: ${httpDate()}\r\n${draining ? "" : KEEP_ALIVE}\r\n${body}`);
     if (draining) socket.destroySoon();
   }
@@ -136,6 +136,6 @@ export class FastPath implements HttpTenant {
     if (this.#start?.length) this.#handOver();
     if (this.#account.tenant === this) socket.end();
     // node:http answers a request that was cut off, but it has missed this event.
-    else this.#options.timers.afterTurn(() => socket.emit("end"));
+    else this.#options.timers.afterTick(() => socket.emit("end"));
   }
 }

@@ -1,7 +1,7 @@
 // The life of one HTTP/2 connection: its settings, its timeouts and its end. It hands each frame to its receiver.
 
 import type { Socket } from "node:net";
-import type { TurnTimers } from "../../base/timers.ts";
+import type { TickTimers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, type Tenant } from "../account.ts";
 import type { Http2Stream } from "./call.ts";
 import { ControlFrames, checkControlFrame } from "./control-frames.ts";
@@ -20,7 +20,7 @@ const MAX_AGE_MS = 3_600_000;
 
 /** The parts that all connections of a server share. */
 export interface Shared extends StreamHandlers {
-  readonly timers: TurnTimers;
+  readonly timers: TickTimers;
 }
 
 export class Connection implements Tenant {

@@ -1,4 +1,4 @@
-// The bytes that one connection sends. Frames are written in place into a buffer, and all frames of one turn of the
+// The bytes that one connection sends. Frames are written in place into a buffer, and all frames of one tick of the
 // event loop go to the socket together.
 
 import type { Socket } from "node:net";
@@ -14,7 +14,7 @@ const NOTHING = Buffer.alloc(0);
 export class FrameOutput {
   readonly #account: Account;
   readonly #socket: Socket;
-  readonly #timers: Pick<Timers, "afterTurn">;
+  readonly #timers: Pick<Timers, "afterTick">;
   readonly #flush = () => this.flush();
   #buffer = NOTHING;
   #from = 0;
@@ -25,7 +25,7 @@ export class FrameOutput {
   /** Whether the client reads too slowly. */
   isFull = false;
 
-  constructor(account: Account, timers: Pick<Timers, "afterTurn">) {
+  constructor(account: Account, timers: Pick<Timers, "afterTick">) {
     this.#account = account;
     this.#socket = account.socket;
     this.#timers = timers;
@@ -103,6 +103,6 @@ export class FrameOutput {
     }
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#timers.afterTurn(this.#flush);
+    this.#timers.afterTick(this.#flush);
   }
 }

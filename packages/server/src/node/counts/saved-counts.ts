@@ -5,7 +5,7 @@ import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
 import { type SavedLines, SavedStore } from "tidegate/internal/saved-store";
 import { messageOf } from "tidegate/validation";
-import { createPause, nextTurn, type Timers, within } from "../../base/timers.ts";
+import { createPause, nextTick, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import { CountsFile, listFiles, readFile, removeUnwritten, SNAPSHOT_END } from "./counts-file.ts";
@@ -32,9 +32,9 @@ type Pages = Generator<string, void>;
 
 /** Half of the second that a crash may lose. The other half is for the write. */
 export const SAVE_EVERY_MS = 500;
-/** The longest time for which pages delay requests, besides one page, unless turns of the event loop are long. */
+/** The longest time for which pages delay requests, besides one page, unless ticks of the event loop are long. */
 const SLICE_MS = 3;
-/** Changes that may be this old are saved with a multiple of the usual share of a turn. */
+/** Changes that may be this old are saved with a multiple of the usual share of a tick. */
 const LATE_MS = 700;
 const LATE_SHARES = 6;
 /** Spares small stores a snapshot every few seconds. */
@@ -191,7 +191,7 @@ export class SavedCounts {
     }
   });
 
-  /** Each call to the disk takes a turn of the event loop, which is long under overload. So it makes few in a row. */
+  /** Each call to the disk takes a tick of the event loop, which is long under overload. So it makes few in a row. */
   async #write(): Promise<void> {
     if (this.#hasHoldFailed) await this.#hold();
     const file = await this.#currentFile();
@@ -293,11 +293,11 @@ export class SavedCounts {
     return { isDone: false, bytes };
   }
 
-  /** Waits for the disk. The next slice depends only on the length of a turn: a slow disk must not delay requests. */
+  /** Waits for the disk. The next slice depends only on the length of a tick: a slow disk must not delay requests. */
   async #pauseFor(work: Promise<unknown>): Promise<void> {
     const { timers } = this.#options;
-    // It goes on at the end of a turn, so that the next pause is a whole one.
-    [this.#shareMs] = await Promise.all([this.#pause(), work.then(() => nextTurn(timers))]);
+    // It goes on at the end of a tick, so that the next pause is a whole one.
+    [this.#shareMs] = await Promise.all([this.#pause(), work.then(() => nextTick(timers))]);
   }
 
   /** Runs beside the next saves, because a sync can take seconds. */

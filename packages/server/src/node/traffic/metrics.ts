@@ -1,7 +1,7 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
 import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/validation";
-import { lastOf, type TurnTimers } from "../../base/timers.ts";
+import { lastOf, type TickTimers } from "../../base/timers.ts";
 import { SOURCES } from "../../calls/results.ts";
 import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
@@ -14,7 +14,7 @@ import {
 
 export async function* trafficMetrics(
   telemetry: ServiceTelemetry,
-  timers: TurnTimers,
+  timers: TickTimers,
 ): AsyncGenerator<Metric> {
   const series = telemetry.series();
   yield* requestMetrics(telemetry, series);

@@ -134,5 +134,5 @@ function recording({ listener, answer }: Router): Router {
 
 /** Resolves when the server has done all that it can do without more input. */
 export async function settle(): Promise<void> {
-  for (let turn = 0; turn < 3; turn += 1) await new Promise(setImmediate);
+  for (let tick = 0; tick < 3; tick += 1) await new Promise(setImmediate);
 }

@@ -7,16 +7,16 @@ import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
-import { nextTurn } from "../../../src/base/timers.ts";
+import { nextTick } from "../../../src/base/timers.ts";
 import { CountsFile } from "../../../src/node/counts/counts-file.ts";
 import { CountsFolder } from "../../../src/node/counts/counts-folder.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
-import { timersWithTurnsOf } from "../../long-turns.ts";
+import { timersWithTicksOf } from "../../long-ticks.ts";
 import { createLogLines } from "../../service-support.ts";
 
-async function open(turnMs: number) {
+async function open(tickMs: number) {
   const [directory, clock, logger] = [temporaryFolder("admin"), manualClock(), createLogLines()];
-  const timers = timersWithTurnsOf(turnMs);
+  const timers = timersWithTicksOf(tickMs);
   let tick: () => void;
   timers.after = () => () => undefined;
   timers.every = (_, work) => {
@@ -45,8 +45,8 @@ async function open(turnMs: number) {
 }
 
 /** Saves many changed keys. A page takes a millisecond. Returns the number of pages in each write. */
-async function pagesOfWrites(t: TestContext, { turnMs = 0, diskMs = 0 }): Promise<number[]> {
-  const { counts, timers, take } = await open(turnMs);
+async function pagesOfWrites(t: TestContext, { tickMs = 0, diskMs = 0 }): Promise<number[]> {
+  const { counts, timers, take } = await open(tickMs);
   t.after(() => counts.close());
   await counts.save();
   for (let key = 0; key < 60_000; key += 1) take(`${key}`);
@@ -61,15 +61,15 @@ async function pagesOfWrites(t: TestContext, { turnMs = 0, diskMs = 0 }): Promis
   t.mock.method(CountsFile.prototype, "write", async function (this: CountsFile) {
     pages.push(0);
     await write.call(this);
-    await nextTurn(timers).then(() => nextTurn(timers));
+    await nextTick(timers).then(() => nextTick(timers));
     timers.nowMs += diskMs;
   });
   await counts.save();
   return pages.filter((count) => count > 0);
 }
 
-test("under overload, the changes are saved in one turn", async (t) => {
-  assert.deepEqual(await pagesOfWrites(t, { turnMs: 200 }), [60]);
+test("under overload, the changes are saved in one tick", async (t) => {
+  assert.deepEqual(await pagesOfWrites(t, { tickMs: 200 }), [60]);
 });
 
 test("a slow disk does not lengthen the slices", async (t) => {

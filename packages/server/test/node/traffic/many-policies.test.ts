@@ -17,7 +17,7 @@ const hitsOf = (policy: string) => `rate_limiter_hits_total{policy="${policy}"}`
 
 function createNode(names = NAMES) {
   const telemetry = new ServiceTelemetry(Object.fromEntries(names.map((name) => [name, FACTS])));
-  const timers = { now: () => 0, afterTurn: (work: () => void) => work() };
+  const timers = { now: () => 0, afterTick: (work: () => void) => work() };
   const metrics = new MetricRegistry();
   metrics.add(() => trafficMetrics(telemetry, timers));
   return {

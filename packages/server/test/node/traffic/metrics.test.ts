@@ -23,7 +23,7 @@ const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", 
 /** Returns the metrics of the service as text, without those of the process. */
 function metricsOf(
   telemetry: ServiceTelemetry,
-  timers = { now: () => 0, afterTurn: (work: () => void) => work() },
+  timers = { now: () => 0, afterTick: (work: () => void) => work() },
 ): Promise<string> {
   const metrics = new MetricRegistry();
   metrics.add(() => trafficMetrics(telemetry, timers));
@@ -62,7 +62,7 @@ test("a scrape does not block checks", async () => {
   });
   const timers = {
     now: () => 10 * steps.length,
-    afterTurn(work: () => void) {
+    afterTick(work: () => void) {
       steps.push("pause");
       work();
     },

@@ -85,7 +85,7 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     // A Worker passes a compressed body on only if nobody reads the original.
     const isShort =
       IS_WORKER && Number(response.headers.get("content-length") ?? Number.NaN) <= COPIED_BYTES;
-    if (isShort || (await withinTurn(ended))) {
+    if (isShort || (await withinTick(ended))) {
       const over = this.#finishAfter(ended);
       this.#waitUntil(() => over);
       return response;
@@ -102,7 +102,7 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     const sent = body!.pipeTo(writable).then(() => true);
     this.#finishAfter(sent);
     this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
-    const isWhole = IS_NODE && !headers.has("transfer-encoding") && (await withinTurn(sent));
+    const isWhole = IS_NODE && !headers.has("transfer-encoding") && (await withinTick(sent));
     const chunks: Uint8Array<ArrayBuffer>[] = [];
     if (isWhole) for await (const chunk of readable) chunks.push(chunk);
     const piped = isWhole ? new Blob(chunks) : readable;
@@ -139,11 +139,11 @@ async function readToEnd(reader: ReadableStreamDefaultReader<Uint8Array>): Promi
   return false;
 }
 
-/** Returns undefined if the work fails, or outlasts this turn of the event loop. A body in memory ends before. */
-function withinTurn<Result>(work: Promise<Result>): Promise<Result | undefined> {
+/** Returns undefined if the work fails, or outlasts this tick of the event loop. A body in memory ends before. */
+function withinTick<Result>(work: Promise<Result>): Promise<Result | undefined> {
   return new Promise((resolve) => {
     work.then(resolve, () => resolve(undefined));
-    systemScheduler.afterTurn(() => resolve(undefined));
+    systemScheduler.afterTick(() => resolve(undefined));
   });
 }
 

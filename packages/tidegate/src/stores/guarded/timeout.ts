@@ -1,4 +1,4 @@
-// Timeouts of calls to a store. Many calls can share a timeout: those that begin in one turn of the event loop then
+// Timeouts of calls to a store. Many calls can share a timeout: those that begin in one tick of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
 import { isUnavailable, reasonOf } from "../../errors.ts";
@@ -23,7 +23,7 @@ export interface Timing {
 }
 
 /**
- * Counts the results of calls, as a circuit does. The calls of a turn are sent together, so only the first result
+ * Counts the results of calls, as a circuit does. The calls of a tick are sent together, so only the first result
  * counts: a store that answers some of them in time is not down, but has more to do than it can.
  */
 export interface ResultCounter {
@@ -60,8 +60,8 @@ export interface TimeoutOptions extends Timing {
  */
 export const STEPS = 5;
 
-/** Calls that began in the same turn. */
-interface TurnCalls {
+/** Calls that began in the same tick. */
+interface TickCalls {
   readonly startedAt: number;
   readonly generation: number;
   calls: { giveUp(error: Error): void }[];
@@ -80,7 +80,7 @@ export class Timeout {
   readonly counter: ResultCounter | undefined;
   readonly #ms: number;
   readonly #timing: TimeoutOptions;
-  #turn: TurnCalls | undefined;
+  #tick: TickCalls | undefined;
   /** Whether the first connection may still be under way. */
   #isFirst = true;
 
@@ -90,18 +90,18 @@ export class Timeout {
     this.counter = counter;
   }
 
-  /** Adds a call to the present turn, and returns the turn. */
-  add(call: { giveUp(error: Error): void }): TurnCalls {
-    const turn = this.#turn ?? this.#begin();
-    turn.calls.push(call);
-    turn.pending += 1;
+  /** Adds a call to the present tick, and returns the tick. */
+  add(call: { giveUp(error: Error): void }): TickCalls {
+    const tick = this.#tick ?? this.#begin();
+    tick.calls.push(call);
+    tick.pending += 1;
     this.pending += 1;
-    return turn;
+    return tick;
   }
 
-  #begin(): TurnCalls {
+  #begin(): TickCalls {
     const { clock, scheduler } = this.#timing;
-    const turn: TurnCalls = {
+    const tick: TickCalls = {
       startedAt: clock.now(),
       generation: this.counter === undefined ? 0 : this.counter.generation,
       calls: [],
@@ -110,18 +110,18 @@ export class Timeout {
       isCounted: false,
       age: 0,
     };
-    this.#turn = turn;
-    // The first connection may fail before this turn has ended.
+    this.#tick = tick;
+    // The first connection may fail before this tick has ended.
     const first = this.#isFirst ? this.#connecting() : undefined;
-    // The store receives the calls at the end of the turn, so their time begins then, however long the turn was.
-    scheduler.afterTurn(async () => {
-      this.#turn = undefined;
+    // The store receives the calls at the end of the tick, so their time begins then, however long the tick was.
+    scheduler.afterTick(async () => {
+      this.#tick = undefined;
       const connecting = first ?? this.#connecting();
       if (connecting !== undefined) await connecting;
       this.#isFirst = false;
-      if (turn.pending > 0) this.#startTimer(turn);
+      if (tick.pending > 0) this.#startTimer(tick);
     });
-    return turn;
+    return tick;
   }
 
   #connecting(): Promise<void> | undefined {
@@ -129,20 +129,20 @@ export class Timeout {
     return pending?.catch((error: Error) => this.counter?.unreachable(reasonOf(error)));
   }
 
-  #startTimer(turn: TurnCalls, passed = 1): void {
+  #startTimer(tick: TickCalls, passed = 1): void {
     const { timer, scheduler } = this.#timing;
     // No timer is shorter than a millisecond.
     const steps = Math.min(STEPS, Math.ceil(this.#ms));
-    turn.cancelTimer = timer.after(this.#ms / steps, () => {
+    tick.cancelTimer = timer.after(this.#ms / steps, () => {
       if (passed < steps) {
-        turn.age = passed / steps;
-        this.#startTimer(turn, passed + 1);
+        tick.age = passed / steps;
+        this.#startTimer(tick, passed + 1);
         return;
       }
       // If this process was blocked, answers may have arrived already: read them first.
-      scheduler.afterTurn(() => {
+      scheduler.afterTick(() => {
         const error = new NoAnswerError(this.#ms);
-        for (const late of turn.calls.splice(0)) late.giveUp(error);
+        for (const late of tick.calls.splice(0)) late.giveUp(error);
       });
     });
   }
@@ -172,7 +172,7 @@ export class PendingCall<Request, Answer> {
   #weight = 0;
   readonly #kind: CallKind<Request, Answer>;
   readonly #timeout: Timeout;
-  readonly #turn: TurnCalls;
+  readonly #tick: TickCalls;
   readonly #load: Load | undefined;
   /** `busyAnswers` of the load when the call began. */
   readonly #busyAnswers: number | undefined;
@@ -191,12 +191,12 @@ export class PendingCall<Request, Answer> {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    this.#turn = timeout.add(this);
+    this.#tick = timeout.add(this);
   }
 
   /** Share of its timeout that has passed, in whole steps. */
   get age(): number {
-    return this.#turn.age;
+    return this.#tick.age;
   }
 
   /** Passes on the result of the store, and returns `this.answer`. */
@@ -214,12 +214,12 @@ export class PendingCall<Request, Answer> {
   /** Passes on the store's answer. */
   resolve(answer: Answer): void {
     if (this.isOver) {
-      this.#timeout.counter?.answeredLate(this.#turn.startedAt);
+      this.#timeout.counter?.answeredLate(this.#tick.startedAt);
       this.#kind.late?.(this.request, answer);
       return;
     }
     this.#end(true);
-    this.#kind.arrived?.(this.request, answer, this.#turn.startedAt);
+    this.#kind.arrived?.(this.request, answer, this.#tick.startedAt);
     this.#resolve(answer);
   }
 
@@ -257,25 +257,25 @@ export class PendingCall<Request, Answer> {
 
   /** @param isAnswered whether the store answered, even with an error about the request. */
   #end(isAnswered: boolean): void {
-    const turn = this.#turn;
+    const tick = this.#tick;
     this.isOver = true;
     this.#timeout.pending -= 1;
-    turn.pending -= 1;
-    if (turn.pending === 0) {
-      turn.cancelTimer?.();
-      turn.calls = [];
+    tick.pending -= 1;
+    if (tick.pending === 0) {
+      tick.cancelTimer?.();
+      tick.calls = [];
     }
     if (this.#weight > 0) this.#load!.ended(this.#weight, isAnswered);
-    if (!isAnswered || turn.isCounted) return;
-    turn.isCounted = true;
-    this.#timeout.counter?.succeeded(turn.generation, turn.startedAt);
+    if (!isAnswered || tick.isCounted) return;
+    tick.isCounted = true;
+    this.#timeout.counter?.succeeded(tick.generation, tick.startedAt);
   }
 
   #countFailure(error: Error): void {
     const { counter } = this.#timeout;
     counter?.report(error, false);
-    if (!this.#turn.isCounted) counter?.failed(this.#turn.generation, reasonOf(error));
-    this.#turn.isCounted = true;
+    if (!this.#tick.isCounted) counter?.failed(this.#tick.generation, reasonOf(error));
+    this.#tick.isCounted = true;
   }
 }
 
@@ -295,7 +295,7 @@ export function withinTimeout<T>(
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const cancel = timer.after(timeoutMs, () => {
     // As above: read the answers that have arrived first.
-    scheduler.afterTurn(() => reject(new NoAnswerError(timeoutMs)));
+    scheduler.afterTick(() => reject(new NoAnswerError(timeoutMs)));
   });
   const end = (error: Error) => {
     cancel();

@@ -11,7 +11,7 @@ const GAP_MS = 5;
 const GAP_SHARE = 0.25;
 
 export interface LeaseRequestsOptions {
-  /** Sends a request for each lease, all in one turn of the event loop. */
+  /** Sends a request for each lease, all in one tick of the event loop. */
   readonly send: (leases: readonly Lease[]) => void;
   readonly clock: Clock;
   readonly timer: Timer;
@@ -63,9 +63,9 @@ export class LeaseRequests {
   #after(leftUs: number): () => void {
     const { timer, scheduler } = this.#options;
     let isOff = false;
-    // At the end of the turn: its later checks would otherwise just miss this batch, and wait longest for the next.
+    // At the end of the tick: its later checks would otherwise just miss this batch, and wait longest for the next.
     const flushSoon = () =>
-      scheduler.afterTurn(() => {
+      scheduler.afterTick(() => {
         if (!isOff) this.flush();
       });
     // Rounded down, because timers count whole milliseconds and fire late.

@@ -255,7 +255,7 @@ interface Links {
   nodes?(role: "master"): readonly Links[];
 }
 
-/** ioredis makes a system call for each command. The client `redis` collects those of a turn by itself. */
+/** ioredis makes a system call for each command. The client `redis` collects those of a tick by itself. */
 export function corkAll(ioredis: object): () => void {
   const links = (ioredis as Links).nodes?.("master") ?? [ioredis as Links];
   const streams = links.map(({ stream }) => stream);

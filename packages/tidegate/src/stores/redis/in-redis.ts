@@ -1,4 +1,4 @@
-// Implements the store with Redis commands. The commands of one turn of the event loop go out as one or two script
+// Implements the store with Redis commands. The commands of one tick of the event loop go out as one or two script
 // calls, for each group of keys if Redis has shards. Commands for one key keep their order. A call that Redis may
 // have executed is never sent again.
 
@@ -37,7 +37,7 @@ import { ScriptCalls } from "./script-calls.ts";
 import { type ShardOptions, Shards, spreadTags } from "./shards.ts";
 
 /**
- * Commands in a turn from which the next turn sends its first half early. Redis then works while this process does,
+ * Commands in a tick from which the next tick sends its first half early. Redis then works while this process does,
  * instead of after it. With fewer, a second call would cost Redis more than a tenth of its time.
  */
 const MIN_SPLIT = 20;
@@ -58,8 +58,8 @@ export interface InRedisOptions {
   readonly nameOf: KeyNames;
   /** Maximum number of commands in one call. */
   readonly maxBatch: number;
-  /** Whether a turn's commands may go out in two halves. The second must neither overtake the first nor wait for it. */
-  readonly splitsTurns?: boolean;
+  /** Whether a tick's commands may go out in two halves. The second must neither overtake the first nor wait for it. */
+  readonly splitsTicks?: boolean;
   readonly scheduler: Scheduler;
   readonly timer: Timer;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
@@ -92,10 +92,10 @@ export class InRedis implements StoreProtocol {
   readonly nodeOf?: (policy: Policy, key: string) => string;
   readonly #calls: ScriptCalls;
   #waitingCommands = 0;
-  /** Number of commands that are sent before the end of their turn, if Redis has nothing to do. */
+  /** Number of commands that are sent before the end of their tick, if Redis has nothing to do. */
   #half = Number.POSITIVE_INFINITY;
-  /** Shared by the calls of the present turn. */
-  #turn = { endedAt: 0 };
+  /** Shared by the calls of the present tick. */
+  #tick = { endedAt: 0 };
   #users = 0;
   /** Whether the last limiter has closed the connection. */
   closed = false;
@@ -169,7 +169,7 @@ export class InRedis implements StoreProtocol {
   }
 
   /**
-   * Adds a command to the batch of its group, which is sent at the end of the turn, or once it is full.
+   * Adds a command to the batch of its group, which is sent at the end of the tick, or once it is full.
    * @throws OVERLOADED if too many commands or calls are in flight, as in a burst on many shards.
    */
   #add(policy: Policy, key: string, pending: Pending): void {
@@ -187,7 +187,7 @@ export class InRedis implements StoreProtocol {
       batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
-      if (!this.#isFlushDue) scheduler.afterTurn(this.#flush);
+      if (!this.#isFlushDue) scheduler.afterTick(this.#flush);
       this.#isFlushDue = true;
       this.#batches.set(group, batch);
     }
@@ -199,15 +199,15 @@ export class InRedis implements StoreProtocol {
     }
   }
 
-  /** Sends all batches, at the end of their turn or earlier. */
+  /** Sends all batches, at the end of their tick or earlier. */
   readonly #flush = (isEarly = false): void => {
-    const turn = this.#turn;
+    const tick = this.#tick;
     const nowUs = this.#options.clock.now();
     if (!isEarly) {
-      const isBusy = this.#options.splitsTurns && this.#waitingCommands >= MIN_SPLIT;
+      const isBusy = this.#options.splitsTicks && this.#waitingCommands >= MIN_SPLIT;
       this.#half = isBusy ? this.#waitingCommands / 2 : Number.POSITIVE_INFINITY;
-      turn.endedAt = nowUs;
-      this.#turn = { endedAt: 0 };
+      tick.endedAt = nowUs;
+      this.#tick = { endedAt: 0 };
     }
     const batches = this.#batches;
     this.#isFlushDue = false;
@@ -217,12 +217,12 @@ export class InRedis implements StoreProtocol {
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
     this.#batches = new Map();
     const connectedUs = this.connecting() === undefined ? nowUs : undefined;
-    for (const batch of batches.values()) this.#send(batch, connectedUs, turn);
+    for (const batch of batches.values()) this.#send(batch, connectedUs, tick);
     release?.();
   };
 
   /** Calls the script, and repeats the call only if Redis has done nothing. `nowUs` implies a connection. */
-  async #send(batch: ScriptBatch, nowUs?: number, turn = this.#turn): Promise<void> {
+  async #send(batch: ScriptBatch, nowUs?: number, tick = this.#tick): Promise<void> {
     this.#waitingCalls += 1;
     try {
       const connecting = nowUs === undefined ? this.connecting() : undefined;
@@ -234,7 +234,7 @@ export class InRedis implements StoreProtocol {
         operation: "evalsha",
         askedAt,
         timeoutMs,
-        turn,
+        tick,
         args: [] as string[],
         loads: 0,
       };

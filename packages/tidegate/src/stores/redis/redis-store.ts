@@ -62,7 +62,7 @@ export interface RedisStoreOptions {
   readonly internal?: {
     /** Source of the jitter on reconnects of a `url`. */
     readonly random?: Random;
-    /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
+    /** Sends the calls of one tick of the event loop as a batch, at its end. Default: the real event loop. */
     readonly scheduler?: Scheduler;
   };
 }
@@ -120,14 +120,14 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   const { internal, hashTag, prefix, replicas, maxBatch } = options;
   const commands = commandsOf(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
-  const afterTurn = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
+  const afterTick = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   const nameOf = createKeyNames(prefix, hashTag);
   return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
-    splitsTurns: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
-    scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
+    splitsTicks: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
+    scheduler: replicated?.schedulerAfter(afterTick) ?? afterTick,
     timer: systemTimer,
     clock: createSystemClock(),
     proxy: commands.isServerless

@@ -12,7 +12,7 @@ const WAIT_MS_MAX = 250;
 
 const replicaMs = (waitMs: number) => Math.min(Math.ceil(waitMs * SHARE), WAIT_MS_MAX);
 
-/** A WAIT that is sent at the end of the present turn. */
+/** A WAIT that is sent at the end of the present tick. */
 interface Wait {
   ms: number;
   readonly confirmed: Promise<void>;
@@ -20,7 +20,7 @@ interface Wait {
 
 /**
  * Sends each call with a WAIT behind it on the same connection, and rejects it unless enough replicas confirm. The
- * calls to one server in one turn share a WAIT.
+ * calls to one server in one tick share a WAIT.
  */
 export class ReplicatedCommands implements RedisCommands {
   readonly cluster: boolean;
@@ -56,15 +56,15 @@ export class ReplicatedCommands implements RedisCommands {
   }
 
   /**
-   * Returns a scheduler that also waits for the last WAIT. A WAIT blocks its connection: without this, each turn would
+   * Returns a scheduler that also waits for the last WAIT. A WAIT blocks its connection: without this, each tick would
    * add a call and another WAIT behind it. With it, the checks meanwhile go out as one call. The nodes of a Cluster
    * have connections of their own, and must not wait for each other.
    */
   schedulerAfter(scheduler: Scheduler): Scheduler {
     if (this.cluster) return scheduler;
     return {
-      afterTurn: (work) => {
-        if (this.#lastWait === undefined) scheduler.afterTurn(work);
+      afterTick: (work) => {
+        if (this.#lastWait === undefined) scheduler.afterTick(work);
         else this.#lastWait.then(work);
       },
     };
@@ -80,7 +80,7 @@ export class ReplicatedCommands implements RedisCommands {
     }
     const wait: Wait = {
       ms,
-      // All calls of the turn are sent before the next microtask.
+      // All calls of the tick are sent before the next microtask.
       confirmed: Promise.resolve().then(() => {
         this.#waits.delete(server);
         return this.#confirm((args) => this.#commands.send(key, args, waitMs), wait.ms);

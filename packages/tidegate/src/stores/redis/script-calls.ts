@@ -28,8 +28,8 @@ interface ScriptCall {
   /** In microseconds. The call is not sent later than `timeoutMs` after it. */
   readonly askedAt: number;
   readonly timeoutMs: number;
-  /** If the call left before the end of its turn, its time begins with that end, like the timeout of its callers. */
-  readonly turn?: { readonly endedAt: number };
+  /** If the call left before the end of its tick, its time begins with that end, like the timeout of its callers. */
+  readonly tick?: { readonly endedAt: number };
   /** An EVAL or EVALSHA, whose first key is its fourth argument. */
   args: string[];
   /** The number of loads of the script when the call was sent. */
@@ -155,8 +155,8 @@ export class ScriptCalls {
   }
 
   /** Throws if the timeout has passed: the caller has given up, so the call must not run now. */
-  requireTime({ askedAt, timeoutMs, turn }: ScriptCall): void {
-    const takenUs = this.#clock.now() - Math.max(askedAt, turn?.endedAt ?? 0);
+  requireTime({ askedAt, timeoutMs, tick }: ScriptCall): void {
+    const takenUs = this.#clock.now() - Math.max(askedAt, tick?.endedAt ?? 0);
     if (takenUs >= 0 && takenUs < timeoutMs * 1_000) return;
     throw new Error(`the timeout of ${timeoutMs} ms passed before the call could be sent again`);
   }

@@ -84,7 +84,7 @@ export class InObjects implements StoreProtocol {
   }
 
   async #sendSoon(object: string, calls: readonly RowCall[]): Promise<RowResult[]> {
-    await new Promise<void>((resolve) => microtaskScheduler.afterTurn(resolve));
+    await new Promise<void>((resolve) => microtaskScheduler.afterTick(resolve));
     this.#batches.delete(object);
     try {
       return readWire(await this.#send(object, writeWire(calls))) as RowResult[];

@@ -30,7 +30,7 @@ function createTestBreaker(random = 0) {
     clock,
     timer,
     random: { next: () => random },
-    scheduler: { afterTurn: setImmediate },
+    scheduler: { afterTick: setImmediate },
     telemetry: { onCircuitChange: ({ state, reason }) => void changes.push([state, reason]) },
   });
   const fail = (times = 1) => {

@@ -16,9 +16,9 @@ const policyOf = (timeout: string) => {
 };
 const policy = policyOf("50ms");
 
-const ofTurns: Scheduler = { afterTurn: (work) => void setImmediate(work) };
+const ofTicks: Scheduler = { afterTick: (work) => void setImmediate(work) };
 
-function createTestCircuits({ cluster = false, scheduler = ofTurns } = {}) {
+function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -106,7 +106,7 @@ test("a probe's answer that arrived within the timeout counts, even after a paus
   await timer.advanceMs(100);
   store.thaw();
   await settled();
-  scheduler.endTurn();
+  scheduler.endTick();
   await settled();
   assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
 });

@@ -38,14 +38,14 @@ for (const coordination of ["central", "hybrid"] as const) {
     connect();
     await timer.advanceMs(50);
     assert.equal((await first).source, "fail-open");
-    // The request for a lease was sent a turn later, and close() waits for it.
+    // The request for a lease was sent a tick later, and close() waits for it.
     await timer.advanceMs(50);
     store.set("up");
     await limiter.close();
   });
 }
 
-test("trap 37: a connection that closes in the turn of a check does not use up its timeout", async () => {
+test("trap 37: a connection that closes in the tick of a check does not use up its timeout", async () => {
   let pending: Promise<void> | undefined;
   const options = { mode: "hung", connecting: () => pending } as const;
   const { limiter, timer, store } = createGuardedLimiter({ api: { limits } }, options);

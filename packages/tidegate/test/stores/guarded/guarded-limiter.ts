@@ -78,7 +78,7 @@ export function createGuardedLimiter(
     internal: {
       timer,
       random: { next: () => 0 },
-      scheduler: { afterTurn: (work) => void setImmediate(work) },
+      scheduler: { afterTick: (work) => void setImmediate(work) },
     },
     telemetry: {
       onCircuitChange: (change) => void changes.push(change),
@@ -98,7 +98,7 @@ export function createGuardedLimiter(
     warnings,
     expire: () => timer.advanceMs(50),
     async goDown(policy = "opener", key = "opener") {
-      // A failure in the turn of a success does not count.
+      // A failure in the tick of a success does not count.
       await settled();
       store.set("down", cluster ? key[0] : undefined);
       for (let time = 0; time < 5; time += 1) {

@@ -55,9 +55,9 @@ test("a hanging store has a second to answer, and concurrent pings share one cal
 });
 
 test("an answer that arrived within the timeout counts, even after a pause of the process", async () => {
-  const turns: (() => void)[] = [];
+  const ticks: (() => void)[] = [];
   const { limiter, store, timer } = createGuardedLimiter(undefined, {
-    internal: { scheduler: { afterTurn: (work) => void turns.push(work) } },
+    internal: { scheduler: { afterTick: (work) => void ticks.push(work) } },
   });
   await settled();
   store.set("hung");
@@ -65,7 +65,7 @@ test("an answer that arrived within the timeout counts, even after a pause of th
   await timer.advanceMs(1_000);
   store.thaw();
   await settled();
-  for (const work of turns) work();
+  for (const work of ticks) work();
   await asked;
 });
 

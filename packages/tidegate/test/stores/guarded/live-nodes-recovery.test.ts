@@ -24,7 +24,7 @@ function start(expected: number) {
     expectedNodes: expected,
     clock,
     timer,
-    scheduler: { afterTurn: setImmediate },
+    scheduler: { afterTick: setImmediate },
     random: { next: () => 1 },
     isDown: () => world.isDown,
   });

@@ -1,4 +1,4 @@
-// Calls with a timeout: those of one turn share one timer and one vote, and leave nothing behind however they end.
+// Calls with a timeout: those of one tick share one timer and one vote, and leave nothing behind however they end.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -30,11 +30,11 @@ function createTestCircuit() {
   circuit.report = () => undefined;
   circuit.succeeded = (generation) => void votes.push(`succeeded ${generation}`);
   circuit.failed = (generation, reason) => void votes.push(`${reason}, ${generation}`);
-  /** Sends the calls, and lets their timeout pass, and the turn after it. */
+  /** Sends the calls, and lets their timeout pass, and the tick after it. */
   const expire = async () => {
-    scheduler.endTurn();
+    scheduler.endTick();
     await timer.advanceMs(50);
-    scheduler.endTurn();
+    scheduler.endTick();
     await settled();
   };
   return { circuit, clock, timer, scheduler, votes, expire };
@@ -60,10 +60,10 @@ function ask(circuit: Circuit, fallback: (error: Error) => string = () => "inste
   return { answer, resolve, reject, told };
 }
 
-test("passes answers on, with one timer and one vote for all calls of a turn", async () => {
+test("passes answers on, with one timer and one vote for all calls of a tick", async () => {
   const { circuit, timer, scheduler, votes } = createTestCircuit();
   const calls = Array.from({ length: 100 }, () => ask(circuit));
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.equal(timer.size, 1);
   for (const [index, { resolve }] of calls.entries()) resolve(`${index}`);
   const answers = await Promise.all(calls.map(({ answer }) => answer));
@@ -80,7 +80,7 @@ test("at the timeout, all calls get the replacement answer, with one vote", asyn
     return "instead";
   };
   const calls = Array.from({ length: 100 }, () => ask(circuit, fallback));
-  scheduler.endTurn();
+  scheduler.endTick();
   await timer.advanceMs(49);
   assert.equal(errors.length, 0);
   await expire();
@@ -97,7 +97,7 @@ test("trap 25: the time of a call begins when it is sent, not while this process
   const { circuit, clock, timer, scheduler, votes } = createTestCircuit();
   const call = ask(circuit);
   clock.advanceMs(200);
-  scheduler.endTurn();
+  scheduler.endTick();
   await timer.advanceMs(49);
   call.resolve("ok");
   assert.equal(await call.answer, "ok");
@@ -107,7 +107,7 @@ test("trap 25: the time of a call begins when it is sent, not while this process
 test("trap 25: a process that is busy for a second still waits for the answer", async () => {
   const { circuit, clock, timer, scheduler, votes } = createTestCircuit();
   const call = ask(circuit);
-  scheduler.endTurn();
+  scheduler.endTick();
   clock.advanceMs(1_000);
   await timer.advanceMs(39);
   call.resolve("ok");
@@ -127,7 +127,7 @@ test("a timeout of 1 ms is one timer, since none can be shorter", () => {
   };
   const timeout = new Timeout(1, { store: {}, clock, timer, scheduler });
   timeout.add({ giveUp: () => {} });
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual(delays, [1]);
 });
 
@@ -153,12 +153,12 @@ test("a late error is ignored", async () => {
 test("trap 25: an answer that arrived within the timeout counts, even if the process was busy", async () => {
   const { circuit, timer, scheduler, votes } = createTestCircuit();
   const [first, second] = [ask(circuit), ask(circuit)];
-  scheduler.endTurn();
+  scheduler.endTick();
   // The timer fires before the data of the socket is read.
   await timer.advanceMs(5_000);
   first.resolve("ok");
   await settled();
-  scheduler.endTurn();
+  scheduler.endTick();
   await settled();
   assert.deepEqual([await first.answer, first.told], ["ok", ["arrived ok"]]);
   assert.equal(await second.answer, "instead");
@@ -207,7 +207,7 @@ test("an error thrown by `fallback` rejects only its own call", async () => {
 test("a call that is never answered leaves no timer, and others are answered", async () => {
   const { circuit, timer, scheduler, expire } = createTestCircuit();
   const [hung, answered] = [ask(circuit), ask(circuit)];
-  scheduler.endTurn();
+  scheduler.endTick();
   answered.resolve("ok");
   assert.equal(await answered.answer, "ok");
   assert.equal(timer.size, 1, "the other still waits");
@@ -227,12 +227,12 @@ test("a call after all others were answered has its own timeout", async () => {
   assert.equal(timer.size, 0);
 });
 
-test("the calls of a later turn have their own timer and vote", async () => {
+test("the calls of a later tick have their own timer and vote", async () => {
   const { circuit, timer, scheduler, votes } = createTestCircuit();
   const first = ask(circuit);
-  scheduler.endTurn();
+  scheduler.endTick();
   const second = ask(circuit);
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.equal(timer.size, 2);
   for (const { resolve } of [first, second]) resolve("ok");
   await Promise.all([first.answer, second.answer]);
@@ -253,6 +253,6 @@ test("a single call ends with its answer, at its timeout, or early", async () =>
   assert.equal(timer.size, 0);
   const late = assert.rejects(withinTimeout(50, { timer, scheduler }, never).answer, NoAnswerError);
   await timer.advanceMs(50);
-  scheduler.endTurn();
+  scheduler.endTick();
   await late;
 });

@@ -21,7 +21,7 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
     telemetry: undefined,
     clock,
     timer,
-    scheduler: { afterTurn: (work) => void timer.after(0, work) },
+    scheduler: { afterTick: (work) => void timer.after(0, work) },
     random: { next: () => 1 },
   });
   const circuit = circuits.of(policy, "a");

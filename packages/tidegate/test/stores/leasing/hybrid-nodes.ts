@@ -67,7 +67,7 @@ export function createHybridNodes(
       internal: {
         timer,
         random: { next: () => 0 },
-        scheduler: { afterTurn: (work) => void setImmediate(work) },
+        scheduler: { afterTick: (work) => void setImmediate(work) },
       },
       telemetry: { leased: (event) => void events.push(event) } as InternalTelemetry,
       policies: { api: { limits, ...settings } },

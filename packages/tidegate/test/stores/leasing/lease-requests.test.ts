@@ -23,21 +23,21 @@ function createRequests() {
   return { requests, add, sent, clock, timer, scheduler };
 }
 
-test("requests of one turn are sent at its end, and those of the next 5 ms together", async () => {
+test("requests of one tick are sent at its end, and those of the next 5 ms together", async () => {
   const { requests, add, sent, timer, scheduler } = createRequests();
   for (const key of ["a", "b"]) add(key);
   assert.deepEqual([sent, requests.size, scheduler.size], [[], 2, 1]);
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual([sent, requests.size], [["a,b"], 0]);
   add("c");
   await timer.advanceMs(2);
   add("d");
   await timer.advanceMs(2);
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual(sent, ["a,b"]);
   await timer.advanceMs(1);
   add("e");
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual(sent, ["a,b", "c,d,e"]);
   assert.deepEqual([timer.size, scheduler.size], [0, 0]);
 });
@@ -45,7 +45,7 @@ test("requests of one turn are sent at its end, and those of the next 5 ms toget
 test("an urgent request is sent at once, with all waiting ones, and no timer remains", () => {
   const { requests, add, sent, timer, scheduler } = createRequests();
   add("a");
-  scheduler.endTurn();
+  scheduler.endTick();
   add("b");
   assert.equal(timer.size, 1);
   requests.flush();
@@ -57,11 +57,11 @@ test("an urgent request is sent at once, with all waiting ones, and no timer rem
 test("a clock that is stepped back causes no delay", () => {
   const { add, sent, clock, timer, scheduler } = createRequests();
   add("a");
-  scheduler.endTurn();
+  scheduler.endTick();
   clock.advanceMs(-3_600_000);
   add("b");
   assert.equal(timer.size, 0);
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual(sent, ["a", "b"]);
 });
 
@@ -75,14 +75,14 @@ for (const [timeoutMs, afterMs] of [
   test(`a request with a timeout of ${timeoutMs} ms is sent after ${afterMs} ms, with all waiting ones`, async () => {
     const { requests, add, sent, timer, scheduler } = createRequests();
     add("a");
-    scheduler.endTurn();
+    scheduler.endTick();
     add("b");
     add("c", timeoutMs);
     await timer.advanceMs(Math.max(afterMs - 1, 0));
-    if (afterMs > 0) scheduler.endTurn();
+    if (afterMs > 0) scheduler.endTick();
     assert.deepEqual(sent, ["a"]);
     if (afterMs > 0) await timer.advanceMs(1);
-    scheduler.endTurn();
+    scheduler.endTick();
     assert.deepEqual([sent, requests.size, timer.size], [["a", "b,c"], 0, 0]);
   });
 }
@@ -92,14 +92,14 @@ test("a check that starts to wait for a scheduled request makes it earlier", asy
   requests.hurry(1);
   assert.equal(scheduler.size, 0, "nothing is to be asked");
   add("a");
-  scheduler.endTurn();
+  scheduler.endTick();
   add("b");
   requests.hurry(10);
   requests.hurry(20);
   await timer.advanceMs(1);
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual(sent, ["a"]);
   await timer.advanceMs(1);
-  scheduler.endTurn();
+  scheduler.endTick();
   assert.deepEqual(sent, ["a", "b"]);
 });

@@ -22,7 +22,7 @@ async function ask(limit: Limit, everyMs: number, times: number) {
       isAnswered = true;
       assert.deepEqual([allowed, source], [true, "lease"]);
     });
-    // Decisions from memory need no turn of the event loop.
+    // Decisions from memory need no tick of the event loop.
     for (let hop = 0; hop < 10; hop += 1) await undefined;
     if (!isAnswered) waited += 1;
     await settled();

@@ -22,7 +22,7 @@ async function warningsOf(info: string | Error): Promise<string[]> {
       nameOf: createKeyNames("tidegate", undefined),
       prefix: "tidegate",
       maxBatch: 128,
-      scheduler: { afterTurn: () => {} },
+      scheduler: { afterTick: () => {} },
       timer: { after: () => () => {} },
       clock: createManualClock(),
     },

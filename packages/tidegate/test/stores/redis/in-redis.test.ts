@@ -18,23 +18,23 @@ const OPTIONS = {
   clock: createManualClock(),
 };
 
-/** Creates a store whose turns end on command, and whose calls wait until they fail. */
+/** Creates a store whose ticks end on command, and whose calls wait until they fail. */
 function createHung({ cluster = false, hashTag = undefined as HashTag | undefined } = {}) {
-  const turns: (() => void)[] = [];
+  const ticks: (() => void)[] = [];
   const calls: ((error: Error) => void)[] = [];
   const send = () => new Promise<never>((_resolve, reject) => calls.push(reject));
   const store = new InRedis({ cluster, ordered: true, send }, NO_SCRIPT, {
     ...OPTIONS,
     nameOf: createKeyNames("tidegate", hashTag),
     maxBatch: 128,
-    splitsTurns: true,
-    scheduler: { afterTurn: (work) => void turns.push(work) },
+    splitsTicks: true,
+    scheduler: { afterTick: (work) => void ticks.push(work) },
   });
   return {
     store,
     calls,
-    endTurn() {
-      for (const work of turns.splice(0)) work();
+    endTick() {
+      for (const work of ticks.splice(0)) work();
     },
   };
 }
@@ -43,7 +43,7 @@ const log = createPolicy("log", { limits: [slidingLog({ limit: 5, window: "1h" }
 const bucket = createPolicy("bucket", { limits: [tokenBucket({ capacity: 5, refill: "1/s" })] });
 
 test("trap 8: requests to a hanging Redis are bounded, and all are answered in the end", async () => {
-  const { store, calls, endTurn } = createHung();
+  const { store, calls, endTick } = createHung();
   const asks: Promise<unknown>[] = [];
   for (let index = 0; index < 120_000; index += 1) {
     const key = `k${index % 50}`;
@@ -55,7 +55,7 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
     );
   }
   const outcomes = Promise.allSettled(asks);
-  endTurn();
+  endTick();
   assert.ok(calls.length <= 10_000, `${calls.length} calls`);
   for (const fail of calls) fail(new Error("gone"));
   const messages = new Map<string, number>();
@@ -70,13 +70,13 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
     [OVERLOADED.message]: 20_000,
   });
   const next = Promise.resolve(store.decide(log, "k", 1, true));
-  endTurn();
+  endTick();
   calls.at(-1)!(new Error("still gone"));
   await assert.rejects(next, /still gone/, "there is room again");
 });
 
 test("trap 8: each key of a combined request counts, and calls to a Cluster are bounded by slot", async () => {
-  const { store, endTurn } = createHung();
+  const { store, endTick } = createHung();
   const parts = Array.from({ length: 64 }, (_, index) => ({
     policy: bucket,
     key: `k${index}`,
@@ -94,14 +94,14 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
       ),
     );
   }
-  endTurn();
+  endTick();
   await Promise.all(settled.slice(-400));
   assert.equal(rejected, 2_000 - Math.ceil(100_000 / 64));
   const cluster = createHung({ cluster: true });
   for (let index = 0; index < 12_000; index += 1) {
     const one = Promise.resolve(cluster.store.decide(log, `k${index}`, 1, true));
     one.catch(() => {});
-    cluster.endTurn();
+    cluster.endTick();
   }
   assert.ok(cluster.calls.length <= 10_000, `${cluster.calls.length} calls`);
 });
@@ -109,7 +109,7 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
 for (const cluster of [false, true]) {
   test(`an invalid hash tag fails only its own call${cluster ? ", in a Cluster" : ""}`, async () => {
     const hashTag: HashTag = ({ key }) => (key === "bad" ? "" : "all");
-    const { store, calls, endTurn } = createHung({ cluster, hashTag });
+    const { store, calls, endTick } = createHung({ cluster, hashTag });
     const lease = { want: 1, spare: 0, keepUs: 1, owed: 0, backs: [], node: "me" };
     const ways: ((key: string) => Promise<unknown>)[] = [
       async (key: string) => store.decide(bucket, key, 1, true),
@@ -118,14 +118,14 @@ for (const cluster of [false, true]) {
       (key: string) => store.run({ kind: "take", parts: [{ policy: bucket, key, cost: 1 }] }),
     ];
     for (const [index, ask] of ways.entries()) {
-      // Before all others, between them, and alone in its turn.
+      // Before all others, between them, and alone in its tick.
       for (const keys of [["bad", "a"], ["a", "bad", "b"], ["bad"]]) {
         const outcomes = Promise.allSettled(keys.map((key) => ask(key)));
-        // Something else ends the turn.
+        // Something else ends the tick.
         const other = Promise.allSettled([ways[(index + 1) % ways.length]!("other")]);
-        endTurn();
+        endTick();
         await settled();
-        assert.equal(calls.length, 1, "commands of one turn share a call");
+        assert.equal(calls.length, 1, "commands of one tick share a call");
         for (const fail of calls.splice(0)) fail(new Error("gone"));
         const codes = (await outcomes).map(
           (outcome) => (outcome as PromiseRejectedResult).reason.code,
@@ -156,10 +156,10 @@ test("if a call cannot be written, the check that filled it is rejected too", as
   assert.equal(errors.length, 128);
 });
 
-test("after a busy turn, an idle Redis gets half of the next turn's checks at once", async () => {
-  const { store, calls, endTurn } = createHung();
+test("after a busy tick, an idle Redis gets half of the next tick's checks at once", async () => {
+  const { store, calls, endTick } = createHung();
   let keys = 0;
-  /** Returns the number of calls that these checks have caused before the end of their turn. */
+  /** Returns the number of calls that these checks have caused before the end of their tick. */
   const ask = (count: number) => {
     const before = calls.length;
     for (let index = 0; index < count; index += 1)
@@ -167,18 +167,18 @@ test("after a busy turn, an idle Redis gets half of the next turn's checks at on
     return calls.length - before;
   };
   const answerAll = async () => {
-    endTurn();
+    endTick();
     await settled();
     for (const fail of calls.splice(0)) fail(new Error("gone"));
     await settled();
   };
-  // The first turn waits for the connection.
+  // The first tick waits for the connection.
   ask(1);
   await answerAll();
   await answerAll();
   assert.equal(ask(16), 0);
   await answerAll();
-  assert.equal(ask(64), 0, "the turn before was quiet");
+  assert.equal(ask(64), 0, "the tick before was quiet");
   await answerAll();
   assert.deepEqual([ask(31), ask(1), ask(60)], [0, 1, 0]);
   await answerAll();
@@ -186,7 +186,7 @@ test("after a busy turn, an idle Redis gets half of the next turn's checks at on
 
 test("a check that fills its call gets the answer of a client that answers at once", async () => {
   const send = async () => [0, 1];
-  const options = { ...OPTIONS, maxBatch: 1, scheduler: { afterTurn() {} } };
+  const options = { ...OPTIONS, maxBatch: 1, scheduler: { afterTick() {} } };
   const store = new InRedis({ cluster: false, ordered: true, send }, NO_SCRIPT, options);
   await store.connecting();
   const check = store.decide(bucket, "k", 1, true);

@@ -25,7 +25,7 @@ function create(replicas = 1, cluster = false) {
   return { sent, replicated, texts: () => sent.map(({ text }) => text) };
 }
 
-test("the calls of a turn share one WAIT behind them, for the longest of their times", async () => {
+test("the calls of a tick share one WAIT behind them, for the longest of their times", async () => {
   const { sent, replicated, texts } = create(2);
   const calls = [replicated.send("a", ["ONE"], 50), replicated.send("b", ["TWO"], 100)];
   await settled();
@@ -59,22 +59,22 @@ test("in a Cluster, each node gets its own WAIT", async () => {
   assert.deepEqual([sent.length, waits.length], [keys.length + 2, 2]);
 });
 
-test("during a WAIT, the next turn waits too, so that its checks become one call", async () => {
+test("during a WAIT, the next tick waits too, so that its checks become one call", async () => {
   const { sent, replicated } = create();
-  const turns: (() => void)[] = [];
-  const scheduler = replicated.schedulerAfter({ afterTurn: (work) => void turns.push(work) });
+  const ticks: (() => void)[] = [];
+  const scheduler = replicated.schedulerAfter({ afterTick: (work) => void ticks.push(work) });
   let ran = 0;
-  scheduler.afterTurn(() => (ran += 1));
-  assert.equal(turns.length, 1, "nothing to wait for");
+  scheduler.afterTick(() => (ran += 1));
+  assert.equal(ticks.length, 1, "nothing to wait for");
   const call = replicated.send("a", ["ONE"], 50);
-  scheduler.afterTurn(() => (ran += 1));
+  scheduler.afterTick(() => (ran += 1));
   await settled();
-  assert.deepEqual([turns.length, ran], [1, 0]);
+  assert.deepEqual([ticks.length, ran], [1, 0]);
   sent[0]!.answer(1);
   sent[1]!.answer(0);
   await assert.rejects(call);
   await settled();
   assert.equal(ran, 1);
-  scheduler.afterTurn(() => {});
-  assert.equal(turns.length, 2);
+  scheduler.afterTick(() => {});
+  assert.equal(ticks.length, 2);
 });

@@ -32,7 +32,7 @@ test("trap 35: a proxy that gets a second server is noticed after a minute", asy
     prefix: "p",
     nameOf: createKeyNames("p", undefined),
     maxBatch: 1,
-    scheduler: { afterTurn: (work) => queueMicrotask(work) },
+    scheduler: { afterTick: (work) => queueMicrotask(work) },
     timer,
     clock: { now: () => nowUs },
     proxy: { prefix: "p", sharesTags: false, timer },

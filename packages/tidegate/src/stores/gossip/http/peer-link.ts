@@ -129,7 +129,7 @@ export class PeerLink {
         hasTimedOut = true;
         this.isListening = isConnected();
         // If this process was busy, an answer may have arrived and not be read yet.
-        systemScheduler.afterTurn(() => request.destroy(new Error(silence(TIMEOUT_MS))));
+        systemScheduler.afterTick(() => request.destroy(new Error(silence(TIMEOUT_MS))));
       });
       request.on("response", (response) => {
         outcome = response;

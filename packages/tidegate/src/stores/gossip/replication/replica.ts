@@ -61,7 +61,7 @@ export class Replica {
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
   /** Index of the first node in the next message. It moves on, so that each node finds room in some message. */
-  #turn = 0;
+  #cursor = 0;
 
   constructor(own: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
     this.own = own;
@@ -155,7 +155,7 @@ export class Replica {
     let isComplete = true;
     let written = 0;
     for (; written < nodes.length && !writer.isFull; written += 1) {
-      const node = nodes[(this.#turn + written) % nodes.length]!;
+      const node = nodes[(this.#cursor + written) % nodes.length]!;
       const from = versions.get(node.instance) ?? 0;
       const to = writer.delta(node, from, (register) => isNeeded(node, register));
       reached?.set(node.instance, to);
@@ -163,7 +163,7 @@ export class Replica {
     }
     writer.end(written < nodes.length);
     isComplete &&= written === nodes.length;
-    if (!isComplete) this.#turn += Math.max(written - 1, 1);
+    if (!isComplete) this.#cursor += Math.max(written - 1, 1);
     return isComplete;
   }
 

@@ -177,7 +177,7 @@ async function openSlowLink(context: TestContext) {
 test("an answer that arrived in time counts, even if the process was too busy to read it", async (context) => {
   const { link, answers, lost, fire, send, connections } = await openSlowLink(context);
   await send("1");
-  // The end of a turn: the next one runs timers first, then reads.
+  // The end of a tick: the next one runs timers first, then reads.
   await settled();
   answers[0]!.writeHead(204).end();
   fire(TIMEOUT_MS);

@@ -1,4 +1,4 @@
-// A full batch leaves before the end of its turn. If the process is busy for the rest of it, that is no outage.
+// A full batch leaves before the end of its tick. If the process is busy for the rest of it, that is no outage.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,7 +10,7 @@ import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 const TIMEOUT_MS = 200;
 const api = { limits: [fixedWindow({ limit: 1_000_000, window: "24h" })], timeout: TIMEOUT_MS };
 
-test("a long turn leaves time to send a lost script again", {
+test("a long tick leaves time to send a lost script again", {
   skip: withoutRedis,
 }, async (context) => {
   const server = await startRedis();

@@ -7,9 +7,9 @@ import { SavedStore } from "tidegate/internal/saved-store";
 import { threadMs } from "../process/cpu-time.ts";
 
 /** In milliseconds: between two timers, and from the first page of a write to the return to the event loop. */
-export type LongestTimes = Record<"turn" | "snapshot" | "changes", number>;
+export type LongestTimes = Record<"tick" | "snapshot" | "changes", number>;
 
-let longest: LongestTimes = { turn: 0, snapshot: 0, changes: 0 };
+let longest: LongestTimes = { tick: 0, snapshot: 0, changes: 0 };
 let isWriting = false;
 
 function timeWrite(kind: keyof LongestTimes): void {
@@ -37,11 +37,11 @@ if (isMainThread) {
   let lastMs = threadMs();
   setInterval(() => {
     const nowMs = threadMs();
-    [lastMs, longest.turn] = [nowMs, Math.max(longest.turn, nowMs - lastMs)];
+    [lastMs, longest.tick] = [nowMs, Math.max(longest.tick, nowMs - lastMs)];
   }, 1).unref();
   const server = createServer((_, response) => {
     response.end(JSON.stringify(longest));
-    [lastMs, longest] = [threadMs(), { turn: 0, snapshot: 0, changes: 0 }];
+    [lastMs, longest] = [threadMs(), { tick: 0, snapshot: 0, changes: 0 }];
   });
   server.listen(Number(new URL(import.meta.url).search.slice(1)), "127.0.0.1").unref();
 }
