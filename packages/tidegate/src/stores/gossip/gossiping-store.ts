@@ -1,5 +1,5 @@
 // The coordination "gossip": this node decides in its own memory. It sends its counts to the other nodes, and adds
-// theirs. README.md in this folder has the model and its invariants.
+// theirs. docs/gossip-model.md has the model and its invariants.
 
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
