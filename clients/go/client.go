@@ -51,7 +51,7 @@ func (o Options) validate() error {
 type Client struct {
 	remote   *remote
 	fallback *fallback
-	lines    lines
+	queues   queues
 }
 
 // New returns a client. It connects at the first call.
@@ -62,7 +62,7 @@ func New(options Options) (*Client, error) {
 	if err := options.validate(); err != nil {
 		return nil, err
 	}
-	return &Client{newRemote(options), newFallback(options), lines{byName: map[string]*line{}}}, nil
+	return &Client{newRemote(options), newFallback(options), queues{byName: map[string]*queue{}}}, nil
 }
 
 // Check takes the cost of a request, if it is allowed. Several requests are decided as one: all or nothing.
@@ -122,7 +122,7 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))
 		}
 		if err == nil {
-			reservation.settled = func() { c.lines.wake(lineName(requests)) }
+			reservation.settled = func() { c.queues.wake(queueName(requests)) }
 		}
 		return reservation, err
 	}, (*Reservation).abandon)

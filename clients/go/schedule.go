@@ -23,30 +23,30 @@ type waiter struct {
 	KeepMs   []float64 `json:"keepMs"`
 }
 
-// line has the jobs with the same policies and keys. Only the first calls the service.
-type line struct {
+// queue has the jobs with the same policies and keys. Only the first calls the service.
+type queue struct {
 	first, wake chan struct{} // a channel serves its senders in the order of their arrival
 	denial      atomic.Pointer[Decision]
-	jobs        int // guarded by the mutex of lines
+	jobs        int // guarded by the mutex of queues
 }
 
-type lines struct {
+type queues struct {
 	mutex  sync.Mutex
-	byName map[string]*line
+	byName map[string]*queue
 }
 
-func lineName(requests []Request) (name string) {
+func queueName(requests []Request) (name string) {
 	for _, request := range requests {
 		name += request.Policy + "\x00" + request.Key + "\x00"
 	}
 	return name
 }
 
-func (l *lines) join(name string) (own *line, leave func()) {
+func (l *queues) join(name string) (own *queue, leave func()) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	if own = l.byName[name]; own == nil {
-		own = &line{first: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+		own = &queue{first: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 		l.byName[name] = own
 	}
 	own.jobs++
@@ -59,7 +59,7 @@ func (l *lines) join(name string) (own *line, leave func()) {
 	}
 }
 
-func (l *lines) wake(name string) {
+func (l *queues) wake(name string) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	if own := l.byName[name]; own != nil {
@@ -108,7 +108,7 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 }
 
 func (j job) findTurn(ctx context.Context) (*Reservation, error) {
-	own, leave := j.client.lines.join(lineName(j.requests))
+	own, leave := j.client.queues.join(queueName(j.requests))
 	defer leave()
 	select {
 	case own.first <- struct{}{}:
@@ -124,7 +124,7 @@ func (j job) findTurn(ctx context.Context) (*Reservation, error) {
 	return j.ask(ctx, nil)
 }
 
-func (j job) poll(ctx context.Context, own *line) (*Reservation, error) {
+func (j job) poll(ctx context.Context, own *queue) (*Reservation, error) {
 	id, onlyHeld := rand.Text(), false
 	var firstDenial time.Time
 	lastDenials := make([]time.Time, len(j.requests))

@@ -72,7 +72,7 @@ class Mishaps(unittest.TestCase):
 
         def collect():
             next(chunks := stream())
-            with client._own.lines._lock, client._own.remote._lock:
+            with client._own.queues._lock, client._own.remote._lock:
                 del chunks
 
         (thread := threading.Thread(target=collect, daemon=True)).start()

@@ -138,7 +138,7 @@ class AsyncClient:
                     loop.call_soon_threadsafe(woken.set)
 
             steps = self._sync._find_turn(body, max_wait, wake)
-            # The first step joins the line. It runs here, because threads would change the order.
+            # The first step joins the queue. It runs here, because threads would change the order.
             next(steps)
             while not isinstance(step := await hold(self._sync, lambda: advance(steps), steps.close), Decision):
                 timer = loop.call_later(step, woken.set)

@@ -35,7 +35,7 @@ from ._decision import (
 from ._fallback import Fallback
 from ._keeper import Keeper
 from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
-from ._turns import Lines, Steps, too_late
+from ._turns import Steps, WaitQueues, too_late
 
 Requests = str | Sequence[CheckRequest]
 """The name of a policy, or a list of requests that is decided as one."""
@@ -52,8 +52,8 @@ class Process:
     """The state of a client in one process. A child must not use the connections and locks of its parent."""
 
     def __init__(self, remote: Remote, fallback: Fallback) -> None:
-        self.remote, self.fallback, self.lines = remote, fallback, Lines()
-        self.keeper = Keeper(remote, self.lines.wake)
+        self.remote, self.fallback, self.queues = remote, fallback, WaitQueues()
+        self.keeper = Keeper(remote, self.queues.wake)
         # For tasks. They start threads only when used. Settlements have their own, so that no flood delays them.
         self.callers, self.settlers = (ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(2))
 
@@ -262,7 +262,7 @@ class Client:
                         return too_late(look)
             return self._decide("reserve", body | hint)
 
-        turn = yield from self._own.lines.wait(body, ask, end, wake)
+        turn = yield from self._own.queues.wait(body, ask, end, wake)
         if not turn.allowed or not turn.delay:
             return turn
         decision = too_late(turn)

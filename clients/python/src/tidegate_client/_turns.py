@@ -18,24 +18,24 @@ Steps = Generator[float, None, Decision]
 
 
 @dataclass
-class Line:
+class WaitQueue:
     wakes: dict[Callable[[], object], None] = field(default_factory=dict)
     denial: Decision | None = None
 
 
-class Lines:
+class WaitQueues:
     """The jobs of a process. Of those with the same keys, only the first calls the service."""
 
     def __init__(self) -> None:
-        self._lines: dict[object, Line] = {}
+        self._queues: dict[object, WaitQueue] = {}
         # The garbage collector may end a generator, whose block then settles, while this thread has the lock.
         self._lock = threading.RLock()
 
     def wake(self) -> None:
         """Call it after a settlement: a job may need its permits."""
         with self._lock:
-            lines = [line for line in self._lines.values() if not line.denial or line.denial.only_held]
-            firsts = [next(iter(line.wakes)) for line in lines if line.wakes]
+            queues = [queue for queue in self._queues.values() if not queue.denial or queue.denial.only_held]
+            firsts = [next(iter(queue.wakes)) for queue in queues if queue.wakes]
         for wake in firsts:
             wake()
 
@@ -43,33 +43,33 @@ class Lines:
         name = tuple((one["policy"], one["key"]) for one in requests_in(body))
         since = time.monotonic()
         with self._lock:
-            line = self._lines.setdefault(name, Line())
-            line.wakes[wake] = None
+            queue = self._queues.setdefault(name, WaitQueue())
+            queue.wakes[wake] = None
         try:
             yield 0
             while True:
                 with self._lock:
-                    if next(iter(line.wakes)) is wake:
+                    if next(iter(queue.wakes)) is wake:
                         break
                 if (left := end - time.monotonic()) <= 0:
-                    return line.denial or ask({})
+                    return queue.denial or ask({})
                 yield min(left, 60)
-            return (yield from poll(line, len(name), ask, since, end))
+            return (yield from poll(queue, len(name), ask, since, end))
         finally:
             with self._lock:
-                del line.wakes[wake]
-                if not (following := next(iter(line.wakes), None)):
-                    del self._lines[name]
+                del queue.wakes[wake]
+                if not (following := next(iter(queue.wakes), None)):
+                    del self._queues[name]
             if following:
                 following()
 
 
-def poll(line: Line, count: int, ask: Callable[[Json], Decision], since: float, end: float) -> Steps:
+def poll(queue: WaitQueue, count: int, ask: Callable[[Json], Decision], since: float, end: float) -> Steps:
     hint: Json = {"id": os.urandom(12).hex()}
     kept_until = [math.inf if count == 1 else 0.0] * count
     denied_at, only_held = None, False
     while True:
-        now, line.denial = time.monotonic(), None
+        now, queue.denial = time.monotonic(), None
         waited_ms = (now - since) * 1000
         keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS)
         hint |= {"waitedMs": waited_ms, "keepMs": [keep_ms if now < until else 0 for until in kept_until]}
@@ -77,7 +77,7 @@ def poll(line: Line, count: int, ask: Callable[[Json], Decision], since: float, 
         left, only_held = end - time.monotonic(), decision.only_held
         if decision.allowed or decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
             return decision
-        line.denial, denied_at = decision, denied_at or now
+        queue.denial, denied_at = decision, denied_at or now
         for index, part in enumerate(decision.parts):
             if part is not None and not part.allowed:
                 kept_until[index] = max(kept_until[index], now + PLACE_SECONDS)

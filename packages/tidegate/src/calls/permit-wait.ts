@@ -34,23 +34,23 @@ export async function awaitPermit<Result extends MaybeProvisional>(
   const waiting = IS_WORKER ? createWaiting() : waitingOf(limiter);
   // A caller who keeps the limit has no more requests in flight than that. So a flood is denied at once.
   const isFull = (request: CheckRequest) => {
-    const line = waiting.get(nameOf(request));
-    return line !== undefined && line.count >= line.limit;
+    const queue = waiting.get(nameOf(request));
+    return queue !== undefined && queue.count >= queue.limit;
   };
   if (waiting.size > 0 && listOf(requests).some(isFull)) return ask();
   let decision = await ask({ awaitsPermit: true });
   if (!decision.provisional) return decision;
   const request = listOf(requests)[indexOf(decision)]!;
   if (isFull(request)) return ask();
-  const line = waiting.get(nameOf(request)) ?? { count: 0, limit: decision.limit };
-  waiting.set(nameOf(request), line);
-  line.count += 1;
+  const queue = waiting.get(nameOf(request)) ?? { count: 0, limit: decision.limit };
+  waiting.set(nameOf(request), queue);
+  queue.count += 1;
   let hasLeft = false;
   const leave = () => {
     if (hasLeft) return;
     hasLeft = true;
-    line.count -= 1;
-    if (line.count === 0) waiting.delete(nameOf(request));
+    queue.count -= 1;
+    if (queue.count === 0) waiting.delete(nameOf(request));
   };
   try {
     for (let index = 0; decision.provisional; index += 1) {

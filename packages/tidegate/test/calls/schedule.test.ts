@@ -145,7 +145,7 @@ test("a permit that another node releases is found within a second", async () =>
   assert.equal(log.length, 1);
 });
 
-test("only the first of a line asks the store", async () => {
+test("only the head of a wait queue asks the store", async () => {
   const { timer, store, log, schedule } = create({ isShared: true });
   schedule("x".repeat(1_000), { policy: "hour", key: "k" });
   await timer.advanceMs(60_000);

@@ -26,10 +26,10 @@ const KEPT_SHARE = 0.8;
 const TOO_OLD = (STEPS - 1) / STEPS;
 
 /**
- * The calls of a key compete only within their line. So a flood of checks cannot keep its permits from being released
+ * The calls of a key compete only within their class. So a flood of checks cannot keep its permits from being released
  * ("change"), or make its finished work free ("charge").
  */
-type QueueLine = "check" | "charge" | "change";
+type CallClass = "check" | "charge" | "change";
 
 /** One kind of calls. Its `fallback` receives OVERLOADED for a call that is shed. */
 export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
@@ -37,7 +37,7 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
   /** Returns the names of the call's keys. The calls of one list share the array, so that it is read once. */
   namesOf(request: Request): readonly string[];
   /** Default: "check". */
-  lineOf?(request: Request): QueueLine;
+  classOf?(request: Request): CallClass;
   /** Whether a call must not wait, because units would be lost if it were shed. */
   isUrgent?(request: Request): boolean;
   /** Returns an answer from memory, if a waiting call has one by its turn. */
@@ -55,7 +55,7 @@ interface Waiting {
   readonly call: PendingCall<unknown, unknown>;
   readonly kind: QueuedKind<unknown, unknown>;
   readonly weight: number;
-  readonly line: QueueLine;
+  readonly callClass: CallClass;
   readonly names: readonly string[];
 }
 
@@ -68,7 +68,7 @@ export class CallQueue implements Load {
   #waiting: Waiting[] = [];
   #willSend = false;
   /** The keys of a burst: the calls from the moment that the queue is full until its next answer. */
-  readonly #burst = new Map<QueueLine, Set<string>>();
+  readonly #burst = new Map<CallClass, Set<string>>();
   #isBurstOver = false;
 
   constructor(options: CallQueueOptions) {
@@ -97,14 +97,14 @@ export class CallQueue implements Load {
     weight: number,
   ): Promise<Answer> {
     const names = this.isFull && !kind.isUrgent?.(request) ? kind.namesOf(request) : undefined;
-    const line = kind.lineOf?.(request) ?? "check";
-    if (names === undefined || this.#joinBurst(line, names)) {
+    const callClass = kind.classOf?.(request) ?? "check";
+    if (names === undefined || this.#joinBurst(callClass, names)) {
       const answer = kind.send(request);
       this.#inFlight += weight;
       return new PendingCall(timeout, kind, request, this).wait(answer, weight);
     }
     const call = new PendingCall(timeout, kind, request, this);
-    const count = this.#waiting.push({ call, kind, weight, line, names } as Waiting);
+    const count = this.#waiting.push({ call, kind, weight, callClass, names } as Waiting);
     if (count > WAITING_FACTOR * this.#maxInFlight) {
       this.#sort();
       for (const last of this.#waiting.splice(KEPT_SHARE * count))
@@ -114,12 +114,12 @@ export class CallQueue implements Load {
   }
 
   /** Returns whether a call may be sent as a part of a burst: it must bring a new key. */
-  #joinBurst(line: QueueLine, names: readonly string[]): boolean {
+  #joinBurst(callClass: CallClass, names: readonly string[]): boolean {
     if (this.#isBurstOver || this.#inFlight >= BURST_IN_FLIGHT) return false;
-    const known = this.#burst.get(line) ?? new Set();
+    const known = this.#burst.get(callClass) ?? new Set();
     const { size } = known;
     for (const name of names) known.add(name);
-    this.#burst.set(line, known);
+    this.#burst.set(callClass, known);
     return known.size > size;
   }
 
@@ -173,7 +173,8 @@ export class CallQueue implements Load {
   #sort(): void {
     const waiting = this.#waiting.filter(({ call }) => !call.isOver && call.age < TOO_OLD);
     const ranks = new Map<readonly string[], number>();
-    for (const calls of Map.groupBy(waiting, ({ line }) => line).values()) rankLists(calls, ranks);
+    for (const calls of Map.groupBy(waiting, ({ callClass }) => callClass).values())
+      rankLists(calls, ranks);
     const groups = Map.groupBy(waiting, ({ call, names }) => ranks.get(names)! + call.age);
     this.#waiting = [...groups].sort(([a], [b]) => a - b).flatMap(([, calls]) => calls);
   }

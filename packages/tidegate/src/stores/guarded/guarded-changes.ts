@@ -55,7 +55,7 @@ export class GuardedChanges {
       return this.#options.store.run(command);
     },
     namesOf: ({ command }) => partsOf(command).map(nameOfPart),
-    lineOf: () => "change",
+    classOf: () => "change",
     // These return units that the store has granted, so callers cannot make more of them than it answers.
     isUrgent: ({ command }) =>
       command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,

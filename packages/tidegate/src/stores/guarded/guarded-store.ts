@@ -266,7 +266,7 @@ export class GuardedStore implements StoreProtocol {
     },
     namesOf: ({ command: { whole, parts } }) =>
       whole === undefined ? parts.map(nameOfPart) : namesOfList(whole),
-    lineOf: ({ command }) => (command.chargeDenied ? "charge" : "check"),
+    classOf: ({ command }) => (command.chargeDenied ? "charge" : "check"),
     known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
     fallback: (routed, error) => {
       const outcome =

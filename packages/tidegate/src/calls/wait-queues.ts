@@ -1,14 +1,14 @@
-// The requests of this process that wait in schedule(). Each stands in the line of one of its keys: the last one that
-// denied it. Only the first of a line asks the limiter, so a key that is exhausted holds up no other key.
-// A list that moves on keeps its place in its earlier lines for a while. Otherwise it might never find all keys free.
+// The requests of this process that wait in schedule(). Each stands in the FIFO wait queue of one of its keys: the last
+// one that denied it. Only the head of a queue asks the limiter, so a key that is exhausted holds up no other key.
+// A list that moves on keeps its place in its earlier queues for a while. Otherwise it might never find all keys free.
 
 import { LinkedList } from "../algorithms/linked-list.ts";
 import type { Decision } from "../decision.ts";
 import type { Timer } from "../ports/timer.ts";
 
-export interface Line {
+export interface WaitQueue {
   readonly name: string;
-  /** In the order of arrival. An array would take quadratic time for a long line. */
+  /** In the order of arrival. An array would take quadratic time for a long queue. */
   readonly waiters: LinkedList<Waiter>;
   /** Why the first one waits; undefined while it asks the limiter. */
   denial: Decision | undefined;
@@ -18,14 +18,14 @@ export class Waiter {
   /** The names of its keys, by request. */
   readonly names: readonly string[];
   readonly arrival: number;
-  line: Line | undefined;
+  queue: WaitQueue | undefined;
   before: Waiter | undefined;
   after: Waiter | undefined;
   /** Whether `wake` was called since the last pause. */
   isWoken = false;
   /** For a list: the milliseconds for which each key has denied it. */
   waitedMs: Map<string, number> | undefined;
-  /** Each gives up one of its places in other lines. */
+  /** Each gives up one of its places in other queues. */
   releases: (() => void)[] | undefined;
   #resume: (() => void) | undefined;
 
@@ -34,7 +34,7 @@ export class Waiter {
     this.arrival = arrival;
   }
 
-  /** Its places in other lines share this function. In a Worker, `aliveUs` is the time of its last heartbeat. */
+  /** Its places in other queues share this function. In a Worker, `aliveUs` is the time of its last heartbeat. */
   readonly wake: { (): void; aliveUs?: number } = () => {
     this.isWoken = true;
     this.#resume?.();
@@ -58,38 +58,38 @@ export class Waiter {
   }
 }
 
-export class WaitingLines {
-  readonly #lines = new Map<string, Line>();
-  /** Number of waiters in all lines. */
+export class WaitQueues {
+  readonly #queues = new Map<string, WaitQueue>();
+  /** Number of waiters in all queues. */
   size = 0;
 
-  /** Returns the first of one of the waiter's lines, if that came earlier. */
+  /** Returns the head of one of the waiter's queues, if that came earlier. */
   ahead({ names, arrival }: Waiter): Waiter | undefined {
     return names.map((name) => this.first(name)).find((one) => one && one.arrival < arrival);
   }
 
   first(name: string): Waiter | undefined {
-    return this.#lines.get(name)?.waiters.first;
+    return this.#queues.get(name)?.waiters.first;
   }
 
-  /** Moves a waiter to its place in a line. */
-  join(waiter: Waiter, name: string): Line {
-    if (waiter.line?.name === name) return waiter.line;
+  /** Moves a waiter to its place in a queue. */
+  join(waiter: Waiter, name: string): WaitQueue {
+    if (waiter.queue?.name === name) return waiter.queue;
     this.leave(waiter);
-    const line = this.#lines.get(name) ?? { name, waiters: new LinkedList(), denial: undefined };
-    let before = line.waiters.last;
+    const queue = this.#queues.get(name) ?? { name, waiters: new LinkedList(), denial: undefined };
+    let before = queue.waiters.last;
     while (before !== undefined && before.arrival > waiter.arrival) before = before.before;
-    line.waiters.insertAfter(before, waiter);
-    this.#lines.set(name, line);
+    queue.waiters.insertAfter(before, waiter);
+    this.#queues.set(name, queue);
     this.size += 1;
-    waiter.line = line;
-    return line;
+    waiter.queue = queue;
+    return queue;
   }
 
-  /** Keeps a place in the other lines of a list, each for as long as it has waited there. */
+  /** Keeps a place in the other queues of a list, each for as long as it has waited there. */
   keepPlaces(waiter: Waiter, timer: Timer): void {
     this.releasePlaces(waiter);
-    const others = [...(waiter.waitedMs ?? [])].filter(([name]) => name !== waiter.line!.name);
+    const others = [...(waiter.waitedMs ?? [])].filter(([name]) => name !== waiter.queue!.name);
     waiter.releases = others.map(([name, ms]) => {
       const place = Object.assign(new Waiter([], waiter.arrival), { wake: waiter.wake });
       this.join(place, name);
@@ -106,17 +106,17 @@ export class WaitingLines {
   }
 
   leave(waiter: Waiter): void {
-    const { line, before } = waiter;
-    if (line === undefined) return;
-    line.waiters.remove(waiter);
-    waiter.line = undefined;
+    const { queue, before } = waiter;
+    if (queue === undefined) return;
+    queue.waiters.remove(waiter);
+    waiter.queue = undefined;
     this.size -= 1;
-    if (line.waiters.first === undefined) this.#lines.delete(line.name);
-    else if (before === undefined) line.waiters.first.wake();
+    if (queue.waiters.first === undefined) this.#queues.delete(queue.name);
+    else if (before === undefined) queue.waiters.first.wake();
   }
 
-  /** Lets the first of each line ask again; without names, of all lines. */
-  wake(names: Iterable<string> = this.#lines.keys()): void {
+  /** Lets the head of each queue ask again; without names, of all queues. */
+  wake(names: Iterable<string> = this.#queues.keys()): void {
     for (const name of names) this.first(name)?.wake();
   }
 }
