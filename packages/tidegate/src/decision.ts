@@ -304,7 +304,7 @@ export function createBlocked(
 
 /**
  * By denial of a fair share: the microseconds until the key alone could be allowed. Its `retryAfterMs` may be longer,
- * for a back-off or for other keys of its list.
+ * for a backoff or for other keys of its list.
  */
 export const EARLIEST_US = new WeakMap<Decision, number>();
 

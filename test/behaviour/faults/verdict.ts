@@ -178,7 +178,7 @@ function wrongRecovery(reports: readonly ModeReport[]): string[] {
     });
 }
 
-/** A circuit must wait for its back-off before it probes. */
+/** A circuit must wait for its backoff before it probes. */
 function wrongProbes(events: readonly CircuitEvent[]): string[] {
   const last = new Map<string, CircuitEvent>();
   const opened = new Map<string, number>();

@@ -25,7 +25,7 @@ for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
 for (const [seed, name] of [
   [166, "a busy node returns its units in time"],
   [1336, "a node returns a grant in time that expired on its way"],
-  [4916, "a node in its back-off asks again for units that it has returned"],
+  [4916, "a node in its backoff asks again for units that it has returned"],
 ] as const) {
   test(name, async () => {
     const { wrong, checks } = await runSeed(seed);

@@ -89,7 +89,7 @@ describe("a store that fails on command", () => {
     ]);
   });
 
-  test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", {
+  test("trap 8: an outage of an hour with ever new keys costs one probe per backoff step, and no memory", {
     skip: onlyLong,
   }, async () => {
     const { limiter, store, timer, goDown } = createGuardedLimiter(POLICIES);

@@ -282,7 +282,7 @@ test("the files and the command of the page give a 429, and requests pass withou
   assert.equal(await run(block("for i")), "200\n200\n200\n429\n");
   await service.stop();
   assert.equal(await run(block("for i")), "200\n".repeat(4));
-  // Envoy derives a timeout for each try from the back-off. It must not be shorter than that of the filter.
+  // Envoy derives a timeout for each try from the backoff. It must not be shorter than that of the filter.
   const timeouts = new Set<unknown>();
   const standIn = createHttp2Server(({ headers }, response) => {
     timeouts.add(headers["x-envoy-expected-rq-timeout-ms"]);

@@ -26,14 +26,14 @@ type Request =
   | { readonly kind: "report" };
 
 /** After a failed request, a peer is not the primary for this long. */
-const BACK_OFF_MS = 5_000;
+const BACKOFF_MS = 5_000;
 const SIGNATURE_BYTES = 32;
 /** Signed with each request, so that no other signed message passes as one. */
 const REQUEST = Buffer.from("admin request");
 
 export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Cluster {
   const { transport, peers, secret = "", timers } = options;
-  const backOffs = new Map<string, number>();
+  const backoffs = new Map<string, number>();
   let turn = 0;
   transport.serve(async (bytes) => {
     const request = verify<Request>(secret, REQUEST, bytes);
@@ -51,10 +51,10 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
       const context = bytes.subarray(0, SIGNATURE_BYTES);
       const { value, error } = verify<{ value: Value; error?: string }>(secret, context, response);
       if (error !== undefined) throw new Error(error);
-      backOffs.delete(address);
+      backoffs.delete(address);
       return value;
     } catch (cause) {
-      backOffs.set(address, timers.now() + BACK_OFF_MS);
+      backoffs.set(address, timers.now() + BACKOFF_MS);
       throw new Error(`peer ${address}: ${messageOf(cause)}`, { cause });
     }
   }
@@ -69,8 +69,8 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
       .sort();
   /** Returns undefined if this node is the primary. */
   const findPrimary = () => {
-    for (const [address, endMs] of backOffs) if (endMs <= timers.now()) backOffs.delete(address);
-    return addressesOf("reachable").find((one) => one < transport.address && !backOffs.has(one));
+    for (const [address, endMs] of backoffs) if (endMs <= timers.now()) backoffs.delete(address);
+    return addressesOf("reachable").find((one) => one < transport.address && !backoffs.has(one));
   };
   return {
     primary() {

@@ -7,10 +7,10 @@ import { createHinted, type Decision } from "../../decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
 
-/** Cap on the wait that sets a back-off, since another node may return units earlier. */
-const BACK_OFF_US_MAX = 900_000;
+/** Cap on the wait that sets a backoff, since another node may return units earlier. */
+const BACKOFF_US_MAX = 900_000;
 
-/** Denials from memory outlast the back-off by up to this long, so that the next answer can arrive meanwhile. */
+/** Denials from memory outlast the backoff by up to this long, so that the next answer can arrive meanwhile. */
 const LEAD_US_MAX = 50_000;
 
 /** The key's state for one cost, if `missing` of its units are not held. */
@@ -25,8 +25,8 @@ interface CostState {
 
 /** How far a grant fell short. */
 interface Shortfall {
-  /** Factor on the back-off time; 0 if the store granted everything. */
-  readonly backOff: number;
+  /** Factor on the backoff time; 0 if the store granted everything. */
+  readonly backoff: number;
   /** The request's `smallest`, if the store granted nothing for lack of that many units. Else 0. */
   readonly denied: number;
 }
@@ -41,20 +41,20 @@ export class LastAnswer {
   readonly #heldByOthers: number;
   readonly #denied: number;
   readonly #policy: Policy;
-  /** Kept only for the denials of a back-off. */
+  /** Kept only for the denials of a backoff. */
   readonly #state: State | undefined;
   /** The key's numbers after the grant. */
   readonly #decision: Decision;
   readonly #nearRemaining: number;
-  /** Length of the back-off, in which the store is not asked and costs beyond the held units are denied. */
-  #backOffUs = 0;
+  /** Length of the backoff, in which the store is not asked and costs beyond the held units are denied. */
+  #backoffUs = 0;
   /** Cached for the last cost. Undefined until needed, since most answers never need it. */
   #costState: CostState | undefined;
 
   constructor(
     policy: Policy,
     { decision, lease, at }: Outcome,
-    { backOff, denied }: Shortfall,
+    { backoff, denied }: Shortfall,
     now: number,
   ) {
     this.#denied = denied;
@@ -66,24 +66,24 @@ export class LastAnswer {
     const state = createState(lease!.numbers, at);
     this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)] ?? 0;
     this.resetUs = longestReset(policy.limits, state);
-    if (backOff === 0) return;
+    if (backoff === 0) return;
     this.#state = state;
     const leastUs = policy.syncIntervalMs * 1_000;
     const { waitUs } = this.#costStateFor(denied || 1, denied || 1, 0);
-    this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
-    // A caller that waits for the end of a block must not find a back-off then.
-    if (this.#blockedUs > 0) this.#backOffUs = Math.min(this.#backOffUs, this.#blockedUs);
+    this.#backoffUs = backoff * Math.max(leastUs, Math.min(waitUs, BACKOFF_US_MAX));
+    // A caller that waits for the end of a block must not find a backoff then.
+    if (this.#blockedUs > 0) this.#backoffUs = Math.min(this.#backoffUs, this.#blockedUs);
   }
 
-  /** Whether the back-off is still running. */
+  /** Whether the backoff is still running. */
   isBackingOff(now: number): boolean {
     const age = now - this.receivedAt;
-    return age >= 0 && age < this.#backOffUs;
+    return age >= 0 && age < this.#backoffUs;
   }
 
-  /** Ends the back-off, because units may have come back early. */
-  endBackOff(): void {
-    this.#backOffUs = 0;
+  /** Ends the backoff, because units may have come back early. */
+  endBackoff(): void {
+    this.#backoffUs = 0;
   }
 
   /** Creates the decision for an allowed cost, with `held` units left on this node. */
@@ -112,14 +112,14 @@ export class LastAnswer {
    * @param returned units of this node that have expired since the answer, and go back to the store.
    */
   denial(cost: number, held: number, returned: number, now: number): Decision | undefined {
-    if (this.#backOffUs === 0) return undefined;
+    if (this.#backoffUs === 0) return undefined;
     const age = now - this.receivedAt;
     const missing = cost - held;
     const { waitUs, decision } = this.#costStateFor(cost, missing, returned);
     const leadUs =
       this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
-    // The store was not asked for fewer units, so the back-off does not apply to them.
-    const leftUs = Math.max(missing < this.#denied ? 0 : this.#backOffUs + leadUs, waitUs) - age;
+    // The store was not asked for fewer units, so the backoff does not apply to them.
+    const leftUs = Math.max(missing < this.#denied ? 0 : this.#backoffUs + leadUs, waitUs) - age;
     if (age < 0 || leftUs <= 0) return undefined;
     const { shadow } = this.#policy;
     const leftInStore = this.#denied > 0 ? decision.remaining : 0;
@@ -163,7 +163,7 @@ export class LastAnswer {
     const verdict = { cost: missing, wait, waits, blockedUs, source: "lease" } as const;
     const held = this.#heldByOthers + returned;
     const decision = createHinted(this.#policy, this.#decision.key, this.#state!, verdict, held);
-    // Held units may come back at any time, so only the back-off delays the next request to the store.
+    // Held units may come back at any time, so only the backoff delays the next request to the store.
     const waitUs = decision.onlyHeld ? 0 : Math.min(wait, 1_000 * (decision.retryAfterMs || wait));
     this.#costState = { cost, missing, returned, waitUs, decision };
     return this.#costState;

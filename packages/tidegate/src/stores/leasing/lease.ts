@@ -25,7 +25,7 @@ const LOW_S = 0.02;
 const RENEW_SHARE = 0.8;
 
 /**
- * Units go back after a lifetime without demand, less this time. It allows for a sweep and for the back-off of
+ * Units go back after a lifetime without demand, less this time. It allows for a sweep and for the backoff of
  * another node, which so gets them within a lifetime.
  */
 const HAND_OVER_US = 500_000;
@@ -34,7 +34,7 @@ const HAND_OVER_US = 500_000;
 const BUSY_UNITS = 3;
 
 /**
- * Largest random extension of a back-off, as a share. Without it, a node whose requests always follow those of others
+ * Largest random extension of a backoff, as a share. Without it, a node whose requests always follow those of others
  * would get less.
  */
 const JITTER = 0.25;
@@ -167,7 +167,7 @@ export class Lease {
     return this.#unreported > 0 || this.held.hasReturns(now);
   }
 
-  /** Whether an idle lease must be kept: in its back-off, in debt, and for one more lifetime if it can deny a retry. */
+  /** Whether an idle lease must be kept: in its backoff, in debt, and for one more lifetime if it can deny a retry. */
   mustStay(now: number): boolean {
     if (this.isDropped) return false;
     if (this.isBackingOff(now) || this.debtEndsAt > now) return true;
@@ -175,14 +175,14 @@ export class Lease {
     return isRecent && this.#denial(1, now) !== undefined;
   }
 
-  /** Whether the lease is in its back-off time, in which the store is not asked. */
+  /** Whether the lease is in its backoff time, in which the store is not asked. */
   isBackingOff(now: number): boolean {
     return this.#answer?.isBackingOff(now) === true;
   }
 
-  /** Ends the back-off, because units may have come back early, for example by a refund. */
-  endBackOff(): void {
-    this.#answer?.endBackOff();
+  /** Ends the backoff, because units may have come back early, for example by a refund. */
+  endBackoff(): void {
+    this.#answer?.endBackoff();
   }
 
   /** Creates the decision for a cost that was just spent. */
@@ -213,7 +213,7 @@ export class Lease {
   #denial(cost: number, now: number): Decision | undefined {
     const held = this.held.unitsAt(now);
     // The last answer counts returned units as taken, so its wait would be too long. If they cover the cost, the
-    // store is asked even in a back-off.
+    // store is asked even in a backoff.
     if (held < this.#unspent && (cost <= this.#unspent || !this.isBackingOff(now)))
       return undefined;
     return this.#answer?.denial(cost, held, Math.max(this.#unspent - held, 0), now);
@@ -302,12 +302,12 @@ export class Lease {
     const { ask } = request;
     const { units, debt, blockedUs } = outcome.lease!;
     const isShort = units < ask.want || units < request.missing;
-    const backOff = isShort ? 1 + JITTER * chance : 0;
+    const backoff = isShort ? 1 + JITTER * chance : 0;
     const denied = units === 0 ? ask.smallest! : 0;
-    const answer = new LastAnswer(this.policy, outcome, { backOff, denied }, now);
+    const answer = new LastAnswer(this.policy, outcome, { backoff, denied }, now);
     this.debt.endReport(ask.owed, true);
     this.requestedAt = request.requestedAt;
-    // A request that wants no units cannot be denied any, so its answer must not end a back-off.
+    // A request that wants no units cannot be denied any, so its answer must not end a backoff.
     if (ask.want > 0) this.#answer = answer;
     // An answer that arrives during a reset may describe the key before it.
     const wasReset = this.debtEndsAt === Number.POSITIVE_INFINITY && this.debt.isBeingReset;

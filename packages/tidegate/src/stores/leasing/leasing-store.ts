@@ -104,7 +104,7 @@ export class LeasingStore implements StoreProtocol {
     } finally {
       // The units that came back may allow a request that was denied before.
       for (const { policy, key } of partsOf(command))
-        this.#keeper.find(policy.name, key)?.endBackOff();
+        this.#keeper.find(policy.name, key)?.endBackoff();
     }
   }
 

@@ -121,7 +121,7 @@ for (const policy of ANSWERS) {
   });
 }
 
-test("deny returns the time of the next probe, for each step of the back-off", async () => {
+test("deny returns the time of the next probe, for each step of the backoff", async () => {
   const { limiter, timer, goDown } = createGuardedLimiter();
   await goDown();
   for (const wait of [50, 100, 200, 250, 250]) {

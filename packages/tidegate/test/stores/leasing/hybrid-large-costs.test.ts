@@ -46,7 +46,7 @@ test("while a large cost is denied, the rest is shown, and a small cost gets it 
 test("a small cost that arrives during a denied request is not denied with it", async () => {
   const nodes = createHybridNodes([fixedWindow({ limit: 9, window: "36500d" })]);
   await flood(nodes, 3_000);
-  // The back-off is over then, so the next denial asks the store in the background.
+  // The backoff is over then, so the next denial asks the store in the background.
   await nodes.timer.advanceMs(950);
   const { run } = nodes.store;
   let small: Promise<{ allowed: boolean }> | undefined;

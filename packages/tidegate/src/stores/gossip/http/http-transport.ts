@@ -82,7 +82,7 @@ export interface HttpTransportOptions {
     readonly connections?: PeerConnections;
     /** Hooks for lost and rejected messages, and for DNS lookups. Default: none. */
     readonly telemetry?: HttpTransportTelemetry;
-    /** Timer for timeouts and back-offs. Default: real time. */
+    /** Timer for timeouts and backoffs. Default: real time. */
     readonly timer?: Timer;
   };
 }

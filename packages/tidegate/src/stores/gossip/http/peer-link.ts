@@ -1,4 +1,4 @@
-// Sends messages to one peer, with a short queue, a timeout for each request, and a back-off after a failure.
+// Sends messages to one peer, with a short queue, a timeout for each request, and a backoff after a failure.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Timer } from "../../../ports/timer.ts";
@@ -13,8 +13,8 @@ export const MAX_IN_FLIGHT = 4;
 export const TIMEOUT_MS = 2_000;
 /** Time without an answer after which `reason` is set. A peer may count as unreachable before the timeout passes. */
 export const QUIET_MS = 500;
-const BACK_OFF_MS_MIN = 100;
-const BACK_OFF_MS_MAX = 1_000;
+const BACKOFF_MS_MIN = 100;
+const BACKOFF_MS_MAX = 1_000;
 
 /**
  * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it rejected the
@@ -47,16 +47,16 @@ export class PeerLink {
   readonly #inFlight = new Set<Promise<void>>();
   /** Failures in a row. */
   #failures = 0;
-  /** Cancels the timer that ends the back-off; undefined if there is no back-off. */
-  #cancelBackOff: (() => void) | undefined;
+  /** Cancels the timer that ends the backoff; undefined if there is no backoff. */
+  #cancelBackoff: (() => void) | undefined;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
   }
 
-  /** Sends a message, or gives it up: at once during a back-off, else by the queue's limit or the timeout. */
+  /** Sends a message, or gives it up: at once during a backoff, else by the queue's limit or the timeout. */
   send(message: Uint8Array): void {
-    if (this.#cancelBackOff !== undefined) {
+    if (this.#cancelBackoff !== undefined) {
       this.#options.lost("unreachable");
       return;
     }
@@ -74,8 +74,8 @@ export class PeerLink {
 
   /** Gives up all messages that wait, and backs off for good. */
   close(): void {
-    this.#cancelBackOff?.();
-    this.#cancelBackOff = () => undefined;
+    this.#cancelBackoff?.();
+    this.#cancelBackoff = () => undefined;
     this.#dropQueue();
   }
 
@@ -155,11 +155,11 @@ export class PeerLink {
     this.reason = clip(error.message || (error as NodeJS.ErrnoException).code || error.name);
     this.#options.lost("unreachable");
     this.#dropQueue();
-    if (this.#cancelBackOff !== undefined) return;
-    const backOffMs = Math.min(BACK_OFF_MS_MIN * 2 ** this.#failures, BACK_OFF_MS_MAX);
+    if (this.#cancelBackoff !== undefined) return;
+    const backoffMs = Math.min(BACKOFF_MS_MIN * 2 ** this.#failures, BACKOFF_MS_MAX);
     this.#failures += 1;
-    this.#cancelBackOff = this.#options.timer.after(backOffMs, () => {
-      this.#cancelBackOff = undefined;
+    this.#cancelBackoff = this.#options.timer.after(backoffMs, () => {
+      this.#cancelBackoff = undefined;
     });
   }
 
