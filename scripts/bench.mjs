@@ -3,19 +3,25 @@
 
 import { delimiter, join } from "node:path";
 import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
-import { installPeers } from "./programs/peers.mjs";
+import { installEsbuild, installPeers } from "./programs/peers.mjs";
 import { ENVOY, installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
 const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));
+const peers = {};
 if (
   names.length === 0 ||
-  names.some((name) => ["service", "frontends", "proxies", "latency", "size"].includes(name))
+  names.some((name) => ["service", "frontends", "proxies", "latency"].includes(name))
 ) {
   ensurePackages();
-  process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(installPeers());
+  Object.assign(peers, installPeers());
 }
+if (names.includes("bundle")) {
+  ensurePackages();
+  peers.esbuild = installEsbuild();
+}
+process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(peers);
 if (names.some((name) => name.startsWith("quota") || ["proxies", "adaptive"].includes(name))) {
   ensurePackages();
   const problem = installPythonPackage(ENVOY);

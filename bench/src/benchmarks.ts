@@ -5,6 +5,7 @@ import { algorithmsBenchmark, callsBenchmark } from "./algorithms/benchmark.ts";
 import { sizeBenchmark } from "./algorithms/size.ts";
 import { batchingBenchmark } from "./batching/benchmark.ts";
 import type { Benchmark } from "./benchmark.ts";
+import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
@@ -61,4 +62,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   savedCountsBenchmark,
   restartsBenchmark,
   turnsBenchmark,
+  bundleBenchmark,
 ];

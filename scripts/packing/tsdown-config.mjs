@@ -32,10 +32,6 @@ const common = {
 /** Code that several entry points use stands in shared chunks, so each class exists once. */
 const library = {
   ...common,
-  // Names and comments stay. The bundle of an application becomes 700 bytes smaller than its own minifier makes it.
-  minify: { compress: true, mangle: false, codegen: { removeWhitespace: false } },
-  inputOptions: { optimization: { inlineConst: { mode: "all", pass: 2 } } },
-  define: { "Number.POSITIVE_INFINITY": "Infinity" },
   outputOptions: {
     chunkFileNames: "chunks/[name]-[hash].js",
     esModule: true,
@@ -50,7 +46,7 @@ const commonJs = {
   format: "cjs",
   outDir: "dist/cjs",
   // Its only use is createRequire(), which also accepts a path.
-  define: { ...library.define, "import.meta.url": "__filename" },
+  define: { "import.meta.url": "__filename" },
 };
 
 /** For programs that embed the service. They share the library with it, so no other package is bundled. */

@@ -28,7 +28,6 @@ export function installPeers() {
     nginx: found(inDebian, DEBIAN_BIN, "nginx"),
     "redis-benchmark": found(inDebian, DEBIAN_BIN, "redis-benchmark"),
     ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
-    esbuild: installEsbuild(),
     throttlecrab: {
       ...found(crab, cargoDirectory(THROTTLECRAB), "throttlecrab-server"),
       version: THROTTLECRAB.split("@")[1],
@@ -40,7 +39,8 @@ export function installPeers() {
   };
 }
 
-function installEsbuild() {
+/** Returns the path of the bundler, or the reason why it is missing. */
+export function installEsbuild() {
   const prefix = cacheDirectory("npm", ESBUILD);
   const directory = join(prefix, "node_modules", ".bin");
   const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, ESBUILD];

@@ -7,7 +7,7 @@ import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import { sendAtRandom } from "../quota/real-envoys.ts";
 import { barsOf } from "../report/figures.ts";
-import { figure, type Goal, type Measurement } from "../report/section.ts";
+import { type Bound, figure, type Measurement } from "../report/section.ts";
 import { percentile } from "../report/statistics.ts";
 import { CAPACITY, MEAN_MS, WORKERS } from "./backend.ts";
 
@@ -85,7 +85,7 @@ export const adaptiveBenchmark: Benchmark = {
       measurements: Array.from(phases, ([name, samples]) =>
         rowOf(name, samples[index]!, { seconds, unloadedMs }),
       ),
-      goals: CONTENDERS.slice(-2).flatMap(({ name }) => goalsOf(name, load)),
+      bounds: CONTENDERS.slice(-2).flatMap(({ name }) => boundsOf(name, load)),
     }));
   },
   charts(sections) {
@@ -162,13 +162,17 @@ function rowOf(
   };
 }
 
-function goalsOf(contender: string, load: number): Goal[] {
-  const goal = (column: string, bound: Partial<Goal>) => ({
+function boundsOf(contender: string, load: number): Bound[] {
+  const bound = (column: string, range: Partial<Bound>) => ({
     title: `${contender}: ${column}`,
     contender,
     column,
-    ...bound,
+    ...range,
   });
-  if (load < 1) return [goal(DENIED, { atMost: 0 })];
-  return [goal(GOODPUT, { atLeast: 0.9 }), goal(RATIO, { atMost: 3 }), goal(HIGH, { atLeast: 99 })];
+  if (load < 1) return [bound(DENIED, { atMost: 0 })];
+  return [
+    bound(GOODPUT, { atLeast: 0.9 }),
+    bound(RATIO, { atMost: 3 }),
+    bound(HIGH, { atLeast: 99 }),
+  ];
 }

@@ -10,14 +10,12 @@ import { WORKLOADS } from "../hybrid/workloads.ts";
 import { type Contender, STARTS, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { describeCheckout, entryPointOf, HERE } from "./checkout.ts";
+import { describeCheckout, entryPointOf, HERE, NO_SLOWER } from "./checkout.ts";
 import { type GrpcSubject, measureGrpc, measureManyKeys, measureStart } from "./grpc.ts";
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
 const CONCURRENCY = 1_024;
 
-/** A ratio above this is not slower: runs of the same code differ by as much. */
-const NO_SLOWER = 0.95;
 const TITLE = "this checkout ÷ the other one";
 const NODE_CPU = "Node CPU per request";
 
@@ -113,7 +111,7 @@ async function runPlace(scenario: Scenario, effort: Effort): Promise<Section> {
       return { contender, unit: "per second", values: values.get(contender)! };
     }),
     comparator: names.there,
-    goals: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+    bounds: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
   };
 }
 
@@ -138,7 +136,7 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
       values,
     })),
     comparator: names.there,
-    goals: [names.here, withToken].map((contender) => ({
+    bounds: [names.here, withToken].map((contender) => ({
       title: `${contender} ÷ the other one`,
       contender,
       against: names.there,
@@ -164,7 +162,7 @@ async function runManyKeys(path: string, names: Names, effort: Effort): Promise<
       values,
     })),
     comparator: names.there,
-    goals: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+    bounds: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
   };
 }
 
@@ -182,7 +180,7 @@ async function runServer(
     how: SERVERS_METHOD,
     measurements: await measureServers(subjects, effort, effort.quick ? 1 : STARTS),
     comparator: names.there,
-    goals: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+    bounds: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
   };
 }
 
@@ -203,13 +201,13 @@ async function runServiceStart(path: string, names: Names, { rounds }: Effort): 
       return { contender, unit: "ms", values: values.get(contender)! };
     }),
     comparator: names.there,
-    goals: [{ title: TITLE, contender: names.here, against: names.there, atMost: 1 / NO_SLOWER }],
+    bounds: [{ title: TITLE, contender: names.here, against: names.there, atMost: 1 / NO_SLOWER }],
   };
 }
 
 /**
  * Compares the processor time for leases. The load is light, so the checkouts run at once, and a slow moment of the
- * machine affects all of them. One after another, the same code differed from itself by as much as the goal allows.
+ * machine affects all of them. One after another, the same code differed from itself by 5 %.
  */
 async function runHybrid(path: string, names: Names, effort: Effort): Promise<Section> {
   const workload = WORKLOADS.at(-1)!;
@@ -246,7 +244,7 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
       return { contender, unit: "µs", values, columns: [{ title: NODE_CPU, unit: "µs", value }] };
     }),
     comparator: names.there,
-    goals: [
+    bounds: [
       { ...noSlower, title: `Redis CPU, ${TITLE}` },
       { ...noSlower, title: `Node CPU, ${TITLE}`, column: NODE_CPU },
     ],

@@ -7,6 +7,9 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 /** Path of this checkout. */
 export const HERE = fileURLToPath(new URL("../../..", import.meta.url));
 
+/** The least speed of this checkout ÷ another one. Smaller differences are noise. */
+export const NO_SLOWER = 0.9;
+
 const SOURCE = "@tidegate/source";
 
 /** The fields of a package.json that name its entry points. */
@@ -30,6 +33,16 @@ export function entryPointOf(checkout: string, subpath: string, folder = "tidega
   if (source === undefined)
     throw new Error(`${checkout} has no entry point "${subpath}" in packages/${folder}`);
   return new URL(source, directory).href;
+}
+
+/**
+ * Returns the options of a policy with which a busy machine does not look like an outage of Redis. Older checkouts call
+ * the timeout `deadline`.
+ */
+export function patientOptionsOf(checkout: string) {
+  const schema = readFileSync(`${checkout}/packages/server/tidegate.schema.json`, "utf8");
+  const timeout = schema.includes('"deadline":') ? "deadline" : "timeout";
+  return { [timeout]: "1s", onStoreFailure: "deny" } as const;
 }
 
 /** Returns the commit of a checkout, and whether it has uncommitted changes. */

@@ -2,10 +2,9 @@
 // of keys, and for Redis its port. Everything else, including the Redis client, comes from this checkout.
 
 import { Redis } from "ioredis";
-import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
-import { entryPointOf } from "./checkout.ts";
+import { entryPointOf, patientOptionsOf } from "./checkout.ts";
 
 const CHUNK = 1_024;
 
@@ -30,7 +29,7 @@ const limit =
     : fixedWindow({ limit: 1_000_000_000, window: "1d" });
 const limiter = createLimiter({
   ...(await storeOption()),
-  policies: patient({ api: { limits: [limit] } }),
+  policies: { api: { limits: [limit], ...patientOptionsOf(checkout!) } },
 });
 
 async function storeOption(): Promise<{ store?: ReturnType<RedisEntryPoint["redisStore"]> }> {

@@ -1,14 +1,10 @@
-// Measures the bytes of a key in memory and in Redis, and those of the library in a bundle.
+// Measures the bytes of a key in memory and in Redis.
 
-import { execFileSync } from "node:child_process";
-import { gzipSync } from "node:zlib";
 import { startRedis } from "../../../test/support/redis-server.ts";
-import { HERE } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import { barOf, count, show } from "../report/figures.ts";
-import { type Measurement, ratio, type Section } from "../report/section.ts";
-import { programOf } from "../service/peers.ts";
+import { type Measurement, ratio } from "../report/section.ts";
 import { ALGORITHMS, FLEXIBLE, HELD, OPEN_RESERVATION } from "./subjects.ts";
 
 const FILE = new URL("./bytes.ts", import.meta.url);
@@ -42,7 +38,6 @@ export const sizeBenchmark: Benchmark = {
     } finally {
       await redis.stop();
     }
-    yield bundleSection();
   },
   answer([memory]) {
     const keysPerByte = ratio(memory!, FLEXIBLE, BUCKET);
@@ -86,22 +81,4 @@ async function measureRow(name: string, hasEntries: boolean, keys: number, ...po
   const value = hasEntries ? ((await weigh(keys / 10, 1 + FURTHER)) - one) / FURTHER : Number.NaN;
   const columns = [{ title: EACH_MORE, unit: "bytes", value }] as const;
   return { contender: name, unit: "bytes", values: [one], columns } as const;
-}
-
-function bundleSection(): Section {
-  const contender = "a limiter with one token bucket";
-  execFileSync("npm", ["run", "build", "tidegate"], {
-    cwd: HERE,
-    stdio: "ignore",
-  });
-  const options = ["--bundle", "--minify", "--platform=neutral"];
-  const input = 'export { createLimiter, tokenBucket } from "tidegate"';
-  const bundle = execFileSync(programOf("esbuild"), options, { input, cwd: HERE });
-  return {
-    title: "Bytes in a bundle",
-    how: "Bundled from the built package and minified by esbuild, then compressed by gzip.",
-    valuesTitle: "size",
-    measurements: [{ contender, unit: "bytes", values: [gzipSync(bundle).length] }],
-    goals: [{ title: `the bundle of ${contender}, compressed`, contender, atMost: 50_000 }],
-  };
 }

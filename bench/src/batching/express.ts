@@ -5,8 +5,7 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import express from "express";
 import { Redis } from "ioredis";
-import { patient } from "../../../test/support/patient.ts";
-import { entryPointOf } from "../against/checkout.ts";
+import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
 import { answerMeasurements } from "../process/answer.ts";
 
 const [checkout, redisPort] = process.argv.slice(2);
@@ -18,7 +17,12 @@ const { rateLimit }: typeof import("tidegate/express") = await load("./express")
 const client = new Redis({ port: Number(redisPort), autoResendUnfulfilledCommands: false });
 const limiter = createLimiter({
   store: redisStore({ client }),
-  policies: patient({ api: { limits: [tokenBucket({ capacity: 1_000_000, refill: "10/s" })] } }),
+  policies: {
+    api: {
+      limits: [tokenBucket({ capacity: 1_000_000, refill: "10/s" })],
+      ...patientOptionsOf(checkout!),
+    },
+  },
 });
 const server = express()
   .use(rateLimit({ limiter, policy: "api", key: (request) => request.url }))

@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { RedisServer } from "../../../test/support/redis-server.ts";
+import { patientOptionsOf } from "../against/checkout.ts";
 import { startServiceOf } from "../against/start-service.ts";
 import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";
 import { encodeCheck, framed } from "../grpc/messages.ts";
@@ -11,13 +12,7 @@ import type { Send } from "../process/load.ts";
 
 const EXPRESS_FILE = new URL("./express.ts", import.meta.url);
 const KEYS = Array.from({ length: 1_000 }, (_, index) => `user:${1_000_000 + index}`);
-const POLICIES = `
-policies:
-  api:
-    limits: [{ algorithm: token-bucket, capacity: 1000000, refill: 10/s }]
-    timeout: 1s
-    onStoreFailure: deny
-`;
+const LIMITS = [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "10/s" }];
 
 export interface ServerKind {
   readonly name: string;
@@ -43,9 +38,10 @@ export const EXPRESS: ServerKind = {
 export const GRPC_FRONTEND: ServerKind = {
   name: "the service over gRPC",
   async start(checkout, redis) {
+    const policies = { api: { limits: LIMITS, ...patientOptionsOf(checkout) } };
     const { pid, grpcPort, stop } = await startServiceOf(
       checkout,
-      `store: ${redis.url}${POLICIES}`,
+      `store: ${redis.url}\npolicies: ${JSON.stringify(policies)}\n`,
     );
     return { pid, connect: () => connectGrpc(grpcPort), stop };
   },

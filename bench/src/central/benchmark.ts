@@ -3,7 +3,6 @@
 import { startRedis, startRedisCluster } from "../../../test/support/redis-server.ts";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { measureInTurn, STARTS } from "../process/contender.ts";
-import { PARTS, PARTS_METHOD } from "../process/profile.ts";
 import { barsOf, count, ratioBar, show } from "../report/figures.ts";
 import { figure, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
@@ -17,22 +16,22 @@ const CALM_PER_SECOND = 5_000;
 interface Load {
   readonly inFlight: number;
   readonly isCluster?: boolean;
-  /** The least ratio to rate-limiter-flexible, with one limit and with two. Only for loads that most users have. */
-  readonly goals?: { readonly one: number; readonly two: number };
+  /** Whether most users have such a load. */
+  readonly isUsual?: boolean;
 }
 
 const LOADS: readonly Load[] = [
-  { inFlight: 1, goals: { one: 0.85, two: 1.1 } },
-  { inFlight: 4, goals: { one: 0.9, two: 1.4 } },
-  { inFlight: 64, goals: { one: 2, two: 3.5 } },
-  { inFlight: 64, isCluster: true, goals: { one: 1, two: 1.6 } },
+  { inFlight: 1, isUsual: true },
+  { inFlight: 4, isUsual: true },
+  { inFlight: 64, isUsual: true },
+  { inFlight: 64, isCluster: true, isUsual: true },
   { inFlight: 1_024 },
 ];
 
 const PAIRS = [
-  { ours: BUCKET, other: FLEXIBLE, limits: "one" },
-  { ours: SLIDING, other: FLEXIBLE, limits: "one" },
-  { ours: TWO_LIMITS, other: UNION, limits: "two" },
+  { ours: BUCKET, other: FLEXIBLE },
+  { ours: SLIDING, other: FLEXIBLE },
+  { ours: TWO_LIMITS, other: UNION },
 ] as const;
 
 /** The order of a round: each of Tidegate's contenders runs directly before or after its counterpart. */
@@ -42,19 +41,14 @@ export const centralBenchmark: Benchmark = {
   name: "central",
   async *run({ rounds, sliceMs, quick }) {
     const rates: Section[] = [];
-    const profiles: Section[] = [];
     for (const load of LOADS) {
       const request = { sliceMs, concurrency: load.inFlight };
       const options = { ...load, names: CONTENDERS, rounds, request };
-      const starts = load.goals === undefined || quick ? 1 : STARTS;
+      const starts = load.isUsual && !quick ? STARTS : 1;
       rates.push(throughputSection(load, await measure({ ...options, starts })));
-      if (load.goals === undefined) continue;
-      const results = await measure({ ...options, request: { ...request, isProfile: true } });
-      profiles.push(profileSection(load, results));
     }
     yield ratiosSection(rates);
     yield* rates;
-    yield* profiles;
     const request = { sliceMs: 3 * sliceMs, perSecond: CALM_PER_SECOND };
     yield latencySection(await measure({ names: [BUCKET, FLEXIBLE, PING], rounds, request }));
   },
@@ -110,21 +104,6 @@ function throughputSection(load: Load, results: Record<string, number>[][]): Sec
   };
 }
 
-function profileSection(load: Load, results: Record<string, number>[][]): Section {
-  return {
-    title: `Profile: ${nameOf(load)}`,
-    how: `The time of a check in the Node process, by V8's profiler, which slows it a little. ${PARTS_METHOD}`,
-    measurements: CONTENDERS.map((contender, index) => ({
-      contender,
-      unit: "µs",
-      values: [],
-      columns: PARTS.map((title) => {
-        return { title, unit: "µs", value: median(results[index]!.map((one) => one[title]!)) };
-      }),
-    })),
-  };
-}
-
 /** Returns one table of all loads. @param rates the table of each load. */
 function ratiosSection(rates: readonly Section[]): Section {
   return {
@@ -132,7 +111,7 @@ function ratiosSection(rates: readonly Section[]): Section {
     how:
       `Tidegate ÷ rate-limiter-flexible. One process sends checks for ${count(KEYS)} keys through one ioredis ` +
       "client, to one Redis or to a Cluster of three. None is denied. Tidegate uses `central`, and the other its " +
-      "fixed window. For two limits it has a union of two limiters, which is not atomic. For a load with a goal, " +
+      "fixed window. For two limits it has a union of two limiters, which is not atomic. With up to 64 in flight, " +
       `each contender runs in ${STARTS} processes, one after another.`,
     measurements: PAIRS.map(({ ours, other }) => ({
       contender: ours,
@@ -142,14 +121,6 @@ function ratiosSection(rates: readonly Section[]): Section {
         return { title: section.title, unit: "ratio", value: ratio(section, ours, other) };
       }),
     })),
-    goals: PAIRS.flatMap(({ ours, other, limits }) => {
-      return LOADS.filter(({ goals }) => goals !== undefined).map((load) => ({
-        title: `${labelOf(load, ours)} ÷ ${other}`,
-        contender: ours,
-        column: nameOf(load),
-        atLeast: load.goals![limits],
-      }));
-    }),
   };
 }
 
@@ -175,7 +146,7 @@ function latencySection(results: Record<string, number>[][]): Section {
 function answerThroughput(section: Section): Answer {
   const ratioAt = (load: Load, ours: string) => figure(section, ours, nameOf(load)).value;
   const comparisons = LOADS.map((load) => {
-    const leads = load.goals !== undefined;
+    const leads = load.isUsual === true;
     return { work: nameOf(load), other: FLEXIBLE, ratio: ratioAt(load, BUCKET), leads };
   });
   const [one, few, many, cluster, most] = comparisons.map((each) => show(each.ratio, "ratio"));

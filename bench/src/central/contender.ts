@@ -9,7 +9,6 @@ import { patient } from "../../../test/support/patient.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
-import { PARTS, profile } from "../process/profile.ts";
 import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
 
 const [which, keyCountText, ...ports] = process.argv.slice(2);
@@ -53,19 +52,14 @@ async function cpuUsOfServers(): Promise<number> {
   return (await Promise.all(servers.map(cpuUsOf))).reduce((sum, us) => sum + us);
 }
 
-answerMeasurements(async ({ sliceMs, concurrency, perSecond, isProfile }) => {
+answerMeasurements(async ({ sliceMs, concurrency, perSecond }) => {
   if (typeof perSecond === "number") {
     return { ...(await openLoop(send, perSecond, sliceMs as number)) };
-  }
-  const load = () => closedLoop(send, concurrency as number, sliceMs as number);
-  if (isProfile) {
-    const { result, shares } = await profile(load);
-    return Object.fromEntries(PARTS.map((part) => [part, (1e6 * shares[part]) / result]));
   }
   const cpuBefore = await cpuUsOfServers();
   const ownBefore = process.cpuUsage();
   const started = performance.now();
-  const answered = await load();
+  const answered = await closedLoop(send, concurrency as number, sliceMs as number);
   const elapsed = (performance.now() - started) / 1_000;
   const own = process.cpuUsage(ownBefore);
   const decisions = answered * elapsed;

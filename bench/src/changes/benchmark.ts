@@ -41,24 +41,22 @@ export const changesBenchmark: Benchmark = {
       await redis.stop();
       rmSync(directory, { recursive: true });
     }
-    const goals = measurements.flatMap(({ contender }) => [
+    const bounds = measurements.flatMap(({ contender }) => [
       {
         title: `${contender}: the slowest change to reach all nodes`,
         contender,
         column: "slowest",
         atMost: 1_000,
-        isPromise: true,
       },
       {
         title: `${contender}: changes ${LOST}`,
         contender,
         column: LOST,
         atMost: 0,
-        isPromise: true,
       },
     ]);
     const how = `${count} blocks, through each node in turn. From the request until all three deny the key.`;
-    yield { title: "From a change to its effect on three nodes", how, measurements, goals };
+    yield { title: "From a change to its effect on three nodes", how, measurements, bounds };
     yield await overridesSection(effort);
   },
 };

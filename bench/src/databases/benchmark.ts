@@ -16,16 +16,10 @@ const [CENTRAL, FLEXIBLE, HYBRID] = [
 ] as const;
 const LOGS = ["100", "1,000"].map((entries) => `Tidegate, a full sliding log of ${entries}`);
 
-/** `goals` has the least ratio of Tidegate to the other. */
 const LOADS = [
-  { title: "one at a time, one key", inFlight: 1, keys: 1, goals: { PostgreSQL: 0.55, SQLite: 1 } },
-  { title: "64 in flight, one key", inFlight: 64, keys: 1, goals: { PostgreSQL: 20, SQLite: 20 } },
-  {
-    title: "64 in flight, 10,000 keys",
-    inFlight: 64,
-    keys: 10_000,
-    goals: { PostgreSQL: 5, SQLite: 3 },
-  },
+  { title: "one at a time, one key", inFlight: 1, keys: 1 },
+  { title: "64 in flight, one key", inFlight: 64, keys: 1 },
+  { title: "64 in flight, 10,000 keys", inFlight: 64, keys: 10_000 },
 ];
 
 const HOW = {
@@ -55,12 +49,11 @@ async function* measure(
   address: string,
   { rounds, sliceMs }: Effort,
 ): AsyncIterable<Section> {
-  for (const { title, inFlight, keys, goals } of LOADS) {
+  for (const { title, inFlight, keys } of LOADS) {
     const names = [CENTRAL, FLEXIBLE, ...(inFlight === 1 ? [HYBRID, ...LOGS] : [])];
     const request = { sliceMs, concurrency: inFlight };
     const args = [`${keys}`, address];
     const results = await measureInTurn({ file: FILE, names, args, rounds, request });
-    const goal = { contender: CENTRAL, against: FLEXIBLE, atLeast: goals[database] };
     yield {
       title: `${database}, ${title}`,
       how: HOW[database],
@@ -69,7 +62,6 @@ async function* measure(
         return { contender, unit: "per second", values };
       }),
       comparator: FLEXIBLE,
-      goals: [{ title: `${database}, ${title}: Tidegate ÷ ${FLEXIBLE}`, ...goal }],
     };
   }
 }

@@ -3,7 +3,7 @@
 import { type ExactnessResult, showExactness } from "../../../test/support/exactness.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { barOf, count, show, shown } from "../report/figures.ts";
-import { figure, type Goal, type Measurement } from "../report/section.ts";
+import { type Bound, figure, type Measurement } from "../report/section.ts";
 
 const FULL = { requests: 110_000, concurrency: 512, roomMs: 30_000 };
 const QUICK = { requests: 10_000, concurrency: 512, roomMs: 10_000 };
@@ -21,7 +21,7 @@ export const exactnessBenchmark: Benchmark = {
         `Expected are ${results.map(({ account }) => account).join(", and ")}.`,
       valuesTitle: "allowed",
       measurements: results.map(rowOf),
-      goals: results.flatMap(promisesOf),
+      bounds: results.flatMap(promisesOf),
     };
   },
   answer([section]) {
@@ -66,8 +66,8 @@ function rowOf({
   return { contender: limit, unit: "units", values: [allowed], columns };
 }
 
-function promisesOf({ limit: contender, expected }: ExactnessResult): Goal[] {
-  const exact = { contender, atLeast: expected, atMost: expected, isPromise: true };
+function promisesOf({ limit: contender, expected }: ExactnessResult): Bound[] {
+  const exact = { contender, atLeast: expected, atMost: expected };
   return [
     { ...exact, title: `central, ${contender}: units allowed` },
     { ...exact, title: `central, ${contender}: units taken in Redis`, column: RECORDED },

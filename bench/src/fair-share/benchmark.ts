@@ -5,7 +5,7 @@ import type { Benchmark } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { Chart } from "../report/chart.ts";
 import { count } from "../report/figures.ts";
-import { figure, type Goal, type Section } from "../report/section.ts";
+import { type Bound, figure, type Section } from "../report/section.ts";
 import type { Orders } from "./node.ts";
 import { measureRedisTime } from "./redis-time.ts";
 import { BUCKET, CROWD, exactShares, LONE, NODES, RATE, type Tenant } from "./tenants.ts";
@@ -83,14 +83,14 @@ function sharesOf(fair: Counts, common: Counts, seconds: number): Section {
       `${WARM_UP_S} s. The flooder asks for 1,000 times its share. Each newcomer has a new key.`,
     valuesTitle: "allowed",
     measurements,
-    goals: measurements.map(({ contender }): Goal => {
+    bounds: measurements.map(({ contender }): Bound => {
       return { title: `${contender}: deviation`, contender, column: DEVIATION, atMost: 5 };
     }),
   };
 }
 
 function totalsOf(crowd: Counts, lone: Counts, seconds: number): Section {
-  const beyond = { atMost: 1, isPromise: true };
+  const beyond = { atMost: 1 };
   const rows = [
     ["the crowd ÷ capacity and refill", "of ideal", crowd("all") / crowd("allowed"), beyond],
     ["a lone key ÷ capacity and refill", "of ideal", lone("all") / lone("allowed"), beyond],
@@ -110,7 +110,7 @@ function totalsOf(crowd: Counts, lone: Counts, seconds: number): Section {
     how: `Of the same run, and of one in which a lone key asks for ${count(LONE[0]!.asks)}/s.`,
     valuesTitle: "measured",
     measurements: rows.map(([contender, unit, value]) => ({ contender, unit, values: [value] })),
-    goals: rows.flatMap(([contender, , , bound]) =>
+    bounds: rows.flatMap(([contender, , , bound]) =>
       bound ? { title: contender, contender, ...bound } : [],
     ),
   };

@@ -53,7 +53,7 @@ async function scenarioSection(
       "the steady phase.",
     valuesTitle: "allowed ÷ ideal",
     measurements: results.map((result) => rowOf(result, cpuWithout)),
-    goals: [{ title: BOUND, contender: "2 against 3", column: BOUND, atMost: 1, isPromise: true }],
+    bounds: [{ title: BOUND, contender: "2 against 3", column: BOUND, atMost: 1 }],
     remarks: [`The latest request was asked ${count(run.latestMs)} ms after it was due.`],
   };
 }

@@ -35,9 +35,9 @@ export const partitionBenchmark: Benchmark = {
         "checks the documented bound of each key, and the recovery after the partition.",
       valuesTitle: "whole run",
       measurements,
-      goals: measurements.map(({ contender }) => {
+      bounds: measurements.map(({ contender }) => {
         const title = `gossip, ${contender}: failed checks of the simulator`;
-        return { title, contender, column: FAILED, atMost: 0, isPromise: true };
+        return { title, contender, column: FAILED, atMost: 0 };
       }),
     };
   },

@@ -43,7 +43,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
   }
   const promise = (contender: string, column: string, atMost: number) => {
     const title = `${workload.title}, ${contender}: ${column}`;
-    return { title, contender, column, atMost, isPromise: true };
+    return { title, contender, column, atMost };
   };
   const deciders = [...results].map(([name, result]) => `- ${NAMES[name]}: ${decidersOf(result)}.`);
   return {
@@ -51,7 +51,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
     how: describe(workload, [...results.values()]),
     valuesTitle: "allowed ÷ ideal",
     measurements: [...results].map(([name, result]) => row(NAMES[name], result)),
-    goals: [promise(NAMES.hybrid, OVER, 0), promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST)],
+    bounds: [promise(NAMES.hybrid, OVER, 0), promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST)],
     remarks: [deciders.join("\n")],
   };
 }

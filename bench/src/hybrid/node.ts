@@ -3,7 +3,7 @@
 
 import { Redis } from "ioredis";
 import type { Decision } from "tidegate";
-import { entryPointOf } from "../against/checkout.ts";
+import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
 import { Histogram } from "../process/histogram.ts";
 import { createSchedule, type Schedule } from "../traffic/schedule.ts";
 import {
@@ -46,10 +46,9 @@ process.on("message", (order: Order | "close") => {
 });
 send({ kind: "ready" });
 
-/** With a long timeout a busy machine does not look like a Redis outage, which is not measured here. */
 function policies(coordination: "local" | "central" | "hybrid") {
   const limits = [tokenBucket({ capacity, refill: `${refillPerSecond}/s` })];
-  const shared = { timeout: "1s", onStoreFailure: "deny" } as const;
+  const shared = patientOptionsOf(checkout);
   const options = { coordination, limits, ...(coordination === "local" ? {} : shared) };
   return Object.fromEntries(POLICIES.map((name) => [name, options]));
 }

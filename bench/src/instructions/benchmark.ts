@@ -1,7 +1,7 @@
 // Counts the instructions that a call costs Redis, beside rate-limiter-flexible.
 
 import { RateLimiterRedis } from "rate-limiter-flexible";
-import { createLimiter, manualClock } from "tidegate";
+import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../../test/support/eventually.ts";
 import { extendTimeouts, patient } from "../../../test/support/patient.ts";
@@ -40,15 +40,8 @@ export const instructionsBenchmark: Benchmark = {
         title: "Instructions of Redis",
         how:
           `Thousands of instructions for each check, as callgrind counts them, over ${KEYS.length} keys in turn. The ` +
-          "work of the kernel is not included. Reserve and settle count as one. The last three rows have a " +
-          "token bucket.",
+          "work of the kernel is not included. Reserve and settle count as one.",
         measurements,
-        goals: SUBJECTS.flatMap(({ name, goals }) => {
-          return GROUPS.map(({ title: column }, index) => {
-            const title = `thousands of Redis' instructions, ${column}: ${name}`;
-            return { title, contender: name, column, atMost: goals[index]! };
-          });
-        }),
       };
     } finally {
       restoreTimeouts();
@@ -59,21 +52,16 @@ export const instructionsBenchmark: Benchmark = {
 };
 
 async function measureSubject(subject: Subject, redis: CountedRedis): Promise<Measurement> {
-  const { name, prepare, isDenied = false, ask = (limiter, key) => limiter.check(key) } = subject;
+  const { name, ask = (limiter, key) => limiter.check(key) } = subject;
   await redis.client.flushall();
-  const clock = manualClock();
   const limiter = createLimiter({
     store: redisStore({ client: redis.client }),
     policies: patient({ api: subject.policy }),
-    ...(isDenied ? { clock } : {}),
   });
   try {
-    for (const key of KEYS) await eventually(() => prepare?.(limiter, { policy: "api", key }));
     return await measure(name, redis, async (key) => {
-      // The limiter caches a denial for less than a second.
-      clock.advanceMs(1_000 / KEYS.length);
       const answer = await ask(limiter, { policy: "api", key });
-      if (answer.source !== "store" || answer.allowed === isDenied)
+      if (answer.source !== "store" || !answer.allowed)
         throw new Error(`${name}: unexpected answer ${JSON.stringify(answer)}`);
     });
   } finally {

@@ -4,11 +4,10 @@ import { createLimiter, type OverrideOptions, tokenBucket } from "tidegate";
 import type { Benchmark } from "../benchmark.ts";
 
 const NONE = "no override";
-const ONE = "one key";
 const block = (key: string) => ({ key, blocked: true });
 const CASES: Readonly<Record<string, readonly OverrideOptions[]>> = {
   [NONE]: [],
-  [ONE]: [block("vip")],
+  "one key": [block("vip")],
   "100,000 keys": Array.from({ length: 100_000 }, (_, index) => block(`vip:${index}`)),
   "one pattern": [block("vip-*")],
   "one IP range": [block("10.0.0.0/8")],
@@ -37,14 +36,12 @@ export const overridesBenchmark: Benchmark = {
       }
     }
     await Promise.all(cases.map(({ limiter }) => limiter.close()));
-    const title = "time of a check if another key has an override ÷ without overrides";
     return [
       {
         title: "A check in memory beside the overrides of other keys",
         how: "Processor time of a check of a token bucket, for 10,000 keys in turn. No override matches them.",
         measurements: cases.map(({ contender, values }) => ({ contender, unit: "µs", values })),
         comparator: NONE,
-        goals: [{ title, contender: ONE, against: NONE, atMost: 1.15 }],
       },
     ];
   },

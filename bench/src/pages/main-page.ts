@@ -5,7 +5,7 @@ import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
 import { ratioBar, show } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
-import { summarizePromises } from "./goals-page.ts";
+import { summarizePromises } from "./promises-page.ts";
 
 /** An answer, and the page in docs/measurements that has its table. */
 type PlacedAnswer = Answer & { readonly page: string };
@@ -30,7 +30,7 @@ export function mainPage(
       "comparisons.",
     ...line(`Level, within ${100 * NOISE} %`, (ratio) => ratio >= 1 - NOISE && ratio <= 1 + NOISE),
     ...line("Behind", (ratio) => ratio < 1 - NOISE),
-    summarizePromises(sections, "measurements/goals.md"),
+    summarizePromises(sections, "measurements/promises.md"),
   ];
   const blocks = [
     "# Benchmarks",

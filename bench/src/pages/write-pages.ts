@@ -8,8 +8,8 @@ import { sectionToMarkdown } from "../report/markdown.ts";
 import { replacePart } from "../report/page.ts";
 import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
-import { goalsPage } from "./goals-page.ts";
 import { mainPage, ratiosChart, readmeSentence } from "./main-page.ts";
+import { promisesPage } from "./promises-page.ts";
 
 const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
 const README_PART = "ratios";
@@ -35,7 +35,7 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
   for (const { name, chart } of answers) {
     write(root, `docs/pictures/benchmarks/${name}.svg`, drawChart(chart));
   }
-  write(root, "docs/measurements/goals.md", wrapProse(goalsPage(sections, SAME_RUN)));
+  write(root, "docs/measurements/promises.md", wrapProse(promisesPage(sections, SAME_RUN)));
   const tables = [
     "# Speed and size, measured",
     `All tables are ${SAME_RUN}. Each contender has a process of its own.`,

@@ -4,21 +4,24 @@ import { show } from "./figures.ts";
 import { judge, type Measurement, ratio, type Section, type Verdict } from "./section.ts";
 import { median } from "./statistics.ts";
 
-/** Writes one section under a heading: its method, its table and its goals. */
+/** Writes one section under a heading: its method, its table and its bounds. */
 export function sectionToMarkdown(section: Section, level = "###"): string {
   const blocks = [`${level} ${section.title}`, section.how, measurementsTable(section)];
   blocks.push(...(section.remarks ?? []));
-  const rows = judge(section).map(verdictRow);
-  if (rows.length > 0) blocks.push(table(["check", "goal", "measured", "result"], rows));
+  const verdicts = judge(section);
+  if (verdicts.length > 0) blocks.push(verdictsTable(verdicts));
   return blocks.join("\n\n");
 }
 
-/** Returns the cells of a goal: its title, its bound, the measured value and the result. */
-export function verdictRow({ goal, value, unit, met }: Verdict): string[] {
-  const { title, atLeast, atMost } = goal;
+export function verdictsTable(verdicts: readonly Verdict[]): string {
+  return table(["check", "bound", "measured", "result"], verdicts.map(verdictRow));
+}
+
+function verdictRow({ bound, value, unit, met }: Verdict): string[] {
+  const { title, atLeast, atMost } = bound;
   const sign = atLeast === atMost ? "=" : atLeast === undefined ? "≤" : "≥";
-  const bound = show((atLeast ?? atMost)!, unit).replace(/\.0+\b|(\.\d*[1-9])0+\b/, "$1");
-  return [title, `${sign} ${bound}`, show(value, unit), met ? "met" : "**missed**"];
+  const limit = show((atLeast ?? atMost)!, unit).replace(/\.0+\b|(\.\d*[1-9])0+\b/, "$1");
+  return [title, `${sign} ${limit}`, show(value, unit), met ? "met" : "**missed**"];
 }
 
 /** Writes a table with aligned columns. */

@@ -1,4 +1,4 @@
-// The results of a benchmark: measurements by round, and goals for them. Ratios are calculated within each round,
+// The results of a benchmark: measurements by round, and bounds for them. Ratios are calculated within each round,
 // before their median. So if the machine was slow for a while, both sides were.
 
 import { median } from "./statistics.ts";
@@ -34,7 +34,7 @@ export interface Column {
 }
 
 /** A bound on a contender's median. With `against`, on the median of its ratio to another contender. */
-export interface Goal {
+export interface Bound {
   /** Names the quantity, for a reader who does not see the table. */
   readonly title: string;
   readonly contender: string;
@@ -43,8 +43,6 @@ export interface Goal {
   readonly against?: string;
   readonly atLeast?: number;
   readonly atMost?: number;
-  /** Whether the bound is a promise to users, and not a goal of speed or size. */
-  readonly isPromise?: boolean;
 }
 
 /** One table of the report. */
@@ -59,29 +57,29 @@ export interface Section {
   readonly comparator?: string;
   /** Whether the ratios are comparator ÷ contender, and not contender ÷ comparator. */
   readonly isInverse?: boolean;
-  readonly goals?: readonly Goal[];
+  readonly bounds?: readonly Bound[];
   /** Sentences with figures of the run. */
   readonly remarks?: readonly string[];
 }
 
-/** A goal and the measured value. */
+/** A bound and the measured value. */
 export interface Verdict {
-  readonly goal: Goal;
+  readonly bound: Bound;
   readonly value: number;
   readonly unit: Unit;
   readonly met: boolean;
 }
 
-/** Compares the goals of a section with its measurements. */
+/** Compares the bounds of a section with its measurements. */
 export function judge(section: Section): Verdict[] {
-  return (section.goals ?? []).map((goal) => {
-    const { contender, column, against } = goal;
+  return (section.bounds ?? []).map((bound) => {
+    const { contender, column, against } = bound;
     const { value, unit } =
       against === undefined
         ? figure(section, contender, column)
         : { value: ratio(section, contender, against, column), unit: "ratio" as const };
-    const met = value >= (goal.atLeast ?? -Infinity) && value <= (goal.atMost ?? Infinity);
-    return { goal, value, unit, met };
+    const met = value >= (bound.atLeast ?? -Infinity) && value <= (bound.atMost ?? Infinity);
+    return { bound, value, unit, met };
   });
 }
 

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { freePort } from "../../../test/support/free-port.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
-import type { Column, Goal, Section } from "../report/section.ts";
+import type { Bound, Column, Section } from "../report/section.ts";
 import { Callers, PER_SECOND, QUOTA } from "./callers.ts";
 import { Node } from "./node.ts";
 
@@ -61,7 +61,7 @@ async function* measure(
         `${count(keys)} keys, and up to ${count(PER_SECOND)} requests a second.` +
         (hasPeers ? " In every third rolling restart, each node starts without its files." : ""),
       measurements: await compare(nodes, callers),
-      goals: [...noneOf(TOO_LOW, nodes), ...noneOf(TOO_HIGH, nodes)],
+      bounds: [...noneOf(TOO_LOW, nodes), ...noneOf(TOO_HIGH, nodes)],
     };
     await callers.sendDuring(() => killInTurn(nodes, times));
     yield {
@@ -70,7 +70,7 @@ async function* measure(
         ? "`kill -9` of one node after the other. One of the kills ends all three at once."
         : "`kill -9`, and a start on the same files.",
       measurements: await compare(nodes, callers),
-      goals: noneOf(TOO_HIGH, nodes),
+      bounds: noneOf(TOO_HIGH, nodes),
     };
   } finally {
     await Promise.all(nodes.map((node) => node.kill()));
@@ -123,8 +123,8 @@ async function compare(nodes: readonly Node[], callers: Callers): Promise<Sectio
   );
 }
 
-function noneOf(column: string, nodes: readonly Node[]): Goal[] {
+function noneOf(column: string, nodes: readonly Node[]): Bound[] {
   return nodes.map(({ name }) => {
-    return { title: `${name}: ${column}`, contender: name, column, atMost: 0, isPromise: true };
+    return { title: `${name}: ${column}`, contender: name, column, atMost: 0 };
   });
 }

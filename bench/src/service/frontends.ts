@@ -1,8 +1,9 @@
 // `npm run bench -- frontends [PATH]`: the processor time of one request through each frontend, here and in that
 // checkout.
 
+import { NO_SLOWER } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
-import type { Goal } from "../report/section.ts";
+import type { Bound } from "../report/section.ts";
 import { startThrottlecrab } from "./peers.ts";
 import {
   CPU,
@@ -16,9 +17,9 @@ import {
   throttlecrabHttpTarget,
 } from "./targets.ts";
 
-function noSlower(contender: string, against: string): Goal {
+function noSlower(contender: string, against: string): Bound {
   const title = `${contender} ÷ the other checkout's`;
-  return { title, contender, against, column: CPU, atMost: 1 / 0.95 };
+  return { title, contender, against, column: CPU, atMost: 1 / NO_SLOWER };
 }
 
 /** @param other path of a checkout whose frontends are measured in the same run. */
@@ -30,7 +31,7 @@ export function createFrontendsBenchmark(other?: string): Benchmark {
       const crab = await startThrottlecrab("http");
       const servers: { stop(): Promise<void> }[] = [crab];
       const targets: Target[] = [];
-      const goals: Goal[] = [];
+      const bounds: Bound[] = [];
       try {
         for (const [checkout, suffix] of checkouts) {
           const service = await startCheckout(checkout);
@@ -41,13 +42,13 @@ export function createFrontendsBenchmark(other?: string): Benchmark {
             ...httpTargets(service),
           ];
           for (const [name, , load] of own) targets.push([name + suffix, service, load]);
-          if (suffix !== "") goals.push(...own.map(([name]) => noSlower(name, name + suffix)));
+          if (suffix !== "") bounds.push(...own.map(([name]) => noSlower(name, name + suffix)));
         }
         yield {
           title: "The frontends of the service",
           how: "The loads of the benchmark `service`, in turn. throttlecrab answers over HTTP.",
           ...(await measure([...targets, throttlecrabHttpTarget(crab)], effort)),
-          goals,
+          bounds,
         };
       } finally {
         await Promise.all(servers.map((server) => server.stop()));

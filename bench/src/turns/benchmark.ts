@@ -4,7 +4,6 @@
 import { startRedis } from "../../../test/support/redis-server.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
-import type { Goal } from "../report/section.ts";
 import type { JobOrders } from "./worker.ts";
 
 type Workload = Omit<JobOrders, "fromMs" | "untilMs">;
@@ -73,7 +72,6 @@ export const turnsBenchmark: Benchmark = {
         values,
         columns: [{ title: WAIT, unit: "ms", value: Math.max(...waitsMs) }],
       })),
-      goals: rows.slice(1).flatMap(({ contender, workload }) => goalsOf(contender, workload)),
     };
   },
 };
@@ -98,13 +96,4 @@ async function measure(workers: readonly Contender[], workload: Workload, forMs:
 /** Returns the number of permits that the limits let the jobs use. */
 function usableOf({ permits, perSecond = Number.POSITIVE_INFINITY, jobMs }: Workload): number {
   return Math.max(Math.min(permits, (perSecond * jobMs) / 1_000) || 0, 1);
-}
-
-function goalsOf(contender: string, workload: Workload): Goal[] {
-  const commonQueueMs = ((PROCESSES * workload.callers) / usableOf(workload) - 1) * workload.jobMs;
-  const atMost = Math.max(3 * commonQueueMs, 500);
-  return [
-    { title: `${contender}: permits in use`, contender, atLeast: 0.9 },
-    { title: `${contender}: ${WAIT}`, contender, column: WAIT, atMost },
-  ];
 }

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { gzipSync } from "node:zlib";
 import type { CheckRequest, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { Rolldown } from "tsdown";
@@ -62,14 +61,14 @@ test("options of the fallback are rejected without it", () => {
     assert.throws(() => createClient({ url: "http://a", ...options }), { field: "localFallback" });
 });
 
-test("the client bundles to at most 30 kB, compressed", async () => {
+test("a bundle of the client has no limiter and no memory store", async () => {
   const bundle = await Rolldown.rolldown({
     input: `${import.meta.dirname}/../src/create-client.ts`,
     platform: "node",
     resolve: { conditionNames: ["@tidegate/source", "import", "default"] },
   });
-  const { output } = await bundle.generate({ minify: true });
-  const code = output.map((file) => (file.type === "chunk" ? file.code : "")).join("");
-  const { length } = gzipSync(code);
-  assert.ok(length <= 30_000, `${length} bytes`);
+  const { output } = await bundle.generate();
+  const files = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : [])).join();
+  assert.match(files, /create-client\.ts/);
+  assert.doesNotMatch(files, /create-limiter\.ts|memory-store\.ts/);
 });

@@ -14,10 +14,9 @@ const SECTION: Section = {
   title: "Some, measured",
   how: "Somehow.",
   measurements: [{ contender: "one", unit: "units", values: [3] }],
-  goals: [
+  bounds: [
     { title: "met", contender: "one", atMost: 3 },
-    { title: "missed", contender: "one", atMost: 2 },
-    { title: "broken", contender: "one", atMost: 0, isPromise: true },
+    { title: "broken", contender: "one", atMost: 0 },
   ],
 };
 
@@ -35,7 +34,7 @@ test("the summary counts wins, and names every other result", () => {
   assert.match(page, /\*\*ahead\*\* in 1 of these 3 /);
   assert.match(page, /Level.*: ?\*\* 0\.97 × X \(c\)\.\n/);
   assert.match(page, /Behind:\*\* 0\.50 × X \(a\)\.\n/);
-  assert.match(page, /0 of 1 checks passed/);
+  assert.match(page, /1 of 2 checks passed/);
   assert.match(page, /\(measurements\/tables\.md#some-measured\)/);
   assert.doesNotMatch(mainPage(RUN, answersOf({ b: 4 }), []), /Level|Behind/);
 });

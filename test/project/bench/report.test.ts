@@ -50,13 +50,13 @@ test("a table without values shows only its columns", () => {
   );
 });
 
-test("a goal can apply to a column, absolute or relative to another contender", () => {
+test("a bound can apply to a column, absolute or relative to another contender", () => {
   const section = {
     title: "Some",
     how: "Somehow.",
     valuesTitle: "each",
     measurements: [row("one", [100], 2, 1_000), row("other", [50], 5, 1_500)],
-    goals: [
+    bounds: [
       { title: "few", contender: "other", column: "commands", atMost: 5 },
       { title: "fewer", contender: "other", column: "commands", against: "one", atMost: 2 },
       { title: "fast", contender: "other", atLeast: 50 },
@@ -74,7 +74,7 @@ test("a goal can apply to a column, absolute or relative to another contender", 
   assert.match(markdown, /\| fewer +\| ≤ 2 × +\| 2.50 × +\| \*\*missed\*\* +\|/);
   const unknown = {
     ...section,
-    goals: [{ title: "", contender: "one", column: "none", atMost: 1 }],
+    bounds: [{ title: "", contender: "one", column: "none", atMost: 1 }],
   };
   assert.throws(() => judge(unknown), /has no column "none"/);
 });

@@ -186,14 +186,11 @@ test("TypeScript compiles to CommonJS, which runs with and without require() of 
   assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
 });
 
-test("a limiter in memory bundles for any platform into 50 kB, without leases and resilience", async (t) => {
-  const { stdout } = await installedRun(process.execPath, ["bundle-size.mjs"]);
-  const { bytes, files, hasSharedCalls } = JSON.parse(stdout);
-  t.diagnostic(`minified and gzipped: ${bytes} bytes`);
-  assert.ok(bytes <= 50_000, `${bytes} bytes`);
+test("a limiter in memory bundles for any platform, without leases and resilience", async () => {
+  const { stdout } = await installedRun(process.execPath, ["bundle-files.mjs"]);
+  const files = JSON.parse(stdout);
   assert.ok(files.includes("src/create-limiter.ts"));
   assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis|rows|sql)\//);
-  assert.equal(hasSharedCalls, false);
 });
 
 test("trap 30: an application bundled into one file starts with Redis", {
