@@ -23,7 +23,13 @@ export const bundleBenchmark: Benchmark = {
       how: "Bundled from the built package and minified by esbuild. The Redis client is not included.",
       valuesTitle: "compressed by gzip",
       measurements: Object.entries(APPLICATIONS).map(([contender, input]): Measurement => {
-        const options = ["--bundle", "--minify", "--platform=neutral", "--external:ioredis"];
+        const options = [
+          "--bundle",
+          "--minify",
+          "--platform=node",
+          "--format=esm",
+          "--external:ioredis",
+        ];
         const bundle = execFileSync(programOf("esbuild"), options, { input, cwd: HERE });
         const columns = [{ title: "not compressed", unit: "bytes", value: bundle.length }] as const;
         return { contender, unit: "bytes", values: [gzipSync(bundle).length], columns };

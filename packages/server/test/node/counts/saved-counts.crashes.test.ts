@@ -9,7 +9,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextTick } from "node:timers/promises";
 import { type Clock, createLimiter, fixedWindow, manualClock, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { SEED } from "../../../../../test/support/seed.ts";
@@ -18,6 +17,7 @@ import {
   type SeededRandom,
 } from "../../../../../test/support/seeded-random.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { settled } from "../../../../tidegate/test/support/manual-timer.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
 import { createLogLines } from "../../service-support.ts";
@@ -119,7 +119,7 @@ class CrashHistory {
     this.#disk.behaviour = {
       directory,
       async delay() {
-        for (let ticks = random.pick([1, 1, 1, 2, 20]); ticks > 0; ticks -= 1) await nextTick();
+        for (let ticks = random.pick([1, 1, 1, 2, 20]); ticks > 0; ticks -= 1) await settled();
       },
       accept: (bytes) => {
         if (this.#isStopping || random.below(8) > 0) return bytes;
@@ -149,7 +149,7 @@ class CrashHistory {
     if (this.#unsureSaves > 0) this.#unsureSaves -= 1;
     else assertAtLeast(this.#kept.crashed, before, "a save has left out counts");
     // Earlier files are removed in the background, before or during the next save.
-    for (let ticks = this.#random.pick([0, 100]); ticks > 0; ticks -= 1) await nextTick();
+    for (let ticks = this.#random.pick([0, 100]); ticks > 0; ticks -= 1) await settled();
   }
 
   /** Goes on from a random moment of a save. */
@@ -165,7 +165,7 @@ class CrashHistory {
   async #stop(): Promise<void> {
     const { files, directory } = this.#service;
     void files.save();
-    for (let ticks = this.#random.below(30); ticks > 0; ticks -= 1) await nextTick();
+    for (let ticks = this.#random.below(30); ticks > 0; ticks -= 1) await settled();
     this.#request();
     this.#isStopping = true;
     await files.close();
