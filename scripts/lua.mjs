@@ -1,5 +1,5 @@
-// `npm run lua`: links the Lua files into script.ts, so that a bundled application reads no files. With --check it only
-// tests whether script.ts is up to date.
+// `npm run lua`: links the Lua files into script.ts, so that a bundled application reads no files. It also writes
+// the same lines for people, as redis-script.lua. With --check it only tests whether both are up to date.
 //
 // Each file names its inputs in its first statement, `local a, b = ...`, and its outputs in its last one. The script
 // has neither statement, so the files share the variables themselves. In lua/main.lua, `link('name')` stands for a
@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { inlineCalls } from "./lua/inline.mjs";
 import { readCode, readModule, replaceNames, withoutFunctions } from "./lua/module.mjs";
 import { defineOnFirstUse } from "./lua/on-first-use.mjs";
+import { readable, withoutNames } from "./lua/readable.mjs";
 import { root } from "./setup/packages.mjs";
 
 const sources = join(root, "packages", "tidegate", "src");
@@ -61,7 +62,8 @@ const linked = readCode(MAIN)
       name,
     ),
   );
-const text = replaceNames(linked, constants).replaceAll(/^ +/gm, "");
+const named = replaceNames(linked, constants).replaceAll(/^ +/gm, "");
+const text = withoutNames(named);
 const sha = createHash("sha1").update(text).digest("hex");
 const module = `// Written by \`npm run lua\` from the files in lua/ and algorithms/. Do not edit.
 
@@ -76,9 +78,19 @@ export const SCRIPT: Script = {
   text: ${JSON.stringify(text)},
 };
 `;
-const target = join(directory, "script.ts");
-if (!process.argv.includes("--check")) writeFileSync(target, module);
-else if (readFileSync(target, "utf8") !== module) {
-  console.error("packages/tidegate/src/stores/redis/script.ts is out of date: run `npm run lua`");
-  process.exit(1);
+const copy = `${readable(named)}
+
+-- Written by \`npm run lua\`. Do not edit. This note stands last so that each line keeps its number.
+-- If an error of Redis names the script ${sha} and "user_script:12", see line 12.
+`;
+const outputs = {
+  "packages/tidegate/src/stores/redis/script.ts": module,
+  "packages/tidegate/redis-script.lua": copy,
+};
+for (const [path, content] of Object.entries(outputs)) {
+  if (!process.argv.includes("--check")) writeFileSync(join(root, path), content);
+  else if (readFileSync(join(root, path), "utf8") !== content) {
+    console.error(`${path} is out of date: run \`npm run lua\``);
+    process.exitCode = 1;
+  }
 }

@@ -40,7 +40,9 @@ export function defineOnFirstUse(modules, earlier, entry) {
     ...[...usual, ...rare].map((one) => [one]),
   ];
   const functions = groups.flat();
-  const elements = new Map(functions.map(({ name }, index) => [name, `F[${index + 1}]`]));
+  const elements = new Map(
+    functions.map(({ name }, index) => [name, `F[${index + 1}]--[[${name}]]`]),
+  );
   const visibleIn = ({ inputs, locals }) => {
     return new Map(
       [...elements].filter(([name]) => inputs.includes(name) || locals.includes(name)),
@@ -95,5 +97,5 @@ function search(definitions, from, to) {
   if (to - from === 1) return definitions[from].code;
   const middle = (from + to) >> 1;
   const [low, high] = [search(definitions, from, middle), search(definitions, middle, to)];
-  return `if n <= ${definitions[middle - 1].last} then ${low} else ${high} end`;
+  return `if n <= ${definitions[middle - 1].last} then\n${low}\nelse\n${high}\nend`;
 }

@@ -34,7 +34,10 @@ const isTypeScript = (path: string) => path.endsWith(".ts");
 const isText = (path: string) =>
   /\.(ts|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
 /** Joined from Lua files by `npm run lua`. */
-const REDIS_SCRIPT = "packages/tidegate/src/stores/redis/script.ts";
+const REDIS_SCRIPTS = [
+  "packages/tidegate/src/stores/redis/script.ts",
+  "packages/tidegate/redis-script.lua",
+];
 const packages = WORKSPACES.map(({ directory }) => directory);
 const manifestOf = (directory: string): Manifest => JSON.parse(read(`${directory}/package.json`));
 
@@ -56,7 +59,7 @@ holds("names are kebab-case", files, nameProblems);
 holds(
   "files and lines are short",
   files.filter(
-    (path) => (isCode(path) || /\.(lua|proto|py|go)$/.test(path)) && path !== REDIS_SCRIPT,
+    (path) => (isCode(path) || /\.(lua|proto|py|go)$/.test(path)) && !REDIS_SCRIPTS.includes(path),
   ),
   (_path, text) => lengthProblems(text),
 );
