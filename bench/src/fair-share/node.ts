@@ -26,8 +26,8 @@ const limiter = createLimiter({
 await limiter.ping();
 
 /**
- * Returns, by key, the measured allowed requests and denials; as "all" every allowed request; and the answers by
- * source.
+ * Returns, by key, the allowed and denied requests of the measurement; as "all" every allowed request; and the answers
+ * by source.
  */
 async function run({ policy, tenants, startMs, fromMs, untilMs }: Orders) {
   const counts: Record<string, number> = {};

@@ -108,7 +108,7 @@ export interface LimitStatus {
 /** How the limits of a key decided a request. */
 export interface KeyWaits {
   readonly cost: number;
-  /** Microseconds until the hard limits allow and the block has ended: 0 if allowed, Infinity for never. */
+  /** Microseconds until the hard limits have room and the block has ended: 0 if allowed, Infinity for never. */
   readonly wait: number;
   /** Microseconds until the key's block ends. Default: 0. */
   readonly blockedUs?: number | undefined;

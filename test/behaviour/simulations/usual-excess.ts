@@ -71,7 +71,7 @@ function shiftedWindows({ scenario }: Subject, { windowUs }: Numbers): number {
   return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
 }
 
-/** Returns the longest time until an allowed request has reached all connected nodes. */
+/** Returns the longest time until a count has reached all connected nodes. */
 function spreadTimeUs({ scenario, configuration }: Subject): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   const hasRegions = new Set(scenario.regions).size > 1;

@@ -32,7 +32,7 @@ export class Round {
   /** The callers that are in the middle of their calls. */
   busy = 0;
   finished = 0;
-  /** The time of the last sure allowed request, by "policy place". */
+  /** The time of the last request that was surely allowed, by "policy place". */
   readonly allowedMs = new Map<string, number>();
 
   constructor(number: number) {

@@ -70,7 +70,7 @@ export class GossipBound {
   }
 
   /**
-   * Returns the largest excess of one key over the bound. Allowed requests must be in order of time.
+   * Returns the largest excess of one key over the bound. Requests must be in order of time.
    * @param isShared whether more than one node got requests for the key.
    */
   excessOf(whole: CompiledLimit, requests: readonly Traced[], isShared: boolean): Excess {

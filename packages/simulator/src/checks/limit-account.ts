@@ -33,7 +33,7 @@ export interface Excess {
   readonly trueUs: number;
 }
 
-/** Returns the largest excess over a limit and its allowance, or 0 units. Allowed requests must be in order of time. */
+/** Returns the largest excess over a limit and its allowance, or 0 units. Requests must be in order of time. */
 export function excessOf(
   limit: CompiledLimit,
   requests: readonly AllowedRequest[],
@@ -53,7 +53,7 @@ export function excessOf(
   return { units, trueUs };
 }
 
-/** Returns the units in use at `atUs`, after all allowed requests. Allowed requests must be in order of time. */
+/** Returns the units in use at `atUs`, after all allowed requests. Requests must be in order of time. */
 export function unitsInUse(
   limit: CompiledLimit,
   requests: readonly AllowedRequest[],

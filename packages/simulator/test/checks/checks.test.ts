@@ -234,7 +234,7 @@ const verdictOf = (verdicts: readonly CheckResult[], check: CheckResult["check"]
   return verdicts.find((verdict) => verdict.check === check);
 };
 
-test("central: a unit beyond the limits is detected, and allowed requests by the failure policy are reported", () => {
+test("central: a unit beyond the limits is detected, and requests that the failure policy allows are reported", () => {
   const central = { limits } as const;
   const right = judge(central, [
     [0, "store", 2],

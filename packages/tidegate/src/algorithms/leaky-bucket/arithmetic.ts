@@ -2,7 +2,7 @@
 // wait already, more are denied. Lua twin: that of the token bucket.
 //
 // Implemented as GCRA: the theoretical arrival time is when the next unit may pass. So it has the state of a token
-// bucket of queue + 1 units, and allows as that does. Requests pass in the order in which they were allowed. In any
+// bucket of queue + 1 units, and decides as that does. Requests pass in the order in which they were allowed. In any
 // span of length s, at most rate × s units pass, plus the largest single cost. Delays in milliseconds are rounded up,
 // which makes it rate × (s + 1 ms). A request that has passed keeps its places in the queue until the time of its units
 // is over.

@@ -103,7 +103,7 @@ export class LeaseKeeper {
     return this.#debts.size < MAX_DEBTS;
   }
 
-  /** Queues a waiter for the next grant, and requests that grant in time for the timeout. */
+  /** Queues a waiter for the next grant, and requests that grant before the check times out. */
   enqueue(lease: Lease, waiter: LeaseWaiter, timeoutMs: number): void {
     lease.wait(waiter);
     this.#queue(lease);

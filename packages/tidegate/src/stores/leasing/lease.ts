@@ -157,7 +157,7 @@ export class Lease {
     else this.#waiting.push(check);
   }
 
-  /** Removes answered checks. The oldest reaches its timeout first, so it is enough to test that one. */
+  /** Removes answered checks. The oldest times out first, so it is enough to test that one. */
   dropAnswered(): void {
     if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
   }

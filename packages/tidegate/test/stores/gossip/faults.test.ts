@@ -89,7 +89,7 @@ test("a stopped node is considered unreachable after a second, even with slow me
   }
 });
 
-test("a node that restarts with empty memory recovers its allowed requests from peers", async () => {
+test("a node that restarts with empty memory recovers its counts from peers", async () => {
   const cluster = await createCluster();
   await take(cluster, 4, 60, "day");
   await cluster.pass(500);
@@ -121,7 +121,7 @@ test("a node that restarts every second adds little load, and its allowed reques
   for (const node of [0, 1, 2, 3, 4]) assert.equal(await remainingAt(cluster, node, "day"), 10);
 });
 
-test("a node that leaves first sends its unsent allowed requests", async () => {
+test("a node that leaves first sends its unsent counts", async () => {
   const cluster = await createCluster();
   await take(cluster, 2, 5, "day");
   // Within a round, of more keys than a message has room for.
@@ -263,7 +263,7 @@ test("a key that becomes active again is sent alone, without the node's full sta
   assert.ok(cluster.bytes < 40_000, `${cluster.bytes} bytes`);
 });
 
-test("an allowed request reaches a hundred nodes in slightly more rounds than their logarithm", {
+test("a count reaches a hundred nodes in slightly more rounds than their logarithm", {
   skip: onlyLong,
 }, async () => {
   const cluster = new Cluster({

@@ -281,7 +281,7 @@ test("a reset applies to all nodes, and later allowed requests count", async () 
   assert.deepEqual(await remaining(cluster, "api"), [8, 8, 8]);
 });
 
-test("limits that change at run time keep the allowed requests, and are still exchanged", async () => {
+test("limits that change at run time keep their counts, and are still exchanged", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const change = (limits: PolicyOptions["limits"]) => {
     for (const { limiter } of cluster.nodes) limiter.setPolicy("api", { limits });

@@ -131,7 +131,7 @@ test("deny returns the time of the next probe, for each step of the backoff", as
   }
 });
 
-test("allowed requests by the failure policy are not counted in the store afterwards", async () => {
+test("requests that the failure policy allows are not counted in the store afterwards", async () => {
   const { limiter, goDown, comeBack } = createGuardedLimiter();
   await goDown();
   for (let time = 0; time < 20; time += 1) await limiter.check({ policy: "allow", key: "k" });
@@ -176,7 +176,7 @@ test("the circuit reports each change with node, timeout, state and reason", asy
   assert.ok(changes.every(({ node, timeoutMs }) => node === "" && timeoutMs === 50));
 });
 
-test("a late allowed request is reported once; late denials and peeks are not", async () => {
+test("a request that is allowed late is reported once; late denials and peeks are not", async () => {
   const { limiter, store, late, expire } = createGuardedLimiter({
     ...POLICIES,
     shadow: { limits, shadow: true },

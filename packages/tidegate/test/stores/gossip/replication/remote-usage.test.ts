@@ -147,7 +147,7 @@ test("a reset clears the key, and later allowed requests count", () => {
   assert.equal(remaining(), 96);
 });
 
-test("allowed requests that were assumed for a silent node are not counted again, whichever peer sends them", () => {
+test("units that were assumed for a silent node are not counted again, whichever peer sends them", () => {
   const { add, other, remaining, key } = createUsage([bucket]);
   const register: Register = other(1, { units: 30 });
   register.node.isStale = true;
