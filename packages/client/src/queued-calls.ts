@@ -69,7 +69,7 @@ export class QueuedCalls {
     send: ({ call, requests, url, late }) =>
       this.#batches.preferring(url).send(call, requests.length, late),
     namesOf: ({ requests }) => requests.map(({ policy, key }) => `${policy}:${key}`),
-    lineOf: ({ isChange }) => (isChange ? "change" : "check"),
+    classOf: ({ isChange }) => (isChange ? "change" : "check"),
     late: ({ late }, answer) => late?.(answer),
     fallback(_call, error) {
       if (isUnavailable(error)) throw error;
