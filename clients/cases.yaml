@@ -155,7 +155,7 @@ cases:
     - { check: { policy: queue }, expect: { allowed: true } }
     - schedule: { job: queued, policy: queue, maxWaitMs: 600000 }
     - { job: { job: queued }, eventually: true, expect: { allowed: false } }
-    # It has taken no place in the queue.
+    # It has taken no slot in the queue.
     - { check: { policy: queue }, expect: { allowed: true } }
 
   a job and a response keep their permits beyond the ttl:

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxPauseMs = 1_000
-	placeTime  = 2 * time.Second
+	maxPauseMs   = 1_000
+	positionTime = 2 * time.Second
 )
 
 // waiter lets processes take turns. clients/README.md describes its fields.
@@ -136,7 +136,7 @@ func (j job) poll(ctx context.Context, own *queue) (*Reservation, error) {
 		}
 		for at, denial := range lastDenials {
 			// Otherwise one exhausted user would stop everybody at a common key.
-			if len(j.requests) == 1 || time.Since(denial) < placeTime {
+			if len(j.requests) == 1 || time.Since(denial) < positionTime {
 				hint.KeepMs[at] = pauseMs
 			}
 		}
@@ -165,7 +165,7 @@ func (j job) poll(ctx context.Context, own *queue) (*Reservation, error) {
 	}
 }
 
-// ask reserves. A place in a queue cannot be returned, so a job that may not wait for ever peeks first.
+// ask reserves. A slot in a queue cannot be returned, so a job that may not wait for ever peeks first.
 func (j job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
 	for _, request := range j.requests {
 		if j.maxWait == Never || !j.client.remote.catalog.Load().mayQueue(request) {

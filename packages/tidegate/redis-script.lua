@@ -1575,7 +1575,7 @@ if nextKey or list and list[nextCommand] then
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- placeTaken
+                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[71](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
@@ -2574,7 +2574,7 @@ if nextKey or list and list[nextCommand] then
                     kind.advance(limit, s, at)
                     if own > 0 and ledger and limit.isBucket then
                       local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                      local last = refunds and F[118](refunds, full) or full -- placeOf
+                      local last = refunds and F[118](refunds, full) or full -- positionOf
                       local size = kind.give(limit, s, at, own, mark and (refunds and F[120](refunds, mark) or mark) or takenAt) -- instantOf
                       local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                       if size > 0 and not isLast then
@@ -2899,10 +2899,10 @@ if nextKey or list and list[nextCommand] then
                     F[57](limit, s, at, used, used) -- overdraw
                   end
                 else
-                  F[92] = function(way, limit, old, isSamePlace) -- continues
+                  F[92] = function(way, limit, old, isSamePosition) -- continues
                     if way == 1 then return limit.name and limit.name == old.name end
-                    if way == 4 then return isSamePlace and not (limit.name and old.name) end
-                    return (way == 3 or isSamePlace) and not limit.name and not old.name and limit.rule == old.rule
+                    if way == 4 then return isSamePosition and not (limit.name and old.name) end
+                    return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
                   end
                 end
               else
@@ -3103,7 +3103,7 @@ if nextKey or list and list[nextCommand] then
                     end
                     for i = 1, refunds and #limits or 0 do
                       local first = state.s[ats[i]]
-                      F[11](limits[i].isBucket and F[119](refunds[i], first) - first or 0) -- push, placeTaken
+                      F[11](limits[i].isBucket and F[119](refunds[i], first) - first or 0) -- push, positionTaken
                     end
                   end
                 else
@@ -3246,7 +3246,7 @@ if nextKey or list and list[nextCommand] then
                     if state.extras.isShared then state.extras = state.policy.extras else state.extras.choice = state.policy.choice end
                   end
                 else
-                  F[118] = function(refunds, instant) -- placeOf
+                  F[118] = function(refunds, instant) -- positionOf
                     local total = refunds.passed
                     for i = 2, #refunds.list, 2 do total = total + refunds.list[i] end
                     return instant + total
@@ -3254,16 +3254,16 @@ if nextKey or list and list[nextCommand] then
                 end
               else
                 if n <= 119 then
-                  F[119] = function(refunds, instant) -- placeTaken
-                    local place, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- placeOf
-                    if last and last > place then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- placeOf
-                    return place
+                  F[119] = function(refunds, instant) -- positionTaken
+                    local position, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+                    if last and last > position then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- positionOf
+                    return position
                   end
                 else
-                  F[120] = function(refunds, place) -- instantOf
-                    local instant, list = place - refunds.passed, refunds.list
+                  F[120] = function(refunds, position) -- instantOf
+                    local instant, list = position - refunds.passed, refunds.list
                     for i = 1, #list, 2 do
-                      if list[i] > place then break end
+                      if list[i] > position then break end
                       instant = instant - list[i + 1]
                     end
                     return instant
@@ -3282,10 +3282,10 @@ if nextKey or list and list[nextCommand] then
                 end
               else
                 if n <= 122 then
-                  F[122] = function(refunds, place, size) -- addRefund
+                  F[122] = function(refunds, position, size) -- addRefund
                     local list, index = refunds.list, 1
-                    while list[index] and list[index] <= place do index = index + 2 end
-                    table.insert(list, index, place)
+                    while list[index] and list[index] <= position do index = index + 2 end
+                    table.insert(list, index, position)
                     table.insert(list, index + 1, size)
                     while list[1] and list[1] - refunds.passed - list[2] <= now do
                       refunds.passed = refunds.passed + F[121](list, 1) -- removeRefund
@@ -3312,7 +3312,7 @@ if nextKey or list and list[nextCommand] then
                   while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
                     local last = n + 1 + 2 * numbers[n + 1]
                     local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
-                    all[#all + 1], n, most = refunds, last + 1, math.max(most, F[118](refunds, 0)) -- placeOf
+                    all[#all + 1], n, most = refunds, last + 1, math.max(most, F[118](refunds, 0)) -- positionOf
                   end
                   if #all == #state.limits and string.sub(value, 1, 8) == F[123](state.policy) then return all end -- idOf
                   all = {}
@@ -3449,4 +3449,4 @@ end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script deeae60c167ef02272d2df85d90c9adb7a0bb2e2 and "user_script:12", see line 12.
+-- If an error of Redis names the script 53933ec0de7bfd08dbd5358b97c5a310fa0f10b6 and "user_script:12", see line 12.

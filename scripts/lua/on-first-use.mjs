@@ -20,7 +20,7 @@ const GROUPS = [
   "answerStanding lookAt",
 ].map(namesIn);
 
-/** Each place in `F` costs every call 50 instructions. So `F` grows only if a call needs a function of these files. */
+/** Each slot in `F` costs every call 50 instructions. So `F` grows only if a call needs a function of these files. */
 const RARE = /(changed-limits|rules|extras|refunds|leases|commands|reservations|answers)\.lua$/;
 
 /**

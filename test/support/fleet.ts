@@ -16,26 +16,26 @@ export const FLEET_SIZE = 8;
 /** Error of a call that was sent and not answered. It may or may not have been carried out. */
 export class Unanswered extends Error {}
 
-/** The processes. Their places are 0 to FLEET_SIZE - 1. */
+/** The processes. Their positions are 0 to FLEET_SIZE - 1. */
 export interface Fleet {
   /** Number of calls so far. */
   readonly asked: number;
   /**
-   * Calls a method of the worker at a place.
+   * Calls a method of the worker at a position.
    * @throws Unanswered if it is killed meanwhile, or Redis does not respond.
    */
   call<M extends Method>(
-    place: number,
+    position: number,
     method: M,
     ...args: Parameters<WorkerCalls[M]>
   ): Promise<Awaited<ReturnType<WorkerCalls[M]>>>;
   /**
-   * Kills the worker at a place (SIGKILL) and starts another one there. Returns the number of its unanswered calls.
+   * Kills the worker at a position (SIGKILL) and starts another one there. Returns the number of its unanswered calls.
    * @param amidUs microseconds to wait after the next calls were sent, so that the worker is killed in the middle of
    * them. Default: kills it now.
    */
-  kill(place: number, amidUs?: number): Promise<number>;
-  /** Resolves when all places have a worker that is ready. */
+  kill(position: number, amidUs?: number): Promise<number>;
+  /** Resolves when all positions have a worker that is ready. */
   ready(): Promise<void>;
   /**
    * Empties Redis, and gives each worker a new limiter. The old one would answer from its cached denials for up to a
@@ -51,10 +51,13 @@ process.on("exit", () => {
 });
 
 /** Repeats a call on other workers until one responds. The call must be idempotent. */
-export async function insist<T>(place: number, call: (place: number) => Promise<T>): Promise<T> {
+export async function insist<T>(
+  position: number,
+  call: (position: number) => Promise<T>,
+): Promise<T> {
   for (let tried = 0; ; tried += 1) {
     try {
-      return await call((place + tried) % FLEET_SIZE);
+      return await call((position + tried) % FLEET_SIZE);
     } catch (error) {
       if (!(error instanceof Unanswered) || tried === 2 * FLEET_SIZE) throw error;
     }
@@ -93,23 +96,23 @@ export async function startFleet(
     get asked() {
       return asked;
     },
-    async call(place, method, ...args) {
+    async call(position, method, ...args) {
       asked += 1;
-      const worker = workers[place]!;
+      const worker = workers[position]!;
       await worker.ready;
       return worker.call(method, args) as Promise<never>;
     },
-    async kill(place, amidUs) {
-      const killed = workers[place]!;
+    async kill(position, amidUs) {
+      const killed = workers[position]!;
       await killed.kill(amidUs);
-      workers[place] = startWorker(url);
+      workers[position] = startWorker(url);
       return killed.gone;
     },
     async ready() {
       await Promise.all(workers.map(({ ready }) => ready));
     },
     async clear() {
-      await Promise.all(workers.map((_worker, place) => fleet.call(place, "renew")));
+      await Promise.all(workers.map((_worker, position) => fleet.call(position, "renew")));
       if ("clear" in store) await store.clear();
       else
         for (const { client } of "nodes" in store ? store.nodes : [store]) await client.flushall();

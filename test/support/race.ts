@@ -50,31 +50,35 @@ const LANES_EACH = 16;
 
 /**
  * Repeats `act` in many concurrent lanes until the fleet has made all calls of the round. A lane belongs to the worker
- * at its `place`, and continues with its replacement. Any error of `act` but Unanswered ends the race. Returns the
+ * at its `position`, and continues with its replacement. Any error of `act` but Unanswered ends the race. Returns the
  * number of calls that killed workers left unanswered.
  */
 export async function race(
   fleet: Fleet,
   { seed, calls, kills }: Round,
-  act: (random: SeededRandom, place: number) => Promise<void>,
+  act: (random: SeededRandom, position: number) => Promise<void>,
 ): Promise<number> {
   const before = fleet.asked;
   const firstKilled = createSeededRandom(seed).below(FLEET_SIZE);
   const killings: Promise<number>[] = [];
   let failed = false;
-  const killWhereDue = (place: number) => {
+  const killWhereDue = (position: number) => {
     const made = killings.length;
     const due = ((made + 1) * calls) / (kills + 1);
     // Kill one after the other, so that their replacements live for a while.
-    if (made === kills || fleet.asked - before < due || place !== (firstKilled + made) % FLEET_SIZE)
+    if (
+      made === kills ||
+      fleet.asked - before < due ||
+      position !== (firstKilled + made) % FLEET_SIZE
+    )
       return;
-    killings.push(fleet.kill(place, made * LATER_US));
+    killings.push(fleet.kill(position, made * LATER_US));
   };
-  const lane = async (place: number, random: SeededRandom) => {
+  const lane = async (position: number, random: SeededRandom) => {
     while (fleet.asked - before < calls && !failed) {
       try {
-        const done = act(random, place);
-        killWhereDue(place);
+        const done = act(random, position);
+        killWhereDue(position);
         await done;
       } catch (error) {
         failed ||= !(error instanceof Unanswered);
@@ -100,11 +104,11 @@ const DENIAL_TTL_MS = 1_000;
  * equal, except for denials that may have expired: on a busy machine, a new worker can take that long to start.
  */
 export async function askSeveral<T>(
-  places: readonly number[],
-  ask: (place: number) => Promise<T>,
+  positions: readonly number[],
+  ask: (position: number) => Promise<T>,
 ): Promise<T> {
   const startMs = performance.now();
-  const answers = await Promise.all(places.map((place) => insist(place, ask)));
+  const answers = await Promise.all(positions.map((position) => insist(position, ask)));
   const mayHaveExpired = performance.now() - startMs >= DENIAL_TTL_MS;
   const kept = answers.filter((answer) => !mayHaveExpired || Object(answer).allowed !== false);
   for (const answer of kept) assert.deepEqual(answer, kept[0]);

@@ -3,7 +3,7 @@
 import { type Limiter, TidegateError } from "tidegate";
 import {
   abortable,
-  createPlaces,
+  createQueuePositions,
   createSystemClock,
   PatientReads,
   readBlockMs,
@@ -37,7 +37,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     describe: remote.describe.bind(remote),
   };
   const clock = createSystemClock();
-  const waiting: Turns = new Turns(calls, { timer, clock }, createPlaces());
+  const waiting: Turns = new Turns(calls, { timer, clock }, createQueuePositions());
   return {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],

@@ -250,7 +250,7 @@ test("a request that may wait in schedule() starts no block", async (t) => {
   assert.equal(await isBlocked(), true);
 });
 
-test("schedule() takes no place that is later than maxWait in a queue that the client cannot describe", async (t) => {
+test("schedule() takes no slot that is later than maxWait in a queue that the client cannot describe", async (t) => {
   const limits = [leakyBucket({ rate: "1/d", queue: 5 })];
   const policies = { api: { limits: upTo(4) }, mail: { limits } };
   const { url } = await serve(t, { access, policies });

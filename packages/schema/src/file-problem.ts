@@ -1,29 +1,31 @@
-// A problem of a file: an error message that says how to fix it, and its place.
+// A problem of a file: an error message that says how to fix it, and its position.
 
 /** A problem of a configuration or a scenario, ready to print. */
 export interface FileProblem {
-  /** A whole sentence, without the place. It contains no passwords. */
+  /** A whole sentence, without the position. It contains no passwords. */
   readonly message: string;
   /** Missing for environment variables and for files that cannot be read. */
-  readonly place?: Place | undefined;
+  readonly position?: Position | undefined;
 }
 
-/** A place in a file. Lines and columns start at 1; columns are UTF-16 code units. */
-export interface Place {
+/** A position in a file. Lines and columns start at 1; columns are UTF-16 code units. */
+export interface Position {
   readonly file: string;
   readonly line: number;
   readonly column: number;
 }
 
 /** Formats a problem as compilers do: `tidegate.yaml:4:13: policies.api…`. */
-export function formatProblem({ message, place }: FileProblem): string {
-  return place === undefined ? message : `${place.file}:${place.line}:${place.column}: ${message}`;
+export function formatProblem({ message, position }: FileProblem): string {
+  return position === undefined
+    ? message
+    : `${position.file}:${position.line}:${position.column}: ${message}`;
 }
 
-/** Sorts problems by their file and their place in it; those without a place come first. */
+/** Sorts problems by their file and their position in it; those without a position come first. */
 export function sortProblems(problems: readonly FileProblem[]): FileProblem[] {
   return problems.toSorted(
-    ({ place: a }, { place: b }) =>
+    ({ position: a }, { position: b }) =>
       (a?.file ?? "").localeCompare(b?.file ?? "") ||
       (a?.line ?? 0) - (b?.line ?? 0) ||
       (a?.column ?? 0) - (b?.column ?? 0),

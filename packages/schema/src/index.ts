@@ -18,7 +18,7 @@ export {
 export {
   type FileProblem,
   formatProblem,
-  type Place,
+  type Position,
   sortProblems,
   whyUnreadable,
 } from "./file-problem.ts";

@@ -12,7 +12,7 @@ import {
   YAMLException,
 } from "js-yaml";
 import { describeProblem } from "tidegate/validation";
-import type { FileProblem, Place } from "./file-problem.ts";
+import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
 import { redactText } from "./redact.ts";
 import { Unquoted } from "./values.ts";
@@ -59,7 +59,7 @@ export class YamlFile {
   #root: NodeId | undefined;
   #valuesLeft: number;
 
-  /** @param name of the file, for its places. */
+  /** @param name of the file, for its positions. */
   constructor(name: string, bytes: Uint8Array, options: YamlOptions) {
     this.#name = name;
     this.#options = options;
@@ -69,16 +69,16 @@ export class YamlFile {
     this.data = this.#valuesLeft < 0 ? undefined : data;
   }
 
-  /** Returns a problem of `data` with its text, and with the place of `at`. */
+  /** Returns a problem of `data` with its text, and with the position of `at`. */
   locate(problem: SchemaProblem, at = problem.path): FileProblem {
     const { path, atKey, repeats } = problem;
-    const first = repeats ? `, first in line ${this.placeOf(repeats).line}` : "";
+    const first = repeats ? `, first in line ${this.positionOf(repeats).line}` : "";
     const message = describeProblem(path.length > 0 ? problem : { ...problem, path: ["the file"] });
-    return { message: message + first, place: this.placeOf(at, atKey) };
+    return { message: message + first, position: this.positionOf(at, atKey) };
   }
 
-  /** Returns the place of the value at a path, or of its key. If the file lacks it, that of its nearest parent. */
-  placeOf(path: Path, atKey = false): Place {
+  /** Returns the position of the value at a path, or of its key. If the file lacks it, that of its nearest parent. */
+  positionOf(path: Path, atKey = false): Position {
     let parent = this.#root;
     let found = this.#root;
     for (const key of path) {
@@ -88,7 +88,7 @@ export class YamlFile {
       if (nodes !== undefined) found = atKey ? nodes.key : nodes.value;
       parent = nodes?.value;
     }
-    return this.#placeAt(this.#offsetOf(found));
+    return this.#positionAt(this.#offsetOf(found));
   }
 
   #decode(bytes: Uint8Array): boolean | undefined {
@@ -194,7 +194,7 @@ export class YamlFile {
     const own = this.#ownEntries(map, (key, name, first) => {
       if (name === undefined)
         return this.#add(key, "a key must be a string, and not a map, a list or an alias");
-      const wrong = `is written twice, first in line ${this.#placeAt(this.#offsetOf(first)).line}`;
+      const wrong = `is written twice, first in line ${this.#positionAt(this.#offsetOf(first)).line}`;
       this.#add(key, describeProblem({ path: [...path, name], wrong }));
     });
     if (!this.#spend(map, path.length, own.size)) return new Map();
@@ -269,7 +269,7 @@ export class YamlFile {
     return colon ? end + colon[0].length : this.#offsetOf(before);
   }
 
-  #placeAt(offset: number): Place {
+  #positionAt(offset: number): Position {
     this.#lineStarts ??= [0, ...Array.from(this.#text.matchAll(/\n/g), ({ index }) => index + 1)];
     let line = 1;
     let most = this.#lineStarts.length;
@@ -286,7 +286,7 @@ export class YamlFile {
   }
 
   #addAt(offset: number, message: string): undefined {
-    this.problems.push({ message, place: this.#placeAt(offset) });
+    this.problems.push({ message, position: this.#positionAt(offset) });
   }
 }
 

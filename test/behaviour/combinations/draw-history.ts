@@ -223,7 +223,7 @@ class Drawer {
     const requests: Request[] = [];
     for (let left = this.#features.random.pick([1, 1, 1, 2, 3]); left > 0; left -= 1) {
       let one = this.#request();
-      // A list across slots cannot give back a place in a queue.
+      // A list across slots cannot give back a slot in a queue.
       if (hasQueue && coordination === "central") one = { ...one, key: (requests[0] ?? one).key };
       const same = requests.find(({ policy, key }) => policy === one.policy && key === one.key);
       requests.push({ ...(same ?? one), cost: one.cost! });

@@ -42,7 +42,7 @@ inEveryStore("waiters", ({ check, run, pass }) => {
     assert.deepEqual([await ask("young", 0, 1), await ask("old", 1_000, 5)], [100, 0]);
   });
 
-  test("an older waiter takes the place, and a younger one does not", async () => {
+  test("an older waiter takes the position, and a younger one does not", async () => {
     await check(api, 1);
     await ask("a", 1_000, 5);
     await ask("b", 2_000, 5);
@@ -50,14 +50,14 @@ inEveryStore("waiters", ({ check, run, pass }) => {
     assert.equal(await ask("a", 1_000, 1), 100);
   });
 
-  test("an allowed request frees the place", async () => {
+  test("an allowed request frees the position", async () => {
     await check(api, 1);
     await ask("old", 1_000, 5);
     await ask("old", 1_000, 1);
     assert.equal(await ask("young", 0, 1), 0);
   });
 
-  test("a place ends 250 ms after the stated time, and a time of 0 keeps none", async () => {
+  test("a position ends 250 ms after the stated time, and a time of 0 keeps none", async () => {
     await check(api, 1);
     await ask("old", 1_000, 5, { keepMs: 40 });
     assert.equal(await ask("young", 0, 1), 40);

@@ -19,7 +19,7 @@ async function raceBudgets(fleet: Fleet, round: Round) {
   const sums = new Map<string, Usage & { requests: number }>();
   let count = 0;
   let denied = 0;
-  await race(fleet, round, async (random, place) => {
+  await race(fleet, round, async (random, position) => {
     const id = `${round.seed}-${count++}`;
     const org = `${round.seed}-${Math.floor(count / RESERVATIONS_EACH)}`;
     const usage = ({ input, output, microdollars }: Usage) => ({
@@ -32,7 +32,7 @@ async function raceBudgets(fleet: Fleet, round: Round) {
       { policy: "ai-user", key: `${org}-${random.below(4)}`, cost },
       { policy: "ai-org", key: org, cost },
     ];
-    const reservation = await insist(place, (at) =>
+    const reservation = await insist(position, (at) =>
       fleet.call(at, "reserve", requests, { id, ttl: "10m" }),
     );
     if (!reservation.allowed) denied += 1;
@@ -41,7 +41,7 @@ async function raceBudgets(fleet: Fleet, round: Round) {
     // Two processes settle it at the same time.
     const settle = (first: number) =>
       insist(first, (at) => fleet.call(at, "settle", reservation, used));
-    for (const { settled } of await Promise.all([settle(place), settle(place + 3)]))
+    for (const { settled } of await Promise.all([settle(position), settle(position + 3)]))
       assert.ok(settled);
     for (const { policy, key } of requests) {
       const sum = sums.get(`${policy} ${key}`) ?? {
@@ -58,11 +58,11 @@ async function raceBudgets(fleet: Fleet, round: Round) {
   return { sums, denied };
 }
 
-for (const place of ["one Redis", "a Cluster"]) {
-  test(`no budget is over its limit, and each cost is charged once, to the unit, in ${place}`, {
+for (const position of ["one Redis", "a Cluster"]) {
+  test(`no budget is over its limit, and each cost is charged once, to the unit, in ${position}`, {
     skip: onlyLong || withoutRedis,
   }, async (t) => {
-    const redis = place === "a Cluster" ? await startRedisCluster() : await startRedis();
+    const redis = position === "a Cluster" ? await startRedisCluster() : await startRedis();
     const fleet = await startFleet(redis);
     t.after(() => fleet.stop().then(() => redis.stop()));
     await runRounds(fleet, 5_000, async (round) => {

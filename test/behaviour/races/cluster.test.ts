@@ -36,8 +36,8 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   });
 
   /** Sends a group to two workers at once under one id. */
-  function askTwice(place: number, entries: readonly Entry[], id: string) {
-    return askSeveral([place, place + 3], (at) => fleet.call(at, "check", entries, { id }));
+  function askTwice(position: number, entries: readonly Entry[], id: string) {
+    return askSeveral([position, position + 3], (at) => fleet.call(at, "check", entries, { id }));
   }
 
   /**
@@ -48,12 +48,12 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
     const seen = { allowed: 0, denied: 0 };
     let count = 0;
-    const unanswered = await race(fleet, round, async (random, place) => {
+    const unanswered = await race(fleet, round, async (random, position) => {
       count += 1;
       const id = `${round.seed}-${count}`;
       const entries = groupOf(random, `${round.seed}-${Math.floor(count / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
-        return repeated ? askTwice(place, entries, id) : fleet.call(place, "check", entries);
+        return repeated ? askTwice(position, entries, id) : fleet.call(position, "check", entries);
       });
       seen[allowed ? "allowed" : "denied"] += 1;
       if (random.below(10) > 0) return;

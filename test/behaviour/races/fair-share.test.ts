@@ -11,11 +11,11 @@ import { SHARED_UNITS } from "./policies.ts";
 
 const DAY_MS = 86_400_000;
 
-for (const place of ["one Redis", "a Cluster"]) {
-  test(`all keys together stay within a fair share, in ${place}`, {
+for (const position of ["one Redis", "a Cluster"]) {
+  test(`all keys together stay within a fair share, in ${position}`, {
     skip: onlyLong || withoutRedis,
   }, async (t) => {
-    const redis = place === "a Cluster" ? await startRedisCluster() : await startRedis();
+    const redis = position === "a Cluster" ? await startRedisCluster() : await startRedis();
     const fleet = await startFleet(redis);
     t.after(() => fleet.stop().then(() => redis.stop()));
     await runRounds(fleet, 1_500, async (round) => {

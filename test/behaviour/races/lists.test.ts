@@ -25,11 +25,11 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
     let groups = 0;
     let passed = 0;
     let denied = 0;
-    const unanswered = await race(fleet, round, async (random, place) => {
+    const unanswered = await race(fleet, round, async (random, position) => {
       groups += 1;
       const entries = groupOf(random, `${round.seed}-${Math.floor(groups / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
-        return fleet.call(place, "check", entries);
+        return fleet.call(position, "check", entries);
       });
       if (allowed) passed += 1;
       else denied += 1;

@@ -27,31 +27,31 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
     const seen = { allowed: 0, denied: 0 };
     let count = 0;
     /** Sends a random call. Returns the entries that it took, if any. */
-    const ask = async (random: SeededRandom, place: number): Promise<readonly Entry[]> => {
+    const ask = async (random: SeededRandom, position: number): Promise<readonly Entry[]> => {
       count += 1;
       const phase = `${round.seed}-${Math.floor(count / REQUESTS_EACH)}`;
       const entries = entriesOf(random, phase);
       const single = entries.slice(0, 1);
       const id = `${round.seed}-${count}`;
       const kinds = [
-        [single, () => fleet.call(place, "check", single[0]!)],
-        [single, () => fleet.call(place, "check", single[0]!)],
-        [single, () => fleet.call(place, "check", { ...single[0]!, id })],
-        [entries, () => fleet.call(place, "check", entries)],
+        [single, () => fleet.call(position, "check", single[0]!)],
+        [single, () => fleet.call(position, "check", single[0]!)],
+        [single, () => fleet.call(position, "check", { ...single[0]!, id })],
+        [entries, () => fleet.call(position, "check", entries)],
       ] as const;
       const [asked, call] = random.pick(kinds);
       const { allowed } = await askFor(ledger, asked, call);
       seen[allowed ? "allowed" : "denied"] += 1;
       return allowed ? asked : [];
     };
-    const unanswered = await race(fleet, round, async (random, place) => {
-      const taken = await ask(random, place);
+    const unanswered = await race(fleet, round, async (random, position) => {
+      const taken = await ask(random, position);
       const [{ policy, key }] = entriesOf(random, `${round.seed}-0`) as [Entry];
       if (random.below(8) === 0) await readAccount(ledger, redis.client, { policy, key });
       if (taken.length === 0 || random.below(3) > 0) return;
       const entry = random.pick(taken);
       const done = ledger.give(entry);
-      await fleet.call(place, "refund", entry);
+      await fleet.call(position, "refund", entry);
       done();
     });
     assert.ok(

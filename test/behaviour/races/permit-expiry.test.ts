@@ -36,12 +36,14 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   /** Kills the holders of all permits of a key. Returns the number of denials until the permits have returned. */
   async function denialsUntilReturn(key: string): Promise<number> {
     const asked = { policy: "expiring", key, cost: LIMITS.expiring / 4 };
-    const places = [0, 1, 2, 3];
+    const positions = [0, 1, 2, 3];
     const beforeMs = await nowMs(redis.client);
-    const permits = await Promise.all(places.map((place) => fleet.call(place, "reserve", asked)));
+    const permits = await Promise.all(
+      positions.map((position) => fleet.call(position, "reserve", asked)),
+    );
     const afterMs = await nowMs(redis.client);
     assert.ok(permits.every(({ allowed }) => allowed));
-    await Promise.all(places.map((place) => fleet.kill(place)));
+    await Promise.all(positions.map((position) => fleet.kill(position)));
     const all = { ...asked, cost: LIMITS.expiring };
     const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
     const allowedMs = await untilAllowed(async () => {
@@ -66,17 +68,19 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   }, async () => {
     const workers = [0, 1, 2];
     assert.equal(workers.length, LIMITS.guarded);
-    const works = workers.map((place) => fleet.call(place, "beginWork", guarded, `work-${place}`));
+    const works = workers.map((position) =>
+      fleet.call(position, "beginWork", guarded, `work-${position}`),
+    );
     const killed = assert.rejects(works[0]!, /killed/);
     await eventually(async () => {
-      for (const place of workers) {
-        assert.ok(await fleet.call(place, "isWorking", `work-${place}`));
+      for (const position of workers) {
+        assert.ok(await fleet.call(position, "isWorking", `work-${position}`));
       }
     });
     const begunMs = await nowMs(redis.client);
     const allowedOf = async () => {
       const others = Array.from({ length: FLEET_SIZE - 3 }, (_, index) => index + 3);
-      const asks = others.map((place) => fleet.call(place, "reserve", guarded));
+      const asks = others.map((position) => fleet.call(position, "reserve", guarded));
       return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
     };
     let allowed = 0;
@@ -97,9 +101,9 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     assert.equal(allowed, 1, "the permit of the one that was killed, and no other");
     assert.ok(deniedMs < killedMs + 2 * TTL_MS);
     await killed;
-    for (const place of [1, 2]) {
-      await fleet.call(place, "endWork", `work-${place}`);
-      const result = await works[place]!;
+    for (const position of [1, 2]) {
+      await fleet.call(position, "endWork", `work-${position}`);
+      const result = await works[position]!;
       assert.equal(result.allowed && result.value, "done");
     }
     const { remaining } = await fleet.call(3, "peek", guarded);

@@ -33,11 +33,11 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
     await runRounds(fleet, 5_000, async (round) => {
       const holds = new Map(KEYS.map((key) => [key, new Holds(limit, TTL_MS)]));
       let held = 0;
-      const unanswered = await race(fleet, round, async (random, place) => {
+      const unanswered = await race(fleet, round, async (random, position) => {
         const asked = { policy: "expiring", key: random.pick(KEYS), cost: random.between(1, 3) };
         const { key, cost } = asked;
         const askedMs = performance.now();
-        const permit = await fleet.call(place, "reserve", asked);
+        const permit = await fleet.call(position, "reserve", asked);
         if (!permit.allowed) return;
         const hold = holds.get(key)!.begin(cost, askedMs);
         held += 1;
@@ -45,7 +45,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
           if (random.below(3) === 0) {
             const extendedMs = performance.now();
             hold.extended(
-              await fleet.call(place, "extend", { ...asked, id: permit.id }),
+              await fleet.call(position, "extend", { ...asked, id: permit.id }),
               extendedMs,
             );
           }
@@ -54,7 +54,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
           assert.ok(units <= limit, `Redis holds ${units} of ${limit} units of ${key}`);
         }
         hold.ending();
-        const elsewhere = random.below(4) === 0 ? random.below(FLEET_SIZE) : place;
+        const elsewhere = random.below(4) === 0 ? random.below(FLEET_SIZE) : position;
         hold.ended(await fleet.call(elsewhere, "release", { ...asked, id: permit.id }));
       });
       assert.ok(
@@ -80,13 +80,13 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
       const ledger = new Ledger(() => LIMITS.held);
       const left: { readonly policy: string; readonly key: string; readonly id: string }[] = [];
       let count = 0;
-      const unanswered = await race(fleet, round, async (random, place) => {
+      const unanswered = await race(fleet, round, async (random, position) => {
         count += 1;
         const key = `${round.seed}-${random.pick(KEYS)}`;
         const cost = random.between(1, 3);
         const asked = { policy: "held", key, cost, id: `${round.seed}-${count}` };
         const permit = await askFor(ledger, [asked], () => {
-          return insist(place, (at) => fleet.call(at, "reserve", asked));
+          return insist(position, (at) => fleet.call(at, "reserve", asked));
         });
         if (!permit.allowed) return;
         if (random.below(4) === 0) await readAccount(ledger, redis.client, asked);
@@ -95,7 +95,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
           return;
         }
         const done = ledger.give(asked);
-        await insist(place, (at) => fleet.call(at, "release", asked));
+        await insist(position, (at) => fleet.call(at, "release", asked));
         done();
       });
       assert.ok(unanswered > 0 && left.length > 0, `${unanswered} unanswered, ${left.length} left`);

@@ -22,10 +22,10 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
   useFleet((started) => ({ redis, fleet } = started));
 
   /** Sends a request to 2 to 5 processes at once. */
-  function askAlike<T>(random: SeededRandom, ask: (place: number) => Promise<T>): Promise<T> {
+  function askAlike<T>(random: SeededRandom, ask: (position: number) => Promise<T>): Promise<T> {
     const from = random.below(FLEET_SIZE);
-    const places = Array.from({ length: random.between(2, 5) }, (_, index) => from + index);
-    return askSeveral(places, ask);
+    const positions = Array.from({ length: random.between(2, 5) }, (_, index) => from + index);
+    return askSeveral(positions, ask);
   }
 
   test("trap 4: an id sent by several processes at once is charged once, with the same decision for all", async () => {
@@ -44,17 +44,17 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
         const kind = random.pick(["check", "list", "reserve"] as const);
         const asked = kind === "list" ? entries : [entry];
         const { allowed } = await askFor(ledger, asked, () => {
-          return askAlike(random, (place) => {
+          return askAlike(random, (position) => {
             return kind === "list"
-              ? fleet.call(place, "check", entries, { id })
-              : fleet.call(place, kind, { ...entry, id });
+              ? fleet.call(position, "check", entries, { id })
+              : fleet.call(position, kind, { ...entry, id });
           });
         });
         seen[allowed ? "allowed" : "denied"] += 1;
         if (!allowed || random.below(3) > 0) return;
         const refund = { ...entry, id: `${id}-back` };
         const done = ledger.give(entry);
-        await askAlike(random, (place) => fleet.call(place, "refund", refund));
+        await askAlike(random, (position) => fleet.call(position, "refund", refund));
         done();
       });
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
@@ -72,9 +72,11 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
         const asked = { policy: "contest", key: `${round.seed}-${count}`, id: "same" };
         const costs = Array.from({ length: FLEET_SIZE }, (_, index) => 1 + index);
         const answers = await Promise.allSettled(
-          costs.map((cost, place) => fleet.call(place, "check", { ...asked, cost })),
+          costs.map((cost, position) => fleet.call(position, "check", { ...asked, cost })),
         );
-        const decided = costs.filter((_cost, place) => answers[place]!.status === "fulfilled");
+        const decided = costs.filter(
+          (_cost, position) => answers[position]!.status === "fulfilled",
+        );
         assert.equal(decided.length, 1);
         for (const answer of answers) {
           if (answer.status === "rejected") assert.match(String(answer.reason), /\bid\b.*"same"/);

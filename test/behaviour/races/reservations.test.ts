@@ -45,7 +45,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const room = estimated.reduce((sum, policy) => sum + LIMITS[policy] * keysOf[policy]!, 0);
     let asked = 0;
     let count = 0;
-    const unanswered = await race(fleet, round, async (random, place) => {
+    const unanswered = await race(fleet, round, async (random, position) => {
       count += 1;
       const policy = random.pick(estimated);
       const cost = random.between(1, most);
@@ -54,7 +54,9 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       const key = `${round.seed}-${Math.floor(asked / (2 * room))}-${random.below(keysOf[policy]!)}`;
       const held = { policy, key, id: `${round.seed}-${count}` };
       const entry = { ...held, cost };
-      const { allowed } = await askFor(ledger, [entry], () => fleet.call(place, "reserve", entry));
+      const { allowed } = await askFor(ledger, [entry], () =>
+        fleet.call(position, "reserve", entry),
+      );
       if (!allowed) return;
       const name = `${policy}:${key}`;
       const open = (unsettled.get(name) ?? 0) + cost;
@@ -68,10 +70,10 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       unsettled.set(name, unsettled.get(name)! - cost);
       const actual = random.between(0, 2 * cost);
       const done = ledger.settle(entry, actual);
-      assert.ok((await fleet.call(somewhere(random, place), "settle", held, actual)).settled);
+      assert.ok((await fleet.call(somewhere(random, position), "settle", held, actual)).settled);
       done();
       if (random.below(3) > 0) return;
-      const again = await fleet.call(somewhere(random, place), "settle", held, random.below(20));
+      const again = await fleet.call(somewhere(random, position), "settle", held, random.below(20));
       assert.ok(again.settled, "a second settlement changes nothing");
     });
     return { ledger, unanswered };
@@ -103,13 +105,13 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   test("trap 4: a reservation settled by several processes at once is settled once", async () => {
     await runRounds(fleet, 3_000, async (round) => {
       const contests: { readonly key: string; readonly possible: readonly number[] }[] = [];
-      await race(fleet, round, async (random, place) => {
+      await race(fleet, round, async (random, position) => {
         const key = `${round.seed}-${contests.length}`;
         const possible: number[] = [];
         contests.push({ key, possible });
         const estimate = random.between(1, 50);
         const reserve = { policy: "contest", key, id: "r", cost: estimate };
-        assert.ok((await fleet.call(place, "reserve", reserve)).allowed);
+        assert.ok((await fleet.call(position, "reserve", reserve)).allowed);
         const from = random.below(FLEET_SIZE);
         const actuals = Array.from({ length: random.between(2, 4) }, (_, index) => {
           return 25 * index + random.below(25);
@@ -167,10 +169,10 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   }, async () => {
     const ttlMs = 500;
     const key = "abandoned";
-    const places = Array.from({ length: FLEET_SIZE }, (_, place) => place);
+    const positions = Array.from({ length: FLEET_SIZE }, (_, position) => position);
     const reservations = await Promise.all(
-      places.map((place) => {
-        return fleet.call(place, "reserve", { policy: "contest", key, cost: 10, ttl: ttlMs });
+      positions.map((position) => {
+        return fleet.call(position, "reserve", { policy: "contest", key, cost: 10, ttl: ttlMs });
       }),
     );
     const answeredMs = await nowMs(redis.client);
@@ -189,6 +191,6 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
 });
 
 /** Returns the worker that made the reservation, or any other. */
-function somewhere(random: SeededRandom, place: number): number {
-  return random.below(2) === 0 ? place : random.below(FLEET_SIZE);
+function somewhere(random: SeededRandom, position: number): number {
+  return random.below(2) === 0 ? position : random.below(FLEET_SIZE);
 }

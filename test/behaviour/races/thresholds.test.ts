@@ -13,7 +13,7 @@ describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
   let fleet: Fleet;
   useFleet((started) => ({ fleet } = started));
   const random = createSeededRandom(45);
-  const place = () => random.below(FLEET_SIZE);
+  const position = () => random.below(FLEET_SIZE);
 
   /** Spends `cost` units of a key by a random call. Returns all answers, and the units that were spent. */
   async function spend(policy: string, key: string, id: string): Promise<[Decision[], number]> {
@@ -22,17 +22,17 @@ describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
     const twice = (call: () => Promise<Decision>) => Promise.all([call(), call()]);
     const kind = random.pick(["check", "list", "id", "afterwards", "reserve"]);
     if (kind === "reserve") {
-      const held = await fleet.call(place(), "reserve", { ...request, cost: 20, ttl: "1h" });
+      const held = await fleet.call(position(), "reserve", { ...request, cost: 20, ttl: "1h" });
       if (!held.allowed) return [[held], 0];
-      return [[held, ...(await twice(() => fleet.call(place(), "settle", held, cost)))], cost];
+      return [[held, ...(await twice(() => fleet.call(position(), "settle", held, cost)))], cost];
     }
     // The record of a denial ends, so a repeated id may be allowed later.
     const answers =
       kind === "id"
-        ? await twice(() => fleet.call(place(), "check", { ...request, id }))
+        ? await twice(() => fleet.call(position(), "check", { ...request, id }))
         : [
             await fleet.call(
-              place(),
+              position(),
               "check",
               kind === "list" ? [request, { policy: "endpoint", key: id }] : request,
               {
@@ -59,7 +59,7 @@ describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
         };
         await Promise.all(Array.from({ length: 32 }, caller));
         assert.deepEqual(told.sort(), [0.25, 0.5, 0.8, 1]);
-        const { limits } = await fleet.call(place(), "usage", { policy, key });
+        const { limits } = await fleet.call(position(), "usage", { policy, key });
         assert.deepEqual([limits[0]!.used, limits[0]!.held], [spent, 0]);
       }
     });

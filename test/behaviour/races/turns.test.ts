@@ -8,7 +8,7 @@ import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import { nowMs } from "../../support/units-in-redis.ts";
 import { LIMITS } from "./policies.ts";
 
-/** Later jobs of the busy process. On a busy machine, a waiter may lose its place to some of them. */
+/** Later jobs of the busy process. On a busy machine, a waiter may lose its position to some of them. */
 const LATER = 10;
 
 describe("turns of four processes", { skip: withoutRedis }, () => {
@@ -18,10 +18,10 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
 
   function useKey(key: string, costOfOthers: number) {
     const open = new Map<string, number>();
-    const begin = (place: number, name: string, cost: number) => {
-      open.set(`${key} ${name}`, place);
+    const begin = (position: number, name: string, cost: number) => {
+      open.set(`${key} ${name}`, position);
       const job = fleet.call(
-        place,
+        position,
         "beginWork",
         { policy: "guarded", key, cost },
         `${key} ${name}`,
@@ -30,8 +30,8 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     };
     const untilRunning = () =>
       eventually(async () => {
-        for (const [name, place] of open)
-          if (await fleet.call(place, "isWorking", name)) return name;
+        for (const [name, position] of open)
+          if (await fleet.call(position, "isWorking", name)) return name;
         throw new Error("no job runs");
       });
     /** Resolves when Redis has noted a waiter that came more than a second ago. */
@@ -43,10 +43,10 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     return {
       open,
       /** Process 0 holds all permits. The others then wait, and after them its later jobs. */
-      async fill(places: number[]) {
+      async fill(positions: number[]) {
         begin(0, "first", LIMITS.guarded);
         await untilRunning();
-        for (const place of places) begin(place, `other ${place}`, LIMITS.guarded);
+        for (const position of positions) begin(position, `other ${position}`, LIMITS.guarded);
         await untilOld();
         for (let count = 0; count < LATER; count += 1) begin(0, `later ${count}`, costOfOthers);
       },
@@ -55,10 +55,10 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
         const order: number[] = [];
         while (open.size > 0) {
           const name = await untilRunning();
-          const place = open.get(name)!;
-          order.push(place);
+          const position = open.get(name)!;
+          order.push(position);
           open.delete(name);
-          await fleet.call(place, "endWork", name);
+          await fleet.call(position, "endWork", name);
         }
         return order;
       },

@@ -5,7 +5,7 @@ import { LEASE_MS } from "../faults/orders.ts";
 /** Units that one call has taken, or given back if negative. */
 export interface Booking {
   readonly units: number;
-  readonly place: number;
+  readonly position: number;
   readonly sentMs: number;
   readonly endedMs: number;
   /** Gossip: the node has counted all units that its peers allowed before this time. Default: none. */
@@ -25,7 +25,7 @@ export interface KeyAccount {
 /** The ways in which a round may have disturbed the counts. */
 export interface Disturbance {
   /** A killed node. */
-  readonly killed?: { readonly place: number; readonly atMs: number };
+  readonly killed?: { readonly position: number; readonly atMs: number };
   /** From the last write that the replica has confirmed, until the old primary is gone. */
   readonly failover?: { readonly fromMs: number; readonly toMs: number };
   /** Whether Redis was paused. */
@@ -46,7 +46,7 @@ function mayBeLost({ coordination }: KeyAccount, booking: Booking, round: Distur
   const { killed, failover, slowestMs } = round;
   if (coordination === "gossip")
     return (
-      killed?.place === booking.place &&
+      killed?.position === booking.position &&
       booking.sentMs <= killed.atMs &&
       booking.endedMs >= killed.atMs - CRASH_MS - slowestMs
     );
@@ -58,16 +58,19 @@ function mayBeLost({ coordination }: KeyAccount, booking: Booking, round: Distur
 /** The units of leases that a node may lose: the demand of two seconds, measured over half a second, or ten. */
 function lostLeasesOf({ coordination, bookings }: KeyAccount, round: Disturbance): number {
   if (coordination !== "hybrid") return 0;
-  const lostBy = (place: number) => {
-    const own = bookings.filter((one) => one.place === place && one.units > 0);
+  const lostBy = (position: number) => {
+    const own = bookings.filter((one) => one.position === position && one.units > 0);
     const demands = own.map(({ sentMs, endedMs }) =>
       sumOf(own.filter((one) => one.endedMs >= sentMs - 500 && one.sentMs <= endedMs)),
     );
     return Math.max(10, 4 * Math.max(0, ...demands));
   };
   if (round.failover || round.paused || round.slowestMs >= STALL_MS)
-    return [...new Set(bookings.map(({ place }) => place))].reduce((sum, p) => sum + lostBy(p), 0);
-  return round.killed ? lostBy(round.killed.place) : 0;
+    return [...new Set(bookings.map(({ position }) => position))].reduce(
+      (sum, p) => sum + lostBy(p),
+      0,
+    );
+  return round.killed ? lostBy(round.killed.position) : 0;
 }
 
 /** Returns the count that the callers saw, and the least and the most that `usage` may show. */
@@ -91,7 +94,7 @@ export function findExcess(account: KeyAccount, limit: number, round: Disturbanc
   const kept = allowed.filter((booking) => !mayBeLost(account, booking, round));
   const isUnseen = (other: Booking, by: Booking) =>
     account.coordination === "gossip" &&
-    other.place !== by.place &&
+    other.position !== by.position &&
     other.endedMs >= (by.knowsUntilMs ?? Number.NEGATIVE_INFINITY);
   const most = limit + (round.failover ? lostLeasesOf(account, round) : 0);
   for (const booking of kept) {

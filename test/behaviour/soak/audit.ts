@@ -5,7 +5,14 @@ import { eventually } from "../../support/eventually.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { type Disturbance, findExcess, type KeyAccount, rangeOf } from "./accounts.ts";
-import { AUDITED, LARGE_LIMIT, PLACES, type Services, SMALL_LIMIT, totalOf } from "./services.ts";
+import {
+  AUDITED,
+  LARGE_LIMIT,
+  POSITIONS,
+  type Services,
+  SMALL_LIMIT,
+  totalOf,
+} from "./services.ts";
 import { Round, Traffic } from "./traffic.ts";
 
 /** The visits of the callers before and after each event. */
@@ -91,7 +98,9 @@ export class Auditor {
     const [enough, sinceMs] = [round.finished + VISITS, monotonicMs()];
     await eventually(() => {
       assert.ok(round.finished >= enough, "the traffic stands still");
-      for (const name of AUDITED.flatMap((policy) => PLACES.map((place) => `${policy} ${place}`)))
+      for (const name of AUDITED.flatMap((policy) =>
+        POSITIONS.map((position) => `${policy} ${position}`),
+      ))
         assert.ok(round.allowedMs.get(name)! > sinceMs, `policy and node ${name} allow nothing`);
     });
   }

@@ -8,7 +8,7 @@ import { trendsOf } from "./growth.ts";
 const CALM = { slowestMs: 10 };
 
 function booking(units: number, sentMs: number, more: Partial<Booking> = {}): Booking {
-  return { units, place: 0, sentMs, endedMs: sentMs + 1, outcome: "done", ...more };
+  return { units, position: 0, sentMs, endedMs: sentMs + 1, outcome: "done", ...more };
 }
 
 function range(coordination: KeyAccount["coordination"], bookings: Booking[], more = {}) {
@@ -26,8 +26,8 @@ test("without a fault, the count must be exact, except for calls without an answ
 });
 
 test("a kill excuses the node's last second under gossip, its leases under hybrid, and nothing else", () => {
-  const bookings = [booking(1, 0), booking(4, 4_500), booking(8, 4_500, { place: 1 })];
-  const killed = { place: 0, atMs: 5_000 };
+  const bookings = [booking(1, 0), booking(4, 4_500), booking(8, 4_500, { position: 1 })];
+  const killed = { position: 0, atMs: 5_000 };
   assert.deepEqual(range("gossip", bookings, { killed }), [109, 113]);
   assert.deepEqual(range("hybrid", bookings, { killed }), [113, 129]);
   assert.deepEqual(range("central", bookings, { killed }), [113, 113]);
@@ -41,7 +41,7 @@ test("a failover excuses only the writes that the replica has not confirmed", ()
 
 test("one unit over the limit is a breach, unless gossip could not have delivered it", () => {
   const excess = (coordination: KeyAccount["coordination"], knowsUntilMs?: number) => {
-    const bookings = [booking(10, 0), booking(1, 500, { place: 1, knowsUntilMs })];
+    const bookings = [booking(10, 0), booking(1, 500, { position: 1, knowsUntilMs })];
     return findExcess({ coordination, base: 0, bookings }, 10, CALM);
   };
   const breach = "11 units were allowed, and the bound is 10";

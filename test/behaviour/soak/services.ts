@@ -16,7 +16,7 @@ import {
 import { openFrontends } from "../combinations/service-frontends.ts";
 import type { Frontend } from "../combinations/world.ts";
 
-export const PLACES = [0, 1, 2] as const;
+export const POSITIONS = [0, 1, 2] as const;
 /** The policies whose counts are audited. On Redis, "api" is central and "web" is hybrid. */
 export const AUDITED = ["api", "web"] as const;
 /** The limit of the keys that run out. */
@@ -42,7 +42,7 @@ export const totalOf = (limit: number) => [
 
 /** One process, from its start to its end. */
 export interface Member {
-  readonly place: number;
+  readonly position: number;
   readonly process: TidegateProcess;
   readonly frontends: readonly Frontend[];
   readonly admin: ReturnType<typeof adminOf>;
@@ -74,22 +74,26 @@ export class Services {
     return [...this.#members.values()];
   }
 
-  at(place: number): Member {
-    return this.#members.get(place)!;
+  at(position: number): Member {
+    return this.#members.get(position)!;
   }
 
   async startAll(command?: string): Promise<void> {
-    for (const _ of PLACES) this.#ports.push({ http: await freePort(), peers: await freePort() });
-    await Promise.all(PLACES.map((place) => this.start(place, command)));
+    for (const _ of POSITIONS)
+      this.#ports.push({ http: await freePort(), peers: await freePort() });
+    await Promise.all(POSITIONS.map((position) => this.start(position, command)));
   }
 
   /** @param command the `tidegate` command of the version to run. */
-  async start(place: number, command = TIDEGATE_COMMAND): Promise<void> {
+  async start(position: number, command = TIDEGATE_COMMAND): Promise<void> {
     // With a new port, a Redis client cannot repeat a command that the last process has carried out.
     const resp = await freePort();
-    this.#respPorts[place] = resp;
-    const { http } = this.#ports[place]!;
-    const started = await restartTidegate(this.#file(place), http, [...COLLECT_ON_SIGNAL, command]);
+    this.#respPorts[position] = resp;
+    const { http } = this.#ports[position]!;
+    const started = await restartTidegate(this.#file(position), http, [
+      ...COLLECT_ON_SIGNAL,
+      command,
+    ]);
     const addresses = {
       http: { port: http },
       grpc: { port: started.grpcPort },
@@ -99,8 +103,8 @@ export class Services {
     const { frontends, close } = openFrontends({ addresses }, TOKEN);
     const url = `http://127.0.0.1:${http}`;
     const client = createClient({ url, token: TOKEN, timeout: "10s", telemetry: {} });
-    this.#members.set(place, {
-      place,
+    this.#members.set(position, {
+      position,
       process: started,
       frontends: [...frontends, { ...client, name: "client" }],
       admin: adminOf(started.adminPort, TOKEN),
@@ -118,11 +122,11 @@ export class Services {
   }
 
   /** Ends a process while it gets calls: by SIGTERM ("drain") or by SIGKILL ("stop"). */
-  async end(place: number, how: "drain" | "stop"): Promise<void> {
-    const member = this.at(place);
+  async end(position: number, how: "drain" | "stop"): Promise<void> {
+    const member = this.at(position);
     member.isEnding = true;
     await member.process[how]();
-    this.#members.delete(place);
+    this.#members.delete(position);
     await member.closeFrontends();
     for (const reject of member.inFlight) reject(new Error("the service has ended"));
     const lines = member.process.log().split("\n");
@@ -132,20 +136,20 @@ export class Services {
   /** Writes another limit into the files, which the services watch. */
   reload(): void {
     this.fileLimit += 1;
-    for (const { place, process } of this.running) {
-      writeFileSync(`${process.file}.new`, this.#file(place));
+    for (const { position, process } of this.running) {
+      writeFileSync(`${process.file}.new`, this.#file(position));
       renameSync(`${process.file}.new`, process.file);
     }
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.running.map(({ place }) => this.end(place, "stop")));
+    await Promise.all(this.running.map(({ position }) => this.end(position, "stop")));
   }
 
-  #file(place: number): string {
+  #file(position: number): string {
     const { store } = this;
     const members = this.#ports.map(({ peers }) => `127.0.0.1:${peers}`);
-    const peers = { port: this.#ports[place]!.peers, members, secret: TOKEN };
+    const peers = { port: this.#ports[position]!.peers, members, secret: TOKEN };
     const endpoint = (cost: number) => [
       `cost-${cost}`,
       { policy: "web", key: "header:X-Key", cost },
@@ -153,8 +157,8 @@ export class Services {
     const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
     return JSON.stringify({
       ...(store ? { store } : { coordination: "gossip", peers }),
-      data: { directory: join(this.directory, `node-${place}`) },
-      resp: { port: this.#respPorts[place], throttlePolicy: store && "api" },
+      data: { directory: join(this.directory, `node-${position}`) },
+      resp: { port: this.#respPorts[position], throttlePolicy: store && "api" },
       access: {
         callers: {
           soak: { tokenHash: `sha256:${hash("sha256", TOKEN)}`, permissions: PERMISSIONS },

@@ -70,12 +70,12 @@ export async function soak({ sharing, durationMs, seed, progress }: SoakOptions)
 
 function nodeEvents(services: Services, random: SeededRandom): Record<string, SoakEvent> {
   const replace = async (how: "drain" | "stop") => {
-    const place = random.below(ELDER);
-    await services.end(place, how);
-    const ended = { place, atMs: monotonicMs() };
+    const position = random.below(ELDER);
+    await services.end(position, how);
+    const ended = { position, atMs: monotonicMs() };
     // Short enough to go unnoticed, or long enough to count as down.
     await pass(random.below(2_000));
-    await services.start(place);
+    await services.start(position);
     return ended;
   };
   return {

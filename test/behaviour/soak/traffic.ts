@@ -10,7 +10,7 @@ import type { Frontend } from "../combinations/world.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
 import type { Booking } from "./accounts.ts";
-import { AUDITED, type Member, PLACES, type Services } from "./services.ts";
+import { AUDITED, type Member, POSITIONS, type Services } from "./services.ts";
 
 const CALLERS = 4;
 const PAUSE_MS = 25;
@@ -32,7 +32,7 @@ export class Round {
   /** The callers that are in the middle of their calls. */
   busy = 0;
   finished = 0;
-  /** The time of the last request that was surely allowed, by "policy place". */
+  /** The time of the last request that was surely allowed, by "policy position". */
   readonly allowedMs = new Map<string, number>();
 
   constructor(number: number) {
@@ -51,7 +51,7 @@ async function readLag({ process }: Member): Promise<number | undefined> {
   const gossip = await fetch(`http://127.0.0.1:${process.httpPort}/readyz`)
     .then(async (response) => ((await response.json()) as ReadinessAnswer).gossip)
     .catch(() => undefined);
-  return gossip?.reachable === PLACES.length ? askedMs - gossip.lagMs - 110 : undefined;
+  return gossip?.reachable === POSITIONS.length ? askedMs - gossip.lagMs - 110 : undefined;
 }
 
 export class Traffic {
@@ -199,12 +199,12 @@ export class Traffic {
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
     member.inFlight.add(reject);
-    if (this.#services.at(member.place) === member) call().then(resolve, reject);
+    if (this.#services.at(member.position) === member) call().then(resolve, reject);
     else reject(new Error("the service has ended"));
     const answer = await promise.catch((error) => {
       const text = `${error.message} ${error.code}`;
       if (!member.isEnding && !(this.#services.store && STORE_ERRORS.test(text)))
-        this.problems.push(`${frontend.name} of node ${member.place} failed: ${text}`);
+        this.problems.push(`${frontend.name} of node ${member.position} failed: ${text}`);
       return undefined;
     });
     cancel();
@@ -215,15 +215,15 @@ export class Traffic {
   }
 
   #book(
-    { round, member: { place }, knowsUntilMs }: Visit,
+    { round, member: { position }, knowsUntilMs }: Visit,
     { policy, key }: Request,
     units: number,
     times: Pick<Booking, "sentMs" | "endedMs">,
     outcome: Booking["outcome"],
   ): void {
     const name = `${policy} ${key}`;
-    if (outcome === "done") round.allowedMs.set(`${policy} ${place}`, times.sentMs);
+    if (outcome === "done") round.allowedMs.set(`${policy} ${position}`, times.sentMs);
     if (!round.bookings.has(name)) round.bookings.set(name, []);
-    round.bookings.get(name)!.push({ units, place, ...times, knowsUntilMs, outcome });
+    round.bookings.get(name)!.push({ units, position, ...times, knowsUntilMs, outcome });
   }
 }

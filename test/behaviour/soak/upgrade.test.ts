@@ -14,7 +14,7 @@ import { createSeededRandom } from "../../support/seeded-random.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
 import { Auditor } from "./audit.ts";
-import { PLACES, Services } from "./services.ts";
+import { POSITIONS, Services } from "./services.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const COMMIT = process.env.TIDEGATE_TEST_UPGRADE_FROM;
@@ -41,7 +41,7 @@ async function checkViews({ running }: Services): Promise<void> {
   for (const { admin, process } of running) {
     await eventually(async () => {
       const { nodes } = await admin.status();
-      assert.ok(nodes.length >= PLACES.length, "the nodes see each other");
+      assert.ok(nodes.length >= POSITIONS.length, "the nodes see each other");
       const history = await admin.call<{ gaps: string[]; policies: unknown[] }>("GET", "/history");
       assert.deepEqual([history.gaps, history.policies.length > 0], [[], true]);
     });
@@ -69,11 +69,11 @@ describe(`three services of ${COMMIT ?? "a commit"}`, { concurrency: true, skip 
         auditor = new Auditor(services, createSeededRandom(SEED));
         const { override } = auditor;
         for (const command of [TIDEGATE_COMMAND, former]) {
-          for (const place of PLACES) {
+          for (const position of POSITIONS) {
             await auditor.run(async () => {
               await override();
-              await services.end(place, "drain");
-              await services.start(place, command);
+              await services.end(position, "drain");
+              await services.start(position, command);
               return undefined;
             });
             await checkViews(services);

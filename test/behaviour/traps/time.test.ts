@@ -159,7 +159,7 @@ inEveryWorld("time", (world) => {
       assert.deepEqual(await limiter.check({ ...request, cost: 1 }, { id: "r" }), named, name);
       assert.equal((await limiter.settle(reservation, 2)).settled, true);
       const { remaining } = await limiter.settle(reservation, 0);
-      // A place in a queue is not given back, and a bucket has lost five seconds of refill.
+      // A slot in a queue is not given back, and a bucket has lost five seconds of refill.
       assert.ok(remaining >= 2 && remaining <= 7, `${name}: ${remaining}`);
       await world.pass(5_000);
     }

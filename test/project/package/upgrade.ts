@@ -50,11 +50,11 @@ export async function upgradeAndRollBack(
 
   const traffic = startTraffic(services);
   for (const release of [next, former]) {
-    for (const place of services.keys()) {
+    for (const position of services.keys()) {
       await traffic.flows();
-      await services[place]!.drain();
+      await services[position]!.drain();
       await traffic.flows();
-      services[place] = await start(release);
+      services[position] = await start(release);
     }
   }
   await traffic.flows();
@@ -104,14 +104,14 @@ function startTraffic(services: readonly TidegateProcess[]) {
   const allowed = { central: 0, hybrid: 0 };
   let answered = 0;
   let stopped = false;
-  const client = async (place: number) => {
-    for (let turn = place; !stopped; turn += 1) {
+  const client = async (position: number) => {
+    for (let turn = position; !stopped; turn += 1) {
       const policy = POLICIES[turn % 2]!;
       for (const key of ["busy", "limited"]) {
         const body = { policy, key };
-        const answer = await ask(services[place % 2]!, body).catch((error) => {
+        const answer = await ask(services[position % 2]!, body).catch((error) => {
           if (!["ECONNREFUSED", "ECONNRESET"].includes(error.code)) throw error;
-          return ask(services[(place + 1) % 2]!, body);
+          return ask(services[(position + 1) % 2]!, body);
         });
         assert.equal(answer.allowed, key === "busy", `${policy} ${key} ${JSON.stringify(answer)}`);
         if (answer.allowed) allowed[policy] += 1;
@@ -119,7 +119,7 @@ function startTraffic(services: readonly TidegateProcess[]) {
       answered += 1;
     }
   };
-  const clients = Promise.all(Array.from({ length: CLIENTS }, (_, place) => client(place)));
+  const clients = Promise.all(Array.from({ length: CLIENTS }, (_, position) => client(position)));
   // Reported by stop().
   clients.catch(() => {});
   return {

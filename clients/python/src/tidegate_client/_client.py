@@ -254,7 +254,7 @@ class Client:
         end = time.monotonic() + max_wait
 
         def ask(hint: Json) -> Decision:
-            # A place in a queue cannot be returned, so look first.
+            # A slot in a queue cannot be returned, so look first.
             for request in requests_in(body) if end < math.inf else ():
                 if self._may_queue(request):
                     look = self._decide("peek", present(**request | {"ttl": None}))

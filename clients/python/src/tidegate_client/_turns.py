@@ -11,7 +11,7 @@ from ._decision import Decision, Json, requests_in
 from ._fallback import deny
 
 MAX_PAUSE_MS = 1000
-PLACE_SECONDS = 2
+POSITION_SECONDS = 2
 
 Steps = Generator[float, None, Decision]
 """Yields the seconds to pause, unless the waiter is woken before. The first step makes no call."""
@@ -80,10 +80,10 @@ def poll(queue: WaitQueue, count: int, ask: Callable[[Json], Decision], since: f
         queue.denial, denied_at = decision, denied_at or now
         for index, part in enumerate(decision.parts):
             if part is not None and not part.allowed:
-                kept_until[index] = max(kept_until[index], now + PLACE_SECONDS)
+                kept_until[index] = max(kept_until[index], now + POSITION_SECONDS)
         yield min(decision.retry_after, keep_ms / 1000, left)
 
 
 def too_late(decision: Decision) -> Decision:
-    """The denial of a job whose place in a queue is later than it may wait."""
+    """The denial of a job whose slot in a queue is later than it may wait."""
     return deny(replace(decision, delay=0, _held=[]), decision.delay)

@@ -147,7 +147,7 @@ const waiter = resource(
     waitedMs: about(v.number("a number"), "How long the request has waited"),
     keepMs: about(
       boundedList(v.number("a number"), MAX_LIST_REQUESTS, "numbers"),
-      "By request: if the call is denied, the time until the next one, at most 10,000. With 0, it keeps no place",
+      "By request: if the call is denied, the time until the next one, at most 10,000. With 0, it keeps no position",
     ),
     deniedMs: optionalOf(
       v.number("a number"),

@@ -151,7 +151,9 @@ export class Loading<Settings = unknown> {
     return names.filter((name) => `${name}.`.startsWith(`${section}.`) && this.isSet(name));
   }
 
-  /** Reports a problem of a setting, with the place or the variable of `blamed`. An invalid one is not blamed twice. */
+  /**
+   * Reports a problem of a setting, with the position or the variable of `blamed`. An invalid one is not blamed twice.
+   */
   report(path: SettingPath, problem: Omit<SchemaProblem, "path">, blamed = path): void {
     if (this.isWrong(blamed)) return;
     const variable = this.variables.get(keysOf(blamed).join("."));

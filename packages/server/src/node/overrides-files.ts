@@ -30,7 +30,7 @@ export function withRowsOf(
   let count = 0;
   const add = (message: string, line: number) => {
     if (++count <= MAX_PROBLEMS)
-      loading.problems.push({ message, place: { file, line, column: 1 } });
+      loading.problems.push({ message, position: { file, line, column: 1 } });
   };
   const end = readCsvRows(bytes, (row, line) => {
     const before = count;

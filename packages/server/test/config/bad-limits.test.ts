@@ -1,4 +1,4 @@
-// Every way in which a limit can be wrong, with the exact message and the place that it names.
+// Every way in which a limit can be wrong, with the exact message and the position that it names.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -158,6 +158,6 @@ for (const [name, text, environment, ...expected] of clashes) {
 
 test("an invalid value causes no second problem about its combination with others", async () => {
   const text = `store: redis//x\ncoordination: central\nports: { http: x, grpc: 8080 }\n${POLICIES}`;
-  const places = rejected(await load(text)).map((line) => line.split(" ").slice(0, 2).join(" "));
-  assert.deepEqual(places, ["tidegate.yaml:1:8: store", "tidegate.yaml:3:16: ports.http"]);
+  const positions = rejected(await load(text)).map((line) => line.split(" ").slice(0, 2).join(" "));
+  assert.deepEqual(positions, ["tidegate.yaml:1:8: store", "tidegate.yaml:3:16: ports.http"]);
 });

@@ -1,4 +1,4 @@
-// Whatever is written, loading answers: with problems that have a place, or with a configuration that starts.
+// Whatever is written, loading answers: with problems that have a position, or with a configuration that starts.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -220,12 +220,15 @@ test("accepted policies create a limiter; rejected ones have a reason", {
       const loaded = await load(text);
       if ("problems" in loaded) {
         assert.ok(loaded.problems.length > 0);
-        for (const { message, place } of loaded.problems) {
+        for (const { message, position } of loaded.problems) {
           assert.ok(
-            message.length > 0 && place !== undefined && place.line > 0 && place.column > 0,
+            message.length > 0 &&
+              position !== undefined &&
+              position.line > 0 &&
+              position.column > 0,
             message,
           );
-          assert.ok(place.line <= text.split("\n").length + 1, message);
+          assert.ok(position.line <= text.split("\n").length + 1, message);
         }
         return;
       }

@@ -22,7 +22,7 @@ import {
 import type { EntryLog } from "./entry-log.ts";
 import { extrasOf, stateOfCount } from "./extras.ts";
 import type { PermitHeld } from "./permits.ts";
-import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
+import { addRefund, instantOf, positionOf, positionTaken, type Refunds } from "./refunds.ts";
 import { briefState, createState, mapLimits, type State, stateOfLimit, widthOf } from "./state.ts";
 
 /** Creates the state of an unused key. */
@@ -82,7 +82,7 @@ export function takeFrom(
     const isCovered = !limit.soft && cost > 0 && take(limit, state, cost, permit);
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     const mark = isCovered ? -markOf(limit, state) : markOf(limit, state);
-    marks[index] = given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
+    marks[index] = given === undefined ? mark - movedOf(state) : positionTaken(given, mark);
   }
   return { cost, units, marks };
 }
@@ -124,12 +124,12 @@ export function giveBack(
       give(limit, state, own, mark === undefined ? takenAt : mark + movedOf(state));
       return;
     }
-    const last = placeOf(given, Math.max(markOf(limit, state), now));
+    const last = positionOf(given, Math.max(markOf(limit, state), now));
     const size = give(limit, state, own, mark === undefined ? takenAt : instantOf(given, mark));
     // No receipt lies behind the units taken last, so their refund moves none. Most keys then never get a refund.
     // Units that return within a microsecond can have the same mark as later ones.
     const isLast =
-      mark === last && "wholeUs" in limit && limit.wholeUs > 0 && given.places.length === 0;
+      mark === last && "wholeUs" in limit && limit.wholeUs > 0 && given.positions.length === 0;
     // A receipt may cover some of the units taken last. With the refund placed before them, they return earlier too.
     if (!isLast) addRefund(given, mark ?? last - size, size, now);
   });

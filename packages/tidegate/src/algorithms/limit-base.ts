@@ -54,14 +54,17 @@ export function idsOf(limits: readonly LimitBase[]): string[] {
 }
 
 /** The ways in which a limit can continue an earlier one, the best first. */
-const CONTINUES: readonly ((limit: LimitBase, old: LimitBase, isSamePlace: boolean) => boolean)[] =
-  [
-    (limit, old) => limit.name !== undefined && limit.name === old.name,
-    (limit, old, isSamePlace) => isSamePlace && isSameRule(limit, old),
-    (limit, old) => isSameRule(limit, old),
-    (limit, old, isSamePlace) =>
-      isSamePlace && (limit.name === undefined || old.name === undefined),
-  ];
+const CONTINUES: readonly ((
+  limit: LimitBase,
+  old: LimitBase,
+  isSamePosition: boolean,
+) => boolean)[] = [
+  (limit, old) => limit.name !== undefined && limit.name === old.name,
+  (limit, old, isSamePosition) => isSamePosition && isSameRule(limit, old),
+  (limit, old) => isSameRule(limit, old),
+  (limit, old, isSamePosition) =>
+    isSamePosition && (limit.name === undefined || old.name === undefined),
+];
 
 function isSameRule(limit: LimitBase, old: LimitBase): boolean {
   return limit.name === undefined && old.name === undefined && limit.rule === old.rule;
@@ -69,7 +72,7 @@ function isSameRule(limit: LimitBase, old: LimitBase): boolean {
 
 /**
  * Returns, for each limit, the index of the earlier limit whose count it continues: the one of the same name, or else
- * of the same kind and window, or else in the same place, unless both have names. -1 if there is none.
+ * of the same kind and window, or else in the same position, unless both have names. -1 if there is none.
  */
 export function continuedLimits(
   before: readonly LimitBase[],
@@ -79,8 +82,8 @@ export function continuedLimits(
   for (const continues of CONTINUES) {
     for (const [index, limit] of limits.entries()) {
       if (from[index] !== -1) continue;
-      from[index] = before.findIndex((old, place) => {
-        return !from.includes(place) && continues(limit, old, place === index);
+      from[index] = before.findIndex((old, position) => {
+        return !from.includes(position) && continues(limit, old, position === index);
       });
     }
   }

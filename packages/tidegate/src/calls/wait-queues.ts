@@ -1,6 +1,7 @@
 // The requests of this process that wait in schedule(). Each stands in the FIFO wait queue of one of its keys: the last
 // one that denied it. Only the head of a queue asks the limiter, so a key that is exhausted holds up no other key.
-// A list that moves on keeps its place in its earlier queues for a while. Otherwise it might never find all keys free.
+// A list that moves on keeps its position in its earlier queues for a while. Otherwise it might never find all keys
+// free.
 
 import { LinkedList } from "../algorithms/linked-list.ts";
 import type { Decision } from "../decision.ts";
@@ -25,7 +26,7 @@ export class Waiter {
   isWoken = false;
   /** For a list: the milliseconds for which each key has denied it. */
   waitedMs: Map<string, number> | undefined;
-  /** Each gives up one of its places in other queues. */
+  /** Each gives up one of its positions in other queues. */
   releases: (() => void)[] | undefined;
   #resume: (() => void) | undefined;
 
@@ -34,7 +35,7 @@ export class Waiter {
     this.arrival = arrival;
   }
 
-  /** Its places in other queues share this function. In a Worker, `aliveUs` is the time of its last heartbeat. */
+  /** Its positions in other queues share this function. In a Worker, `aliveUs` is the time of its last heartbeat. */
   readonly wake: { (): void; aliveUs?: number } = () => {
     this.isWoken = true;
     this.#resume?.();
@@ -72,7 +73,7 @@ export class WaitQueues {
     return this.#queues.get(name)?.waiters.first;
   }
 
-  /** Moves a waiter to its place in a queue. */
+  /** Moves a waiter to its position in a queue. */
   join(waiter: Waiter, name: string): WaitQueue {
     if (waiter.queue?.name === name) return waiter.queue;
     this.leave(waiter);
@@ -86,22 +87,22 @@ export class WaitQueues {
     return queue;
   }
 
-  /** Keeps a place in the other queues of a list, each for as long as it has waited there. */
-  keepPlaces(waiter: Waiter, timer: Timer): void {
-    this.releasePlaces(waiter);
+  /** Keeps a position in the other queues of a list, each for as long as it has waited there. */
+  keepPositions(waiter: Waiter, timer: Timer): void {
+    this.releasePositions(waiter);
     const others = [...(waiter.waitedMs ?? [])].filter(([name]) => name !== waiter.queue!.name);
     waiter.releases = others.map(([name, ms]) => {
-      const place = Object.assign(new Waiter([], waiter.arrival), { wake: waiter.wake });
-      this.join(place, name);
-      const cancel = timer.after(Math.ceil(ms), () => this.leave(place));
+      const placeholder = Object.assign(new Waiter([], waiter.arrival), { wake: waiter.wake });
+      this.join(placeholder, name);
+      const cancel = timer.after(Math.ceil(ms), () => this.leave(placeholder));
       return () => {
         cancel();
-        this.leave(place);
+        this.leave(placeholder);
       };
     });
   }
 
-  releasePlaces({ releases = [] }: Waiter): void {
+  releasePositions({ releases = [] }: Waiter): void {
     for (const release of releases) release();
   }
 

@@ -29,8 +29,8 @@ function headOf({ path, expected, wrong, unknown, owner, sentence }: FieldProble
   const field = formatPath(names);
   if (sentence !== undefined) return path.length > 1 ? `${field}: ${sentence}` : sentence;
   if (unknown === undefined) return `${field || "the value"} ${wrong ?? `must be ${expected}`}`;
-  const place = formatPath(names.slice(0, -1)) || owner;
-  return `unknown ${unknown} ${show(path.at(-1))}${place ? ` of ${place}` : ""}`;
+  const location = formatPath(names.slice(0, -1)) || owner;
+  return `unknown ${unknown} ${show(path.at(-1))}${location ? ` of ${location}` : ""}`;
 }
 
 /** Creates the error for a problem. */

@@ -80,30 +80,30 @@ export function couldAllow({ policies }: LimitSet, cost: Cost): boolean {
 export function replaceLimits(set: LimitSet, others: readonly CompiledLimit[]): NamedLimits {
   const limits = [...set.limits];
   const names = [...set.names];
-  for (const [index, place] of placesOf(set, others).entries()) {
+  for (const [index, position] of positionsOf(set, others).entries()) {
     const limit = others[index]!;
     // With the same name, or none again, it continues the count.
-    if (place >= 0) limits[place] = Object.freeze({ ...limit, name: limits[place]!.name });
+    if (position >= 0) limits[position] = Object.freeze({ ...limit, name: limits[position]!.name });
     else names[limits.push(limit) - 1] = limit.name ?? `${set.base.name}-${limits.length}`;
   }
   return { limits, names };
 }
 
 /** Returns, for each of `others`, the index of the limit that it replaces; -1 if it is added. */
-export function placesOf(
+export function positionsOf(
   { limits, names }: NamedLimits,
   others: readonly CompiledLimit[],
 ): number[] {
   // A fair share is replaced only by that of its unit, whatever their names are.
-  const places = others.map(({ name, algorithm }) => {
-    const place = names.indexOf(name!);
-    return [algorithm, limits[place]?.algorithm].includes("fair-share") ? -1 : place;
+  const positions = others.map(({ name, algorithm }) => {
+    const position = names.indexOf(name!);
+    return [algorithm, limits[position]?.algorithm].includes("fair-share") ? -1 : position;
   });
   // A list has one limit at most that is counted apart under a suffix.
   for (const [index, limit] of others.entries())
-    if (limit.name === undefined || (limit.apart !== undefined && places[index] === -1))
-      places[index] = nearest(limits, limit, places);
-  return places;
+    if (limit.name === undefined || (limit.apart !== undefined && positions[index] === -1))
+      positions[index] = nearest(limits, limit, positions);
+  return positions;
 }
 
 /** Returns the index of the limit with the same suffix and the nearest window, or -1. Permits match only permits. */

@@ -6,7 +6,7 @@ import { optionError, validateFlag, validateName, validateOptions } from "../opt
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { completeShares } from "./fair-shares.ts";
 import { validatePattern } from "./key-patterns.ts";
-import { createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
+import { createLimitSet, type LimitSet, positionsOf, replaceLimits } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
 import { findPlan, jsonOf, type Plans } from "./plans.ts";
 import { readLimits } from "./policy.ts";
@@ -41,12 +41,12 @@ export function writtenLimits(
   const own = read(limits, only === true);
   const all = only ? [] : read(below, true);
   if (all.length === 0 || own.length === 0) return [...all, ...own];
-  for (const [index, place] of placesOf(
+  for (const [index, position] of positionsOf(
     readLimits(policy, "limits", below, standard),
     compileLimits(own),
   ).entries()) {
-    const name = all[place]?.name;
-    all[place < 0 ? all.length : place] =
+    const name = all[position]?.name;
+    all[position < 0 ? all.length : position] =
       name === undefined ? own[index]! : { ...own[index]!, name };
   }
   return all;

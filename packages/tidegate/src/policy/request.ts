@@ -76,7 +76,7 @@ export interface WaiterHint {
   /** Names the limiter, which keeps the order of its own requests. */
   readonly id: string;
   readonly waitedMs: number;
-  /** By request: if the call is denied, the time until the next one. With 0, it keeps no place at that key. */
+  /** By request: if the call is denied, the time until the next one. With 0, it keeps no position at that key. */
   readonly keepMs: readonly number[];
   /** The time since its first denial, if it had one. Further denials are not reported. */
   readonly deniedMs?: number | undefined;
@@ -87,7 +87,7 @@ export interface WaiterHint {
  * would leave permits idle after each job.
  */
 export const HEAD_START_MS = 250;
-/** A waiter that asks again later than it has stated keeps its place for this long. */
+/** A waiter that asks again later than it has stated keeps its position for this long. */
 export const LATE_MS = 250;
 export const MAX_KEEP_MS = 10_000;
 

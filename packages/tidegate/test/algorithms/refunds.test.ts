@@ -4,7 +4,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
-import { addRefund, createRefunds, instantOf, placeTaken } from "../../src/algorithms/refunds.ts";
+import {
+  addRefund,
+  createRefunds,
+  instantOf,
+  positionTaken,
+} from "../../src/algorithms/refunds.ts";
 
 /** Taken units, in order. `left` shrinks as they refill or are given back. */
 interface Taken {
@@ -35,7 +40,7 @@ function createBoth() {
     },
     take(us: number) {
       queue.push({ mark: 0, left: us });
-      const mark = placeTaken(refunds, endOf(queue.length - 1));
+      const mark = positionTaken(refunds, endOf(queue.length - 1));
       queue[queue.length - 1] = { mark, left: us };
     },
     /** Gives back the rest of an entry, if the refunds still track it. */
@@ -87,8 +92,8 @@ test("at most 64 refunds are stored, and beyond that units never return later th
   for (const index of order) {
     const { left } = both.queue[index]!;
     kept += left - both.give(index).given;
-    assert.ok(both.refunds.places.length <= 64);
-    assert.equal(both.refunds.places.length, both.refunds.sizes.length);
+    assert.ok(both.refunds.positions.length <= 64);
+    assert.equal(both.refunds.positions.length, both.refunds.sizes.length);
     for (const [at, { mark, left: rest }] of both.queue.entries()) {
       if (rest > 0) assert.ok(instantOf(both.refunds, mark) <= both.endOf(at));
     }
@@ -96,24 +101,24 @@ test("at most 64 refunds are stored, and beyond that units never return later th
   assert.ok(kept <= 200, `${kept} of 1,996 units were not given back`);
 });
 
-test("the places of refunds are dropped when their time has passed", () => {
+test("the positions of refunds are dropped when their time has passed", () => {
   const both = createBoth();
   for (let index = 0; index < 40; index += 1) both.take(10);
   for (let index = 0; index < 39; index += 2) both.give(index);
-  assert.ok(both.refunds.places.length >= 19);
+  assert.ok(both.refunds.positions.length >= 19);
   both.pass(190);
   both.give(39);
-  assert.deepEqual(both.refunds.places, []);
+  assert.deepEqual(both.refunds.positions, []);
   assert.equal(instantOf(both.refunds, both.queue[39]!.mark), 1_190);
 });
 
-test("after a reset the places of refunds are dropped", () => {
+test("after a reset the positions of refunds are dropped", () => {
   const both = createBoth();
   both.take(1_000);
   both.take(1_000);
   both.give(1);
   // After a reset no units are in use, so the next ones begin before the refund.
-  const place = placeTaken(both.refunds, 1_005);
-  assert.deepEqual(both.refunds.places, []);
-  assert.equal(instantOf(both.refunds, place), 1_005);
+  const position = positionTaken(both.refunds, 1_005);
+  assert.deepEqual(both.refunds.positions, []);
+  assert.equal(instantOf(both.refunds, position), 1_005);
 });

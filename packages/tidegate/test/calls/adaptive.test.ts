@@ -115,7 +115,7 @@ test("an overload during a recovery ends it", async () => {
   assert.deepEqual([await answer(0), await answer(1, OVERLOAD), await answer(0)], [3, 1.5, 1.625]);
 });
 
-test("each priority has its own places, and a request takes one whatever it costs", async () => {
+test("each priority has its own slots, and a request takes one whatever it costs", async () => {
   const { answer, allowed: passed, limiter } = create();
   await answer(1, OVERLOAD);
   assert.equal(await passed({ ...normal, cost: 5_000 }), 6);
@@ -125,7 +125,7 @@ test("each priority has its own places, and a request takes one whatever it cost
   assert.deepEqual([limits[0]!.limit, (await limiter.peek(high)).limits[0]!.limit], [6, 8]);
 });
 
-test("below one request, normal priority pauses, and high priority keeps one place", async () => {
+test("below one request, normal priority pauses, and high priority keeps one slot", async () => {
   const { answer, limiter, allowed } = create();
   for (let count = 0; count < 12; count += 1) await answer(1, OVERLOAD, high);
   for (let count = 0; count < 12; count += 1) await answer(1, OVERLOAD);
@@ -187,7 +187,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   });
 }
 
-test("a denial by another limit holds no place and moves nothing", async () => {
+test("a denial by another limit holds no slot and moves nothing", async () => {
   const limits = [fixedWindow({ limit: 1, window: "1h" }), LIMIT];
   const { allowed, limiter, steps } = create({ coordination: "central", limits });
   assert.equal(await allowed(normal, 5), 1);

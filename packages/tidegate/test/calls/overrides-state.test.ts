@@ -97,7 +97,7 @@ test("ten thousand overrides with their own limits are correct, without a table 
 });
 
 test("a list over limits with different windows takes units from the right key, swept or not", async () => {
-  // The key's state is over when it is found, which is when a sweep for the next key might free its place.
+  // The key's state is over when it is found, which is when a sweep for the next key might free its slot.
   const clock = createManualClock();
   const store = new InMemory({ clock, sweepSlots: 100 });
   const api = {

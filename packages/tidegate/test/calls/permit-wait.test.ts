@@ -71,7 +71,7 @@ test("in a flood, only as many requests wait as the limit is", async () => {
   assert.equal(takes(), 1 + 4 + 20);
 });
 
-test("a request that has waited, and now runs, leaves its place to the next one", async () => {
+test("a request that has waited, and now runs, leaves its slot to the next one", async () => {
   const { limiter, ask, takes } = create({ limits: [ONE] });
   const held = await limiter.reserve(request);
   const work = async () => {

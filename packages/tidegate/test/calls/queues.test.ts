@@ -18,7 +18,7 @@ test("schedule allows under a shadow policy, however long its queue is", async (
   assert.equal((await limiter.schedule(request, () => {}, { maxWait: "1s" })).allowed, true);
 });
 
-test("schedule takes no place that is too late, even if the key's last charge had another plan", async () => {
+test("schedule takes no slot that is too late, even if the key's last charge had another plan", async () => {
   const limiter = create({
     plans: { bulk: [fixedWindow({ limit: 9, window: "1d", name: "day" })] },
   });

@@ -245,7 +245,7 @@ test("after a change of limits, a settlement is exact or the full cost stays cha
   assert.deepEqual([settlement.settled, settlement.remaining], [true, 60]);
 });
 
-test("a place in a queue is not refunded, and a higher cost delays later requests", async () => {
+test("a slot in a queue is not refunded, and a higher cost delays later requests", async () => {
   const { limiter } = create(leakyBucket({ rate: "1/s", queue: 9 }));
   const reservation = await limiter.reserve({ ...a, cost: 3 });
   assert.equal((await limiter.check(a)).delayMs, 3_000);

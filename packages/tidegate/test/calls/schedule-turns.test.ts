@@ -58,8 +58,8 @@ for (const [name, limits, workMs, cost, ahead] of [
     starts.length = 0;
     run(1, { ...request, cost });
     await timer.advanceMs(4_000);
-    const place = starts.indexOf(1);
-    assert.ok(place >= 0 && place <= ahead, starts.join(""));
+    const position = starts.indexOf(1);
+    assert.ok(position >= 0 && position <= ahead, starts.join(""));
   });
 }
 

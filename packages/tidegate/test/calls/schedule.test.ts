@@ -59,9 +59,9 @@ function create({ isShared = false, workMs = 0 } = {}) {
 }
 
 for (const isShared of [false, true]) {
-  const place = isShared ? "in a shared store" : "in memory";
+  const position = isShared ? "in a shared store" : "in memory";
 
-  test(`a leaky bucket spaces the work, also beyond its queue, ${place}`, async () => {
+  test(`a leaky bucket spaces the work, also beyond its queue, ${position}`, async () => {
     const { timer, log, schedule } = create({ isShared });
     schedule("abcdefgh", queue);
     await timer.advanceMs(1_000);
@@ -72,7 +72,7 @@ for (const isShared of [false, true]) {
     assert.equal(timer.size, 0);
   });
 
-  test(`a small request does not overtake a large one; other keys do not wait, ${place}`, async () => {
+  test(`a small request does not overtake a large one; other keys do not wait, ${position}`, async () => {
     const { timer, log, schedule } = create({ isShared });
     schedule("ab", { ...bucket, cost: 2 });
     schedule("c", { ...bucket, cost: 3 });
@@ -82,7 +82,7 @@ for (const isShared of [false, true]) {
     assert.deepEqual(log, ["a 0", "e 0", "b 100", "c 400", "d 500"]);
   });
 
-  test(`work starts as soon as this limiter releases a permit, ${place}`, async () => {
+  test(`work starts as soon as this limiter releases a permit, ${position}`, async () => {
     const { timer, log, schedule } = create({ isShared, workMs: 1_234 });
     schedule("abcde", slots);
     await timer.advanceMs(5_000);
@@ -90,7 +90,7 @@ for (const isShared of [false, true]) {
     assert.equal(timer.size, 0);
   });
 
-  test(`a block also holds up the turn that was handed out, ${place}`, async () => {
+  test(`a block also holds up the turn that was handed out, ${position}`, async () => {
     const { limiter, timer, log, schedule } = create({ isShared });
     schedule("abc", queue);
     await timer.advanceMs(50);
@@ -176,8 +176,8 @@ for (const [kind, request] of Object.entries({
     schedule("x".repeat(30), left);
     schedule("y".repeat(30), right);
     await timer.advanceMs(20_000);
-    const place = log.findIndex((line) => line.startsWith("L"));
-    assert.ok(place >= 2 && place <= 5, log.join());
+    const position = log.findIndex((line) => line.startsWith("L"));
+    assert.ok(position >= 2 && position <= 5, log.join());
     assert.deepEqual([log.length, timer.size], [63, 0]);
   });
 }

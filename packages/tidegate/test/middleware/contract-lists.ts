@@ -55,7 +55,7 @@ export function describeLists(serve: Serve): void {
     await store.untilAsked("settle", 2);
   });
 
-  it("waits in the queue of a list, and takes no place if another policy denies", async () => {
+  it("waits in the queue of a list, and takes no slot if another policy denies", async () => {
     const { limiter, timer } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: ["mail", "login"], key: byUser }] });
     await get(server);

@@ -42,7 +42,7 @@ export function describeQueues(serve: Serve): void {
     }
   });
 
-  it("stops waiting if the client disconnects, does not call the handler, and keeps the place taken", async () => {
+  it("stops waiting if the client disconnects, does not call the handler, and keeps the slot taken", async () => {
     const { limiter, timer } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "mail", key: byUser }] });
     await get(server);

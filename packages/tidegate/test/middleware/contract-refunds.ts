@@ -156,7 +156,7 @@ export function describeRefunds(serve: Serve): void {
     assert.equal(await remaining(limiter, "login"), 0);
   });
 
-  it("refunds the other limits of a policy with a queue, but not the place in the queue", async () => {
+  it("refunds the other limits of a policy with a queue, but not the slot in the queue", async () => {
     const { limiter, store } = createSetup(undefined, {
       paced: {
         limits: [

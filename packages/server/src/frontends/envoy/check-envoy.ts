@@ -57,8 +57,8 @@ export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, l
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
   const keepsExtras = loading.sources.translated !== undefined;
   const imported = readRatelimitFiles(files, (name) => loading.watch(name), keepsExtras);
-  const place = loading.sources.file?.placeOf(["envoy", "files"]);
-  for (const problem of imported.problems) loading.problems.push({ place, ...problem });
+  const position = loading.sources.file?.positionOf(["envoy", "files"]);
+  for (const problem of imported.problems) loading.problems.push({ position, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
   for (const name of Object.keys(envoy.domains).filter((one) => imported.domains.has(one)))
     loading.report(["envoy", "domains", name], {

@@ -150,21 +150,21 @@ export function decodeBatchRequest(bytes: Buffer) {
   return { requests };
 }
 
-/** The place of a nested message, for errors. */
-type ListPlace = readonly [] | readonly [list: string, index: number];
+/** The position of a nested message, for errors. */
+type ListPosition = readonly [] | readonly [list: string, index: number];
 
-const TOP: ListPlace = [];
+const TOP: ListPosition = [];
 
-function readNested(reader: WireReader, place: ListPlace): RequestFields {
+function readNested(reader: WireReader, position: ListPosition): RequestFields {
   const outerEnd = reader.enter();
-  const fields = readFields(reader, place);
+  const fields = readFields(reader, position);
   reader.leave(outerEnd);
   return fields;
 }
 
 /** Reads all fields up to the reader's end. If a field occurs twice, the last one counts. */
-function readFields(reader: WireReader, place = TOP): RequestFields {
-  const path = place.length === 0 ? "" : `${place[0]}[${place[1]}].`;
+function readFields(reader: WireReader, position = TOP): RequestFields {
+  const path = position.length === 0 ? "" : `${position[0]}[${position[1]}].`;
   const fields: RequestFields = {
     policy: undefined,
     key: "",
@@ -191,7 +191,7 @@ function readFields(reader: WireReader, place = TOP): RequestFields {
     else if (field === COST_BY_UNIT) units = withUnit(reader, path, units);
     else if (field === REQUESTS) fields.requests = withRequest(reader, path, fields.requests);
   }
-  if (json !== "") fields.limits = parseLimits(json, reader, place);
+  if (json !== "") fields.limits = parseLimits(json, reader, position);
   if (units === undefined) return fields;
   if (fields.cost !== undefined)
     throw new WireError(`${path}cost must be left out beside cost_by_unit`);
@@ -223,10 +223,10 @@ function requireRoom(field: string, list: readonly unknown[], most: number): voi
 }
 
 /** @throws TidegateError INVALID_REQUEST if the JSON is no list of limits. */
-function parseLimits(json: string, { size }: WireReader, place: ListPlace): readonly Limit[] {
+function parseLimits(json: string, { size }: WireReader, position: ListPosition): readonly Limit[] {
   if (size > MAX_CALL_BYTES)
     throw new WireError(`a message with limits_json may have ${MAX_CALL_BYTES} bytes at most`);
-  return readJson(limits, jsonOrText(json), [...place, "limits"]);
+  return readJson(limits, jsonOrText(json), [...position, "limits"]);
 }
 
 /** Beside a list, an empty key counts as absent. */

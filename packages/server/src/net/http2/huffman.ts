@@ -10,21 +10,21 @@ const LONGEST = 30;
 
 /** Bytes in the order of their codes. */
 const SYMBOLS = Buffer.alloc(256);
-/** By length: the first code, the number of codes, and the place of the first in SYMBOLS. */
+/** By length: the first code, the number of codes, and the offset of the first in SYMBOLS. */
 const FIRST = new Int32Array(LONGEST + 1);
 const COUNT = new Int32Array(LONGEST + 1);
-const PLACE = new Int32Array(LONGEST + 1);
+const OFFSET = new Int32Array(LONGEST + 1);
 
 let code = 0;
-let place = 0;
+let offset = 0;
 for (let length = SHORTEST; length <= LONGEST; length += 1) {
   code <<= 1;
   FIRST[length] = code;
-  PLACE[length] = place;
+  OFFSET[length] = offset;
   for (let byte = 0; byte < 256; byte += 1) {
     if (LENGTHS.charCodeAt(byte) - 92 !== length) continue;
-    SYMBOLS[place] = byte;
-    place += 1;
+    SYMBOLS[offset] = byte;
+    offset += 1;
     code += 1;
   }
   COUNT[length] = code - FIRST[length]!;
@@ -44,7 +44,7 @@ export function decodeHuffman(buffer: Buffer, from: number, end: number): string
       length += 1;
       const offset = bits - FIRST[length]!;
       if (offset >= 0 && offset < COUNT[length]!) {
-        text[size] = SYMBOLS[PLACE[length]! + offset]!;
+        text[size] = SYMBOLS[OFFSET[length]! + offset]!;
         size += 1;
         bits = 0;
         length = 0;

@@ -100,15 +100,15 @@ export class WireReader {
     const end = this.lengthDelimitedEnd();
     const from = this.position;
     const length = end - from;
-    const place = (31 * length + 7 * this.#buffer[from]! + this.#buffer[end - 1]!) & 0xff;
-    const known = recentNames[place]!;
+    const slot = (31 * length + 7 * this.#buffer[from]! + this.#buffer[end - 1]!) & 0xff;
+    const known = recentNames[slot]!;
     if (known.length === length && isAsciiEqual(this.#buffer, from, known)) {
       this.position = end;
       return known;
     }
     this.position = start;
     const name = this.latin1();
-    if (length <= LONGEST_NAME) recentNames[place] = name;
+    if (length <= LONGEST_NAME) recentNames[slot] = name;
     return name;
   }
 

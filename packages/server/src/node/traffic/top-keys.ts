@@ -11,26 +11,26 @@ const WAYS = 8;
 export class TopKeys {
   readonly #keys = new Array<string>(SETS * WAYS).fill("");
   readonly #hashes = new Uint32Array(SETS * WAYS);
-  /** The count of each place, and the part of it that earlier keys have left. */
+  /** The count of each slot, and the part of it that earlier keys have left. */
   readonly #counts = new Float64Array(SETS * WAYS);
   readonly #inherited = new Float64Array(SETS * WAYS);
-  /** The requests of the key that has the place now. */
+  /** The requests of the key that has the slot now. */
   readonly #requests = new Uint32Array(SETS * WAYS);
-  /** By place; only `deny` writes them. */
+  /** By slot; only `deny` writes them. */
   readonly #denials: KeyDenials[] = [];
 
-  /** Returns the place of the key. */
+  /** Returns the slot of the key. */
   add(key: string, hash: number, count: number, requests = 1): number {
     const counts = this.#counts;
     const first = (hash & (SETS - 1)) * WAYS;
     let least = first;
-    for (let place = first; place < first + WAYS; place += 1) {
-      if (this.#hashes[place] === hash && this.#keys[place] === key) {
-        counts[place]! += count;
-        this.#requests[place]! += requests;
-        return place;
+    for (let slot = first; slot < first + WAYS; slot += 1) {
+      if (this.#hashes[slot] === hash && this.#keys[slot] === key) {
+        counts[slot]! += count;
+        this.#requests[slot]! += requests;
+        return slot;
       }
-      if (counts[place]! < counts[least]!) least = place;
+      if (counts[slot]! < counts[least]!) least = slot;
     }
     this.#keys[least] = key;
     this.#hashes[least] = hash;
@@ -42,10 +42,10 @@ export class TopKeys {
 
   /** Like add(), for denied requests. */
   deny(key: string, hash: number, limitName: string, cost: number, requests: number): void {
-    const place = this.add(key, hash, requests, requests);
+    const slot = this.add(key, hash, requests, requests);
     const denials = { limitName, lead: requests, cost };
-    const isNew = this.#requests[place] === requests;
-    this.#denials[place] = isNew ? denials : vote(this.#denials[place]!, denials);
+    const isNew = this.#requests[slot] === requests;
+    this.#denials[slot] = isNew ? denials : vote(this.#denials[slot]!, denials);
   }
 
   /** Returns the counts that are certainly those of a key. */
@@ -54,22 +54,22 @@ export class TopKeys {
     hash: number,
   ): { count: number; requests: number; denials?: KeyDenials | undefined } {
     const first = (hash & (SETS - 1)) * WAYS;
-    for (let place = first; place < first + WAYS; place += 1) {
-      if (this.#keys[place] !== key) continue;
-      const count = this.#counts[place]! - this.#inherited[place]!;
-      return { count, requests: this.#requests[place]!, denials: this.#denials[place] };
+    for (let slot = first; slot < first + WAYS; slot += 1) {
+      if (this.#keys[slot] !== key) continue;
+      const count = this.#counts[slot]! - this.#inherited[slot]!;
+      return { count, requests: this.#requests[slot]!, denials: this.#denials[slot] };
     }
     return { count: 0, requests: 0 };
   }
 
   /** Returns the keys with the highest counts that are certainly theirs. */
   highest(most: number): string[] {
-    const countAt = (place: number) => this.#counts[place]! - this.#inherited[place]!;
+    const countAt = (slot: number) => this.#counts[slot]! - this.#inherited[slot]!;
     return [...this.#keys.keys()]
-      .filter((place) => countAt(place) > 0)
+      .filter((slot) => countAt(slot) > 0)
       .sort((a, b) => countAt(b) - countAt(a) || (this.#keys[a]! < this.#keys[b]! ? -1 : 1))
       .slice(0, most)
-      .map((place) => this.#keys[place]!);
+      .map((slot) => this.#keys[slot]!);
   }
 
   clear(): void {

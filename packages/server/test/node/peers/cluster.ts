@@ -154,8 +154,8 @@ export async function withCluster(
   const ports = new Set<number>();
   while (ports.size < 20) ports.add(await freePort());
   const all = [...ports];
-  const portsOf = (place: number) => all.slice(4 * place, 4 * place + 4);
-  const members = [0, 1, 2].map((place) => `127.0.0.1:${portsOf(place)[3]}`).join(",");
+  const portsOf = (position: number) => all.slice(4 * position, 4 * position + 4);
+  const members = [0, 1, 2].map((position) => `127.0.0.1:${portsOf(position)[3]}`).join(",");
   await inDirectory({ "tidegate.yaml": text }, async (directory) => {
     const nodes: ClusterNode[] = [];
     const add: AddNode = (environment = {}) => {

@@ -61,8 +61,8 @@ export const ADAPTIVE_WIDTH = 15;
 
 const FIRST_LIMIT = 8;
 /** Normal priority yields to high priority, because its target is lower. */
-const NORMAL_RULE = { place: NORMAL_LIMIT, factor: 1, gain: 1 / 8, floor: 0 };
-const HIGH_RULE = { place: HIGH_LIMIT, factor: 1.5, gain: 1 / 2, floor: 1 };
+const NORMAL_RULE = { offset: NORMAL_LIMIT, factor: 1, gain: 1 / 8, floor: 0 };
+const HIGH_RULE = { offset: HIGH_LIMIT, factor: 1.5, gain: 1 / 2, floor: 1 };
 /** In targets: how long an idle key keeps its limits, and the period after which a raised target is measured anew. */
 const PERIOD = 5_000;
 
@@ -70,7 +70,7 @@ const ruleOf = (cost: number) => (cost < HIGH ? NORMAL_RULE : HIGH_RULE);
 
 function learned({ floor, limit }: AdaptiveLimit, { numbers, at }: State, cost: number): number {
   const rule = ruleOf(cost);
-  return Math.min(Math.max(numbers[at + rule.place] || FIRST_LIMIT, rule.floor, floor), limit);
+  return Math.min(Math.max(numbers[at + rule.offset] || FIRST_LIMIT, rule.floor, floor), limit);
 }
 
 function inFlight({ numbers, at }: State, cost: number): number {
@@ -112,8 +112,8 @@ export function keptAdaptive({ numbers, at, now }: State): number {
 
 /** Moves the instants after the wall clock was changed by `us`. */
 export function followClockAdaptive({ numbers, at }: State, us: number): void {
-  for (let place = at + PAUSED_UNTIL; place <= at + KEPT_UNTIL; place += 1)
-    if (numbers[place] !== 0) numbers[place]! += us;
+  for (let offset = at + PAUSED_UNTIL; offset <= at + KEPT_UNTIL; offset += 1)
+    if (numbers[offset] !== 0) numbers[offset]! += us;
 }
 
 /** Moves the limit by the answer for a permit, before that is released. Returns undefined if it is not held. */
@@ -132,14 +132,14 @@ export function adapt(
   const isRaised = units < HIGH && outcome === "success" && raiseTarget(limit, state, latencyUs);
   const raisedUs = now < numbers[at + RAISED_UNTIL]! ? 2 * numbers[at + UNLOADED]! : 0;
   const targetUs = Math.max(limit.targetUs, raisedUs);
-  const { place, factor, gain } = ruleOf(units);
+  const { offset, factor, gain } = ruleOf(units);
   const before = learned(limit, state, units);
   let step = outcome === "overload" ? -2 : gain * Math.max(1 - latencyUs / (factor * targetUs), -2);
   if (units < HIGH && permit.lowest === 0) step = recover(state, outcome, before, step);
   // A limit that is hardly used does not grow.
   if (step < 0 || (outcome === "success" && before < 2 * inFlight(state, units) + FIRST_LIMIT)) {
     if (step < 0) beginDecrease(state, units, before);
-    numbers[at + place] = Math.max(
+    numbers[at + offset] = Math.max(
       before + step,
       Math.min(permit.lowest, before),
       lowestOf(before),

@@ -4,7 +4,7 @@
 // Implemented as GCRA: the theoretical arrival time is when the next unit may pass. So it has the state of a token
 // bucket of queue + 1 units, and decides as that does. Requests pass in the order in which they were allowed. In any
 // span of length s, at most rate × s units pass, plus the largest single cost. Delays in milliseconds are rounded up,
-// which makes it rate × (s + 1 ms). A request that has passed keeps its places in the queue until the time of its units
+// which makes it rate × (s + 1 ms). A request that has passed keeps its slots in the queue until the time of its units
 // is over.
 //
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.

@@ -34,7 +34,7 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
   answered: (() => void) | undefined;
   onceReceived: Exchange["onceReceived"];
 
-  /** Whether a permit, a refund or a place in a queue waits for the end. */
+  /** Whether a permit, a refund or a slot in a queue waits for the end. */
   get isWatched(): boolean {
     return (this.#listeners?.size ?? 0) > 0;
   }

@@ -46,20 +46,20 @@ export class Inbox<Result extends RequestOutcome> {
     { decide, deliver, deny }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
-    const place: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
-    this.#waitingBytes += place.bytes;
+    const entry: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
+    this.#waitingBytes += entry.bytes;
     this.#open.add(exchange);
-    this.#waiting.add(place);
+    this.#waiting.add(entry);
     const verdict = await decide(exchange);
     if (verdict === "proceed") {
-      place.deliver = () => {
+      entry.deliver = () => {
         deliver(exchange);
         if (exchange.isWatched) exchange.onceOver(() => this.#open.delete(exchange));
         else this.#open.delete(exchange);
       };
     } else {
-      this.#waiting.delete(place);
-      this.#waitingBytes -= place.bytes;
+      this.#waiting.delete(entry);
+      this.#waitingBytes -= entry.bytes;
       this.#open.delete(exchange);
       exchange.end(this.#unanswered);
       if (verdict !== "gone") deny(verdict);

@@ -110,11 +110,12 @@ export class FailureAnswers {
     const own = "parts" in command ? { ...command, parts } : { ...command, part: parts[0]! };
     const outcome = this.#memory.run(own) as Outcome;
     let count = 0;
-    const places = all.map(({ policy }) => (isLocal(policy) ? count++ : -1));
-    const decisions = places.map((place, index) =>
-      place < 0 ? others[index]! : asFallback(outcome.decisions[place]!, retryMs),
+    const positions = all.map(({ policy }) => (isLocal(policy) ? count++ : -1));
+    const decisions = positions.map((position, index) =>
+      position < 0 ? others[index]! : asFallback(outcome.decisions[position]!, retryMs),
     );
-    const receipts = outcome.receipts.length === 0 ? [] : places.map((at) => outcome.receipts[at]);
+    const receipts =
+      outcome.receipts.length === 0 ? [] : positions.map((at) => outcome.receipts[at]);
     return { ...outcome, decision: combineDecisions(decisions), decisions, receipts };
   }
 

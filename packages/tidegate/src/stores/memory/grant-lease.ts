@@ -17,7 +17,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   }
   if (ask.owed > 0) keys.charge(part, ask.owed, now);
   const [located] = keys.locate([part], now);
-  const { state, waits, place, inserted } = located!;
+  const { state, waits, location, inserted } = located!;
   peek(policy.limits, state, 0, waits);
   const ledger = keys.ledgerOf(part, now);
   const { node, want, held: unspent = 0, waiting = 0 } = ask;
@@ -32,10 +32,10 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   keys.ledgers.remember({ ...ledger, holds: others.kept }, keepUs, now);
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, ledger.refunds) : undefined;
-  if (units > 0) place.table.choose(place.slot, policy.choice);
+  if (units > 0) location.table.choose(location.slot, policy.choice);
   // The decision shows the wait for the request's cost, after the grant.
   const wait = Math.max(peek(policy.limits, state, least, waits), blockedUs);
-  if (inserted && units === 0) place.table.remove(place.slot);
+  if (inserted && units === 0) location.table.remove(location.slot);
   const lease = {
     units,
     blockedUs,

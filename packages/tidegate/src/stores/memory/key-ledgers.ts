@@ -63,7 +63,10 @@ export class KeyLedgers {
   /** Stores a key's ledger for `us` microseconds or longer. */
   remember(ledger: KeyLedger, us: number, now: number): void {
     const { name, holds, refunds } = ledger;
-    const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, holds.length);
+    const entries = refunds.reduce(
+      (sum, { positions }) => sum + 1 + positions.length,
+      holds.length,
+    );
     const bytes = LEDGER_BYTES + ENTRY_BYTES * entries + 2 * name.length;
     const own = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
     own.expiresAt = Math.max(ledger.expiresAt, now + us);
@@ -91,5 +94,5 @@ function carry(ledger: KeyLedger, policy: Policy): KeyLedger {
 
 /** Returns refunds for each limit, with this sum in microseconds. */
 function refundsOf({ limits }: Policy, passed: number): Refunds[] {
-  return limits.map(() => ({ passed, places: [], sizes: [] }));
+  return limits.map(() => ({ passed, positions: [], sizes: [] }));
 }

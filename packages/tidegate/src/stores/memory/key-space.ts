@@ -39,27 +39,27 @@ const MAX_EVICTIONS = 16;
 export const SWEEP_EVERY = 16;
 
 /** Position of a key's state. */
-export interface KeyPlace {
+export interface KeyLocation {
   readonly table: KeyTable;
   readonly slot: number;
 }
 
-export function stateAt({ table, slot }: KeyPlace, now: number): State {
+export function stateAt({ table, slot }: KeyLocation, now: number): State {
   return table.wholeOf(slot, now);
 }
 
-/** Whether keys that found no room share this place. */
-export function isShared({ table, slot }: KeyPlace): boolean {
+/** Whether keys that found no room share this location. */
+export function isShared({ table, slot }: KeyLocation): boolean {
   return table.isShared(slot);
 }
 
-/** Returns the name of a permit at a place. If keys share the place, the name includes the key. */
-export function permitName(place: KeyPlace, key: string, permit: string): string {
-  return isShared(place) ? recordName("", key, permit) : permit;
+/** Returns the name of a permit at a location. If keys share the location, the name includes the key. */
+export function permitName(location: KeyLocation, key: string, permit: string): string {
+  return isShared(location) ? recordName("", key, permit) : permit;
 }
 
-/** Places that must not be evicted. */
-export type KeptSlots = readonly { readonly place: KeyPlace }[];
+/** Locations that must not be evicted. */
+export type KeptSlots = readonly { readonly location: KeyLocation }[];
 
 export class KeySpace {
   readonly #maxBytes: number;
@@ -139,9 +139,9 @@ export class KeySpace {
 
   /**
    * Finds a key, and converts its state to the policy's limits, even if that moves it from another table. It never
-   * loses its place by that: call trim() afterwards.
+   * loses its location by that: call trim() afterwards.
    */
-  find(policy: Policy, key: CountName, now: number): KeyPlace | undefined {
+  find(policy: Policy, key: CountName, now: number): KeyLocation | undefined {
     const table = this.tableOf(policy);
     const slot = table.find(key);
     if (slot !== undefined) {
@@ -161,18 +161,18 @@ export class KeySpace {
    * state, or the shared one if there is no room.
    */
   look(policy: Policy, key: string, now: number): State {
-    const place =
+    const location =
       this.findAnywhere(policy, key) ??
       (this.hasRoom(policy, now) ? undefined : this.findAnywhere(policy, this.sharedName(key)));
-    if (place === undefined) return freshState(policy.limits, now);
-    const before = place.table.limitsOf(place.slot);
-    const state = stateAt(place, now);
+    if (location === undefined) return freshState(policy.limits, now);
+    const before = location.table.limitsOf(location.slot);
+    const state = stateAt(location, now);
     if (sameRules(before, policy.limits)) return viewOf(before, state);
     return carryOver(before, state, policy.limits, true);
   }
 
   /** Finds a key under whichever limits it has, and changes nothing. */
-  findAnywhere(policy: Policy, key: CountName): KeyPlace | undefined {
+  findAnywhere(policy: Policy, key: CountName): KeyLocation | undefined {
     const own = policy === this.lastPolicy ? this.lastTable!.find(key) : undefined;
     if (own !== undefined) return { table: this.lastTable!, slot: own };
     for (const table of this.#byName.get(policy.name)?.values() ?? []) {
@@ -228,41 +228,41 @@ export class KeySpace {
   }
 
   /** Chooses a key to evict, of the largest table or else of the policy's own. */
-  #victim(policy: Policy, now: number, kept?: KeptSlots): (NamedTable & KeyPlace) | undefined {
+  #victim(policy: Policy, now: number, kept?: KeptSlots): (NamedTable & KeyLocation) | undefined {
     const own = { name: policy.name, table: this.tableOf(policy) };
     // A flood of keys fills the largest table, so it evicts itself.
     let largest = own;
     for (const one of this.tables()) if (one.table.size > largest.table.size) largest = one;
     for (const { name, table } of [largest, own]) {
       const isKept = (own: number) =>
-        kept?.some(({ place }) => place.slot === own && place.table === table);
+        kept?.some(({ location }) => location.slot === own && location.table === table);
       const slot = table.victim(this.#random, now, isKept);
       if (slot !== undefined) return { name, table, slot };
     }
     return undefined;
   }
 
-  /** Adds a key with a copy of its state. If there is no room, returns a shared place instead. */
-  add(policy: Policy, key: string, state: State, kept?: KeptSlots): KeyPlace {
+  /** Adds a key with a copy of its state. If there is no room, returns a shared location instead. */
+  add(policy: Policy, key: string, state: State, kept?: KeptSlots): KeyLocation {
     if (!this.makeRoom(policy, state.now, kept)) return this.share(policy, key, state.now);
     return this.insert(policy, key, state);
   }
 
   /** Adds a count. Call makeRoom() before. */
-  insert(policy: Policy, key: CountName, state: State): KeyPlace {
+  insert(policy: Policy, key: CountName, state: State): KeyLocation {
     const table = this.tableOf(policy);
     const own = typeof key === "string" ? ownCopy(key) : key;
     return { table, slot: table.insert(own, policy.limits, state) };
   }
 
-  /** Returns the place that a key without room shares with others. */
-  share(policy: Policy, key: string, now: number): KeyPlace {
+  /** Returns the location that a key without room shares with others. */
+  share(policy: Policy, key: string, now: number): KeyLocation {
     const known = this.findShared(policy, key, now);
     return known ?? this.insert(policy, this.sharedName(key), freshState(policy.limits, now));
   }
 
-  /** Like share(), but returns undefined if the place is unused. */
-  findShared(policy: Policy, key: string, now: number): KeyPlace | undefined {
+  /** Like share(), but returns undefined if the location is unused. */
+  findShared(policy: Policy, key: string, now: number): KeyLocation | undefined {
     return this.find(policy, this.sharedName(key), now);
   }
 
@@ -283,7 +283,7 @@ export class KeySpace {
 
   /** Removes a key, with its extras. */
   remove(policy: Policy, key: string): void {
-    const place = this.findAnywhere(policy, key);
-    place?.table.remove(place.slot);
+    const location = this.findAnywhere(policy, key);
+    location?.table.remove(location.slot);
   }
 }

@@ -32,13 +32,13 @@ import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { CommonBuckets } from "./common-buckets.ts";
 import { type KeyLedger, KeyLedgers } from "./key-ledgers.ts";
-import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
+import { isShared, type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
 
-/** The place of a part, found or created, and its answer. */
+/** The location of a part, found or created, and its answer. */
 export interface Located extends PartAnswer {
   wait: number;
   /** Empty until a peek fills it. */
@@ -47,7 +47,7 @@ export interface Located extends PartAnswer {
   receipt: PartAnswer["receipt"];
   holdsPermit: boolean;
   held: number;
-  readonly place: KeyPlace;
+  readonly location: KeyLocation;
   /** Whether the key is new in the store. */
   readonly inserted: boolean;
 }
@@ -126,12 +126,13 @@ export class MemoryKeys {
   charge(part: Part, units: number, now: number, storesChoice = false): void {
     const { policy, key } = part;
     const located = this.locate([part], now);
-    const { state, place } = located[0]!;
-    if (storesChoice && !hasOnlyPermits(policy)) place.table.choose(place.slot, policy.choice);
+    const { state, location } = located[0]!;
+    if (storesChoice && !hasOnlyPermits(policy))
+      location.table.choose(location.slot, policy.choice);
     if (policy.fairShare) this.commons.join(policy, state);
     chargeTo(policy.limits, state, units);
     if (policy.fairShare) this.commons.publish(policy, state);
-    place.table.weigh(place.slot);
+    location.table.weigh(location.slot);
     this.space.trim(policy, located, now);
     this.onCharge?.(policy, key, units);
   }
@@ -143,12 +144,12 @@ export class MemoryKeys {
     this.ledgers.remember({ ...ledger, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
   }
 
-  /** Blocks a key. Returns false if there is no room for it: a shared place belongs to many keys. */
+  /** Blocks a key. Returns false if there is no room for it: a shared location belongs to many keys. */
   block(part: Part, forUs: number, now: number): boolean {
-    const { place, state } = this.locate([part], now)[0]!;
+    const { location, state } = this.locate([part], now)[0]!;
     peek(part.policy.limits, state, 0);
-    if (!isShared(place)) place.table.block(place.slot, forUs, now);
-    return !isShared(place);
+    if (!isShared(location)) location.table.block(location.slot, forUs, now);
+    return !isShared(location);
   }
 
   /** Answers for a cost, and changes nothing. */
@@ -169,17 +170,17 @@ export class MemoryKeys {
    */
   advance({ policy, key }: Part, now: number): State {
     const own = this.space.find(policy, key, now);
-    const place =
+    const location =
       own ??
       (this.space.hasRoom(policy, now) ? undefined : this.space.findShared(policy, key, now));
-    const state = place === undefined ? freshState(policy.limits, now) : stateAt(place, now);
+    const state = location === undefined ? freshState(policy.limits, now) : stateAt(location, now);
     peek(policy.limits, state, 0);
     return state;
   }
 
   /**
-   * Finds, releases or extends a permit. It is at the key's own place, or at the one that the key shared if it found no
-   * room. Returns the result of `visit` there.
+   * Finds, releases or extends a permit. It is at the key's own location, or at the one that the key shared if it found
+   * no room. Returns the result of `visit` there.
    */
   #visitPermit<Result extends boolean | PermitHeld | undefined>(
     { policy, key }: Part,
@@ -187,11 +188,11 @@ export class MemoryKeys {
     visit: (...args: Parameters<typeof releasePermit>) => Result,
     now: number,
   ): Result | undefined {
-    const at = (place: KeyPlace | undefined) => {
-      if (place === undefined) return undefined;
-      const state = stateAt(place, now);
+    const at = (location: KeyLocation | undefined) => {
+      if (location === undefined) return undefined;
+      const state = stateAt(location, now);
       peek(policy.limits, state, 0);
-      return visit(policy.limits, state, permitName(place, key, permit));
+      return visit(policy.limits, state, permitName(location, key, permit));
     };
     return at(this.space.find(policy, key, now)) || at(this.space.findShared(policy, key, now));
   }
@@ -203,11 +204,11 @@ export class MemoryKeys {
   /** Releases or extends a permit. If the key does not hold it, even under absent limits, nothing changes. */
   changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
     const { policy, key } = part;
-    const place = this.space.findAnywhere(policy, key);
+    const location = this.space.findAnywhere(policy, key);
     const isSame =
-      place === undefined || sameRules(place.table.limitsOf(place.slot), policy.limits);
+      location === undefined || sameRules(location.table.limitsOf(location.slot), policy.limits);
     // Under other limits, the permit must outlast the conversion.
-    const state = isSame ? place && stateAt(place, now) : this.space.look(policy, key, now);
+    const state = isSame ? location && stateAt(location, now) : this.space.look(policy, key, now);
     const hasPermit = (one: unknown) =>
       one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =
@@ -218,24 +219,24 @@ export class MemoryKeys {
     return mayHold && this.#visitPermit(part, permit, change, now) === true;
   }
 
-  /** Finds or creates a place for every part, and never evicts one part for another. */
+  /** Finds or creates a location for every part, and never evicts one part for another. */
   locate(parts: readonly Part[], now: number): Located[] {
     const located: Located[] = [];
     for (const { policy, key } of parts) {
       const known = this.space.find(policy, key, now);
-      const place =
+      const location =
         known ??
         this.space.add(policy, key, createState(ZEROS, now, freshEntries(policy.limits)), located);
       located.push({
-        place,
-        state: stateAt(place, now),
+        location,
+        state: stateAt(location, now),
         wait: 0,
         waits: new Array(policy.limits.length),
         blockedUs: 0,
         receipt: undefined,
         holdsPermit: false,
         held: 0,
-        inserted: known === undefined && !isShared(place),
+        inserted: known === undefined && !isShared(location),
       });
     }
     return located;

@@ -22,7 +22,7 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
     const part = parts[index]!;
     if (command.waiter !== undefined) keys.waiters.note(command.waiter, part, isAllowed, now);
     const one = located[index]!;
-    const { table, slot } = one.place;
+    const { table, slot } = one.location;
     // In shadow mode, a part with a wait is allowed, but not taken.
     const isCharged = isAllowed && one.wait === 0 && takePart(keys, command, part, one, now);
     one.held = keys.heldFor(part, one.wait, now);
@@ -64,16 +64,16 @@ function findWaits(
 function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now: number): boolean {
   const { permit = "", freshPermit, receiptUs = 0, record } = command;
   const { policy, key, cost } = part;
-  const { place, state } = one;
+  const { location, state } = one;
   // Without a permit, concurrency limits give nothing.
   const isCharged = cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
   const refunds = receiptUs > 0 ? keys.keepRefunds(part, receiptUs, now) : undefined;
   one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
   const name = one.holdsPermit
-    ? permitName(place, key, freshPermit ? permit : ownCopy(permit))
+    ? permitName(location, key, freshPermit ? permit : ownCopy(permit))
     : "";
   keys.onCharge?.(policy, key, cost);
-  if (isCharged) place.table.choose(place.slot, policy.choice);
+  if (isCharged) location.table.choose(location.slot, policy.choice);
   const isShare = policy.fairShare !== undefined && cost > 0;
   // An earlier part may have taken from the same fair share.
   if (isShare) keys.commons.join(policy, state);
@@ -90,7 +90,7 @@ function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now
       now,
     );
   }
-  place.table.weigh(place.slot);
+  location.table.weigh(location.slot);
   return isCharged;
 }
 
@@ -114,7 +114,7 @@ function peekShare(
 
 /**
  * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, all are blocked,
- * unless the cost is above a limit: no wait would allow it. A shared place belongs to many keys.
+ * unless the cost is above a limit: no wait would allow it. A shared location belongs to many keys.
  */
 function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
   for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
@@ -124,9 +124,9 @@ function joinUnits(parts: readonly Part[], located: readonly Located[], now: num
       const { shadow, blockUs } = parts[index]!.policy;
       if (wait === 0 || (!shadow && blockUs === 0)) continue;
       const one = located[index]!;
-      const starts = blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(one.place);
+      const starts = blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(one.location);
       one.blockedUs = starts ? blockUs : blockedUs;
-      if (one.blockedUs > blockedUs) one.place.table.block(one.place.slot, blockUs, now);
+      if (one.blockedUs > blockedUs) one.location.table.block(one.location.slot, blockUs, now);
       one.wait = Math.max(shadow ? wait : one.wait, one.blockedUs);
     }
   }

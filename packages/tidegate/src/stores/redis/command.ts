@@ -158,11 +158,11 @@ const NO_RECORD = [false, false, false, false];
 
 /** Returns the waiter of a take as lua/oldest-waiters.lua reads it. */
 function writeWaiter({ waiter, parts }: TakeCommand, recordOf: RecordNumbers): unknown[] {
-  const places = parts.flatMap((part) => [
+  const positions = parts.flatMap((part) => [
     part.keepUs !== undefined && recordOf(part),
     part.keepUs ?? 0,
   ]);
-  return [escapeText(waiter!.id), waiter!.waitedUs, waiter!.headStartUs, ...places];
+  return [escapeText(waiter!.id), waiter!.waitedUs, waiter!.headStartUs, ...positions];
 }
 
 /** In a Cluster, a list of 256 keys becomes as many takes. */

@@ -8,7 +8,7 @@ import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Part } from "../../ports/store.ts";
 import type { KeyLedger } from "../memory/key-ledgers.ts";
-import type { KeyPlace } from "../memory/key-space.ts";
+import type { KeyLocation } from "../memory/key-space.ts";
 import type { CountName, KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import type { OldestWaiter } from "../memory/oldest-waiters.ts";
@@ -36,7 +36,7 @@ const PAGE_WEIGHT = 2_000;
 const PIECE_ENTRIES = 1_000;
 
 /** A record belongs to the first part of the command that made it. */
-export interface RecordPlace {
+export interface RecordLocation {
   readonly first: Part;
   readonly id: string;
 }
@@ -45,7 +45,7 @@ export interface RecordPlace {
 type PlainKeys = { keys: CountName[]; numbers: number[]; steps: number[]; slot: number };
 
 /** Returns the records that a command may use. Its other rows are those of its parts. */
-export function recordsOf(command: Command): RecordPlace[] {
+export function recordsOf(command: Command): RecordLocation[] {
   if ("id" in command)
     return needsRecords(command) ? command.parts.map((first) => ({ first, id: command.id })) : [];
   if (command.kind !== "take" && command.kind !== "give") return [];
@@ -102,9 +102,9 @@ export class RowWriter {
   /** Adds the state of a key, or its absence. Also adds the count that it shares if the store is full. */
   key(policy: Policy, key: string): void {
     const { keys } = this.#memory;
-    const place = keys.findAnywhere(policy, key);
-    if (place === undefined) this.#add(["k", policy.name, key]);
-    else this.#key(policy.name, key, place);
+    const location = keys.findAnywhere(policy, key);
+    if (location === undefined) this.#add(["k", policy.name, key]);
+    else this.#key(policy.name, key, location);
     if (keys.hashStart === undefined) return;
     const name = keys.sharedName(key);
     const shared = keys.findAnywhere(policy, name);
@@ -137,7 +137,7 @@ export class RowWriter {
     return next;
   }
 
-  #key(policy: string, key: CountName, { table, slot }: KeyPlace): void {
+  #key(policy: string, key: CountName, { table, slot }: KeyLocation): void {
     const limits = table.limitsOf(slot);
     const state = table.wholeOf(slot, 0);
     const numbers: number[] = [];
@@ -161,7 +161,7 @@ export class RowWriter {
   }
 
   /** Adds a record, or its absence. */
-  recordAt({ first, id }: RecordPlace, now: number): void {
+  recordAt({ first, id }: RecordLocation, now: number): void {
     const { commands } = this.#memory;
     // An expired record counts again after a step back of the clock.
     const record = commands.findRecord(first, id, now) ?? commands.findRecord(first, id, 0);

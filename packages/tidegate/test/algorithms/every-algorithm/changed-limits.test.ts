@@ -28,7 +28,7 @@ runSteps(
   ],
 );
 
-const queue = (places: number) => leakyBucket({ queue: places, rate: "1/s" });
+const queue = (positions: number) => leakyBucket({ queue: positions, rate: "1/s" });
 
 runSteps(
   "leaky bucket: raised, then lowered",
@@ -195,7 +195,7 @@ runSteps(
 );
 
 runSteps(
-  "another list: limits are matched by kind and window, then by place; new ones start unused",
+  "another list: limits are matched by kind and window, then by position; new ones start unused",
   [bucket(10)],
   [
     [0, 6, true, 4, 0, 6_000],

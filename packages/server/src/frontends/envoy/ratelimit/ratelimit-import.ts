@@ -142,9 +142,9 @@ export class RatelimitImport {
   #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile | undefined): void {
     for (const key of EXTRAS) {
       if ((rule[key] ?? false) === false || this.#warnings.has(key)) continue;
-      const place = file?.placeOf([...path, key], true);
+      const position = file?.positionOf([...path, key], true);
       const message = `${key} has no effect: only \`tidegate ratelimit\` uses it`;
-      this.#warnings.set(key, formatProblem({ message, place }));
+      this.#warnings.set(key, formatProblem({ message, position }));
     }
   }
 

@@ -103,21 +103,22 @@ function transferMethodsOf(memory: InMemory) {
     if (name !== last.name || limits !== last.limits) last = storedPolicy(name, limits);
     return last;
   };
-  const placeOf = (policy: string, key: string, slot = 0) => {
+  const locationOf = (policy: string, key: string, slot = 0) => {
     const table = keys.lastPolicy?.name === policy ? keys.lastTable : undefined;
     return table?.keys[slot] === key ? { table, slot } : keys.findAnywhere(policyOf(policy), key);
   };
   return {
-    placeOf,
+    locationOf,
     /**
      * Returns the state of a key; undefined if it is unused. Its numbers are those in the store.
      * @param slot an earlier slot of the key, which may spare the search.
      */
     countOf(policy: string, key: string, now: number, slot?: number): KeyCount | undefined {
-      const place = placeOf(policy, key, slot);
-      if (place === undefined || place.table.resetAfter(place.slot, now) <= 0) return undefined;
-      const limits = place.table.limitsOf(place.slot);
-      const state = place.table.wholeOf(place.slot, now);
+      const location = locationOf(policy, key, slot);
+      if (location === undefined || location.table.resetAfter(location.slot, now) <= 0)
+        return undefined;
+      const limits = location.table.limitsOf(location.slot);
+      const state = location.table.wholeOf(location.slot, now);
       return { limits, numbers: state.numbers, at: state.at, extras: extrasOf(state) };
     },
     /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */

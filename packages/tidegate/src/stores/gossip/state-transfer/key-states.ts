@@ -51,14 +51,14 @@ export class KeyStates {
       return { policy: name, keys: table.keys.filter((key) => typeof key === "string") };
     });
     const others = Array.from(keys.byPolicy, ([policy, own]) => {
-      return { policy, keys: [...own.keys()].filter((key) => !store.placeOf(policy, key)) };
+      return { policy, keys: [...own.keys()].filter((key) => !store.locationOf(policy, key)) };
     });
     return [...stored, ...others].filter(
       ({ policy }) => !(isFar && basePolicyOf(policy)?.isRegional),
     );
   }
 
-  /** Returns the states of a listing from a place on. Use them at once, in a message with the present digest. */
+  /** Returns the states of a listing from an offset on. Use them at once, in a message with the present digest. */
   *read(listing: Listing, from = 0): Generator<KeyState> {
     const stateOf = this.#startPage();
     let skipped = from;

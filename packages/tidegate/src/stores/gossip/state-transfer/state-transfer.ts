@@ -8,7 +8,7 @@ import type { Warning } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { Peers } from "../membership/peers.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
-import type { Header, MessageWriter, PagePlace } from "../wire/message.ts";
+import type { Header, MessageWriter, PageCursor } from "../wire/message.ts";
 import type { StatePage } from "../wire/state-page.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
 
@@ -49,7 +49,7 @@ interface Transfer {
   readonly gaps: number;
   /** The keys here that the peer has not sent yet, by policy. It had no count or register of those that remain. */
   readonly unsent: Map<string, Set<string>>;
-  place: PagePlace;
+  cursor: PageCursor;
   /** Whether all pages so far replaced the states here. */
   replaces: boolean;
   askAt: number;
@@ -113,11 +113,11 @@ export class StateTransfer {
   }
 
   /** Returns the page to request in a message to an address, if one is due. */
-  wantedFrom(address: string, now: number): PagePlace | undefined {
+  wantedFrom(address: string, now: number): PageCursor | undefined {
     const transfer = this.#transfer;
     if (transfer?.start.header.address !== address || now < transfer.askAt) return undefined;
     transfer.askAt = now + this.#context.horizonUs;
-    return transfer.place;
+    return transfer.cursor;
   }
 
   /** Adds the page that a peer has requested to an answer that has all its missing registers. */
@@ -152,7 +152,8 @@ export class StateTransfer {
       transfer.deadline = this.#deadlineAfter(received, now);
       transfer.askAt = now;
     }
-    if (page?.listing !== transfer.place.listing || page.from !== transfer.place.from) return false;
+    if (page?.listing !== transfer.cursor.listing || page.from !== transfer.cursor.from)
+      return false;
     transfer.deadline = this.#deadlineAfter(received, now);
     transfer.askAt = now;
     if (!this.#isKnownTo(received.versions)) return false;
@@ -163,7 +164,7 @@ export class StateTransfer {
     this.pages += 1;
     replica.lastProgressAt = now;
     for (const { policy, key } of page.states) transfer.unsent.get(policy)?.delete(key);
-    transfer.place = { listing: page.listing, from: page.next };
+    transfer.cursor = { listing: page.listing, from: page.next };
     if (page.next === 0) this.#finish(transfer, page);
     return page.next > 0;
   }
@@ -199,11 +200,11 @@ export class StateTransfer {
       const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
       for (const key of keys) own.add(key);
     }
-    const place = { listing: ++this.#transfers, from: 0 };
+    const cursor = { listing: ++this.#transfers, from: 0 };
     const replaces = header.hasAllCounts;
     const { gaps } = replica;
     const deadline = this.#deadlineAfter(start, now);
-    this.#transfer = { start, gaps, unsent, place, replaces, askAt: now, deadline };
+    this.#transfer = { start, gaps, unsent, cursor, replaces, askAt: now, deadline };
     return true;
   }
 

@@ -53,11 +53,11 @@ export interface Header {
   /** Whether the store of the sender includes all writes up to the versions of its digest. */
   readonly hasAllCounts: boolean;
   /** In a syn: the part of the receiver's store that the sender wants to copy. */
-  readonly wanted: PagePlace | undefined;
+  readonly wanted: PageCursor | undefined;
 }
 
-/** A place in a list of keys that a node has made for a state transfer. At `from` 0 it makes a new one. */
-export interface PagePlace {
+/** A cursor into a list of keys that a node has made for a state transfer. At `from` 0 it makes a new one. */
+export interface PageCursor {
   readonly listing: number;
   readonly from: number;
 }

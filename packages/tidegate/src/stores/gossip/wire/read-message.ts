@@ -15,7 +15,7 @@ import {
   MAX_REGION,
   MESSAGE_VERSION,
   type Message,
-  type PagePlace,
+  type PageCursor,
   type ReceivedNames,
   type ReceivedRegister,
   type ReceivedWindow,
@@ -72,7 +72,7 @@ function readHeader(reader: ByteReader): Header {
   };
 }
 
-function readWanted(reader: ByteReader): PagePlace | undefined {
+function readWanted(reader: ByteReader): PageCursor | undefined {
   const from = reader.number() - 1;
   return from < 0 ? undefined : { from, listing: reader.number() };
 }

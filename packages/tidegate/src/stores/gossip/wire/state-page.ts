@@ -1,9 +1,9 @@
 // A page has the exact states of some keys in a node's store, and the registers that each state includes. Nodes copy
 // pages from each other, and save them in files. Layout, after the end of a message:
 //
-//   the sender's wall clock, age of its `forgottenAsOf` in ms, listing, place of the first state; states; 0 (byte);
-//     place of the next page, or 0 after the last one
-//   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the place of its node in
+//   the sender's wall clock, age of its `forgottenAsOf` in ms, listing, offset of the first state; states; 0 (byte);
+//     offset of the next page, or 0 after the last one
+//   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the index of its node in
 //     the digest, its id, units (signed) and resets; 0 if the key is unused, 1 for a count, 2 if it has extras
 //   count: the text of its limits, their numbers
 //   extras: number of absent counts; for each its id and a count; merged units, their start and end, end of all
@@ -36,7 +36,7 @@ export interface PageHead {
 
 export interface StatePage extends PageHead {
   readonly states: readonly KeyState[];
-  /** The place of the next page; 0 after the last one. */
+  /** The offset of the next page; 0 after the last one. */
   readonly next: number;
 }
 
@@ -51,7 +51,7 @@ export interface KeyState {
 }
 
 export interface IncludedRegister {
-  /** The place of its node in the digest of the message. */
+  /** The index of its node in the digest of the message. */
   readonly node: number;
   readonly id: number;
   readonly units: number;

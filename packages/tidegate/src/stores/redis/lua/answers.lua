@@ -3,7 +3,7 @@
 local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HAS_PERMIT, peek, onPermit, append,
   readRecord, readPart, unpackNumbers, values = ...
 
--- A part takes three places in the list: for the part at index i, list[i] is the position of its key in KEYS, and
+-- A part takes three slots in the list: for the part at index i, list[i] is the position of its key in KEYS, and
 -- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
 
 local function push(number)

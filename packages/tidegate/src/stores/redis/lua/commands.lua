@@ -2,7 +2,7 @@
 -- so change both sides.
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
-  FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, placeTaken, ledgerOf, states,
+  FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, ledgerOf, states,
   stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
   settle, extend, addLevels, pushLevels, values = ...
@@ -75,7 +75,7 @@ local function lease(state, text, owed, returned)
   end
   for i = 1, refunds and #limits or 0 do
     local first = state.s[ats[i]]
-    push(limits[i].isBucket and placeTaken(refunds[i], first) - first or 0)
+    push(limits[i].isBucket and positionTaken(refunds[i], first) - first or 0)
   end
 end
 

@@ -1,7 +1,7 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
-local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, ledgerOf,
-  readRefunds, heldOf, publish = ...
+local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, positionTaken, instantOf, addRefund,
+  ledgerOf, readRefunds, heldOf, publish = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD = 1, 2, 4, 8
@@ -69,7 +69,7 @@ local function giveBack(state, units, takenAt, marks, lacking)
     kind.advance(limit, s, at)
     if own > 0 and ledger and limit.isBucket then
       local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-      local last = refunds and placeOf(refunds, full) or full
+      local last = refunds and positionOf(refunds, full) or full
       local size = kind.give(limit, s, at, own, mark and (refunds and instantOf(refunds, mark) or mark) or takenAt)
       -- See isLast in key-state.ts.
       local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
@@ -123,7 +123,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   filled = filled + 2
   for i, limit in ipairs(policy.limits) do
     local mark = units and s[policy.marks[i]] or 0
-    if refunds and limit.isBucket then mark = placeTaken(refunds[i], mark) end
+    if refunds and limit.isBucket then mark = positionTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)
     reply[filled + 2] = units and units[i] or 0
     reply[filled + 3] = units and units.isCovered and -mark or mark

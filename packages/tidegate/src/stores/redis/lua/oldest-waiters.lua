@@ -2,7 +2,7 @@
 --
 -- Format: as doubles the instant at which it began to wait, its head start in us, and the end of the entry. Then the
 -- id of its limiter. The `waiter` of a take is a list: the id, the us that it has waited, its head start, and for each
--- part the position of its entry in KEYS, or false, and the us for which it keeps its place.
+-- part the position of its entry in KEYS, or false, and the us for which it keeps its position.
 
 local now, max, min, pack, unpackNumbers, sub, call, values, EXPIRY_SLACK_MS = ...
 

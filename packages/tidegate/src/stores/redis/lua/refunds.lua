@@ -1,30 +1,31 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
 --
--- The refunds of a limit are `passed`, the sum of old ones, and `list`: the place and size of each other one, by place.
+-- The refunds of a limit are `passed`, the sum of old ones, and `list`: the position and size of each other one, by
+-- position.
 
 local max, pack, sub, now, readNumbers = ...
 
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
 
-local function placeOf(refunds, instant)
+local function positionOf(refunds, instant)
   local total = refunds.passed
   for i = 2, #refunds.list, 2 do total = total + refunds.list[i] end
   return instant + total
 end
 
-local function placeTaken(refunds, instant)
-  local place, last = placeOf(refunds, instant), refunds.list[#refunds.list - 1]
+local function positionTaken(refunds, instant)
+  local position, last = positionOf(refunds, instant), refunds.list[#refunds.list - 1]
   -- Keeps only the sum.
-  if last and last > place then refunds.passed, refunds.list = placeOf(refunds, 0), {} end
-  return place
+  if last and last > position then refunds.passed, refunds.list = positionOf(refunds, 0), {} end
+  return position
 end
 
-local function instantOf(refunds, place)
-  local instant, list = place - refunds.passed, refunds.list
+local function instantOf(refunds, position)
+  local instant, list = position - refunds.passed, refunds.list
   for i = 1, #list, 2 do
-    if list[i] > place then break end
+    if list[i] > position then break end
     instant = instant - list[i + 1]
   end
   return instant
@@ -36,10 +37,10 @@ local function removeRefund(list, index)
   return table.remove(list, index)
 end
 
-local function addRefund(refunds, place, size)
+local function addRefund(refunds, position, size)
   local list, index = refunds.list, 1
-  while list[index] and list[index] <= place do index = index + 2 end
-  table.insert(list, index, place)
+  while list[index] and list[index] <= position do index = index + 2 end
+  table.insert(list, index, position)
   table.insert(list, index + 1, size)
   while list[1] and list[1] - refunds.passed - list[2] <= now do
     refunds.passed = refunds.passed + removeRefund(list, 1)
@@ -59,7 +60,7 @@ local function idOf(policy)
 end
 
 -- Reads the refunds of a key by limit. Stored are the id of the rules, then for each limit the sum of old refunds, the
--- number of separate ones, and the place and size of each. A limit without readable refunds gets none. Under other
+-- number of separate ones, and the position and size of each. A limit without readable refunds gets none. Under other
 -- rules each limit gets the largest sum; carry() in memory/key-ledgers.ts says why.
 local function readRefunds(state, value)
   local width = (#value - 8) / 8
@@ -67,7 +68,7 @@ local function readRefunds(state, value)
   while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
     local last = n + 1 + 2 * numbers[n + 1]
     local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
-    all[#all + 1], n, most = refunds, last + 1, max(most, placeOf(refunds, 0))
+    all[#all + 1], n, most = refunds, last + 1, max(most, positionOf(refunds, 0))
   end
   if #all == #state.limits and sub(value, 1, 8) == idOf(state.policy) then return all end
   all = {}
@@ -86,4 +87,4 @@ local function refundsText(all, policy)
   return isAny and idOf(policy) .. text or ''
 end
 
-return placeOf, placeTaken, instantOf, addRefund, readRefunds, refundsText
+return positionOf, positionTaken, instantOf, addRefund, readRefunds, refundsText

@@ -189,7 +189,7 @@ test("an answer that arrived in time counts, even if the process was too busy to
   assert.deepEqual([lost, connections(), link.reason], [[], 1, undefined]);
 });
 
-test("an answer without an end counts as an answer, and frees its place after the timeout", async (context) => {
+test("an answer without an end counts as an answer, and frees its slot after the timeout", async (context) => {
   const { link, answers, lost, fire, send } = await openSlowLink(context);
   for (let index = 0; index < MAX_IN_FLIGHT; index += 1) {
     await send(`${index}`);

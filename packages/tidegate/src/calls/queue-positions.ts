@@ -1,5 +1,5 @@
-// Turns across processes: when the head of a queue asks the limiter again, and for how long the store keeps its place
-// meanwhile. See docs/decisions/0081-turns-across-processes.md.
+// Turns across processes: when the head of a queue asks the limiter again, and for how long the store keeps its
+// position meanwhile. See docs/decisions/0081-turns-across-processes.md.
 
 import type { Decision } from "../decision.ts";
 import { MAX_WAIT_MS } from "../options/duration.ts";
@@ -20,18 +20,18 @@ const FIRST_POLL_MS = 20;
 /** If a large request dies, smaller ones yield to it for one pause at most. */
 const LARGE_PAUSE_MS = 1_000;
 
-/** The places of one limiter's waiters. */
-export interface Places {
+/** The positions of one limiter's waiters. */
+export interface QueuePositions {
   /** Counts a reservation with permits as running in these queues, or with -1 as ended. */
   count(names: readonly string[], step: number): void;
   begin(
     requests: readonly CheckRequest[],
-    waiter: PlacedWaiter,
-    queues: { first(name: string): PlacedWaiter | undefined },
-  ): WaiterPlace;
+    waiter: QueuedWaiter,
+    queues: { first(name: string): QueuedWaiter | undefined },
+  ): WaiterPosition;
 }
 
-export interface PlacedWaiter {
+export interface QueuedWaiter {
   readonly arrival: number;
   /** The names of its queues, by request. */
   readonly names: readonly string[];
@@ -42,8 +42,8 @@ export interface PlacedWaiter {
 }
 
 /** All times are in milliseconds. */
-export interface WaiterPlace {
-  /** Adds the id, and the times for which the store keeps the place. */
+export interface WaiterPosition {
+  /** Adds the id, and the times for which the store keeps the position. */
   complete(hint: WaiterHint, leftMs: number): WaiterHint;
   /** Returns the pause after a denial for lack of units. */
   sleep(denial: Decision, hint: WaiterHint): number;
@@ -51,7 +51,7 @@ export interface WaiterPlace {
   poll(denial: Decision, hint: WaiterHint, name: string): number;
 }
 
-export function createPlaces(): Places {
+export function createQueuePositions(): QueuePositions {
   /** By the name of a queue: the reservations with permits. */
   const running = new Map<string, number>();
   /** Names this limiter in the stores. Created on first use, as a Worker has no random numbers while it starts. */
@@ -64,13 +64,13 @@ export function createPlaces(): Places {
         else running.delete(name);
       }
     },
-    begin(requests, waiter, queues): WaiterPlace {
-      /** By request: how much of `ms` the waiter keeps its place at that key. */
+    begin(requests, waiter, queues): WaiterPosition {
+      /** By request: how much of `ms` the waiter keeps its position at that key. */
       const spread = (ms: number) =>
         waiter.names.map((name) => {
           if (name === waiter.queue!.name) return ms;
-          const hasPlace = queues.first(name)?.arrival === waiter.arrival;
-          return hasPlace ? Math.min(ms, waiter.waitedMs?.get(name) ?? 0) : 0;
+          const hasPosition = queues.first(name)?.arrival === waiter.arrival;
+          return hasPosition ? Math.min(ms, waiter.waitedMs?.get(name) ?? 0) : 0;
         });
       const [{ cost = 1 }, ...others] = requests as [CheckRequest];
       const pace = new Pace(cost !== 1 || others.length > 0);
@@ -94,8 +94,11 @@ export function createPlaces(): Places {
   };
 }
 
-/** Lets the parts take turns. The numbers may come from a caller of the service, so they are bounded here. */
-export function keepPlaces(
+/**
+ * Sets how long the store keeps this waiter's position at each key. The numbers may come from a caller of the service,
+ * so they are bounded here.
+ */
+export function reserveQueuePositions(
   requests: readonly { readonly parts: Group }[],
   hint: WaiterHint,
 ): TakeWaiter {
@@ -120,7 +123,7 @@ class Pace {
     this.#mostMs = isLarge ? LARGE_PAUSE_MS : MAX_KEEP_MS;
   }
 
-  /** Returns the pause for a wait that is exact. If it is longer than expected, the place must be renewed early. */
+  /** Returns the pause for a wait that is exact. If it is longer than expected, the position must be renewed early. */
   sleep({ retryAfterMs }: Decision): number {
     const pauseMs = Math.min(retryAfterMs!, this.#mostMs, this.keepMs + 0.8 * LATE_MS);
     this.keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, LEAST_POLL_MS), this.#mostMs);
