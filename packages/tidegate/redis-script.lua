@@ -1591,7 +1591,7 @@ if nextKey or list and list[nextCommand] then
                     permit = permit ~= '' and permit
                     if permit and not isFresh and F[87](first, last, permit) then return end -- answerHeld
                     local longest, delays = F[14](first, last, waiter) -- peekAll
-                    if waiter then F[76](waiter, longest == 0) end -- noteWaiter
+                    if waiter then F[76](waiter, longest == 0) end -- recordWaiter
                     local parts, denialUs = number and { nil }, (10000000)
                     F[11](longest == 0 and 1 or 0) -- push
                     for i = first, last, 3 do
@@ -2650,7 +2650,7 @@ if nextKey or list and list[nextCommand] then
                 end
               else
                 if n <= 76 then
-                  F[76] = function(waiter, isAllowed) -- noteWaiter
+                  F[76] = function(waiter, isAllowed) -- recordWaiter
                     for at = 4, #waiter, 2 do
                       local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
                       local id, since = F[74](number) -- readOldest
@@ -3038,7 +3038,7 @@ if nextKey or list and list[nextCommand] then
           else
             if n <= 103 then
               if n <= 101 then
-                F[101] = function(state, held, withChoice) -- pushNote
+                F[101] = function(state, held, withChoice) -- pushReplyPrefix
                   local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
                   if chosen == '' and held == 0 and F[115](state) == 0 then return end -- blockedFor
                   F[11](string.format('!%.0f %.0f ', F[115](state), held) .. chosen) -- push, blockedFor
@@ -3050,7 +3050,7 @@ if nextKey or list and list[nextCommand] then
                       local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, lookAt
                       local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
                       local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-                      F[101](state, not isTaken and state.ledger and F[38](state) or 0) -- pushNote, heldOf
+                      F[101](state, not isTaken and state.ledger and F[38](state) or 0) -- pushReplyPrefix, heldOf
                       if isTaken then F[15](state, cost) end -- takeFrom
                       for i, limit in ipairs(state.limits) do
                         F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3094,7 +3094,7 @@ if nextKey or list and list[nextCommand] then
                     ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
                     local refunds = granted > 0 and ledger.refunds
                     if granted > 0 then F[15](state, granted) end -- takeFrom
-                    F[101](state, 0) -- pushNote
+                    F[101](state, 0) -- pushReplyPrefix
                     F[11](2 * granted + (refunds and 1 or 0)) -- push
                     F[11](held) -- push
                     for i = 1, #limits do
@@ -3142,7 +3142,7 @@ if nextKey or list and list[nextCommand] then
               else
                 if n <= 109 then
                   F[109] = function(i) -- readUsage
-                    F[101](F[36](list[i]), 0, true) -- pushNote, lookAt
+                    F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, lookAt
                     F[35](1, i, i) -- answerStanding
                     F[11](0) -- push
                     local count = filled

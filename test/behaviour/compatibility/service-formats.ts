@@ -191,12 +191,12 @@ export const clientCalls: StoredFormat<[request: string, response: string][]> = 
   async record(context) {
     const { url } = await startWith(context);
     const calls: [string, string][] = [];
-    const fetchAndNote = async (address: string, init: RequestInit) => {
+    const fetchAndRecord = async (address: string, init: RequestInit) => {
       const response = await fetch(address, init);
       calls.push([String(init.body), await response.clone().text()]);
       return response;
     };
-    const client = createClient({ url, timeout: "1m", fetch: fetchAndNote });
+    const client = createClient({ url, timeout: "1m", fetch: fetchAndRecord });
     await writeStory(client);
     await expectStory(client);
     await client.close();

@@ -36,7 +36,7 @@ inEveryStore("waiters", ({ check, run, pass }) => {
     assert.deepEqual([await ask("young", 999, 1), await ask("young", 1_000, 1)], [100, 0]);
   });
 
-  test("a take of a cost that never fits only notes its waiter", async () => {
+  test("a take of a cost that never fits only records its waiter", async () => {
     const waiter = { id: "old", waitedUs: 1_000_000, headStartUs: 0 };
     await run({ kind: "take", parts: [{ ...partOf(api, 6), keepUs: 5_000_000 }], waiter });
     assert.deepEqual([await ask("young", 0, 1), await ask("old", 1_000, 5)], [100, 0]);

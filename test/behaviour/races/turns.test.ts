@@ -34,7 +34,7 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
           if (await fleet.call(position, "isWorking", name)) return name;
         throw new Error("no job runs");
       });
-    /** Resolves when Redis has noted a waiter that came more than a second ago. */
+    /** Resolves when Redis has recorded a waiter that came more than a second ago. */
     const untilOld = () =>
       eventually(async () => {
         const entry = await redis.client.getBuffer(`tidegate:v2:{guarded:${key}}:waiter`);

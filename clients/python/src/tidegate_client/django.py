@@ -35,7 +35,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
             if not (call := body_of(request)):
                 return view(request, *args, **kwargs)
-            if not (decision := note(request, client._guard(call))):
+            if not (decision := record(request, client._guard(call))):
                 return denial(decision)
             visit = Visit(client, decision)
             try:
@@ -49,7 +49,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
             # In a thread, `request.user` may ask the database.
             if not (call := await sync_to_async(body_of)(request)):
                 return await view(request, *args, **kwargs)
-            if not (decision := note(request, await hold(client, lambda: client._guard(call)))):
+            if not (decision := record(request, await hold(client, lambda: client._guard(call)))):
                 return denial(decision)
             visit = Visit(client, decision)
             try:
@@ -65,7 +65,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
     return decorate
 
 
-def note(request: HttpRequest, decision: Decision) -> Decision:
+def record(request: HttpRequest, decision: Decision) -> Decision:
     request.rate_limit = unwrapped(request).rate_limit = decision
     return decision
 

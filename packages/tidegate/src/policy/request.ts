@@ -71,7 +71,7 @@ export interface ReserveHints {
   readonly newId?: string | undefined;
 }
 
-/** A request that waits for its turn. Stores note the oldest one of each key, and younger ones yield to it. */
+/** A request that waits for its turn. Stores record the oldest one of each key, and younger ones yield to it. */
 export interface WaiterHint {
   /** Names the limiter, which keeps the order of its own requests. */
   readonly id: string;

@@ -50,7 +50,7 @@ export function mayBeRecorded({ record }: TakeCommand): boolean {
 }
 
 /** Writes the decisions of an outcome into its parts. */
-export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
+export function recordDecisions(parts: Group, outcome: Outcome): Outcome {
   for (let index = 0; index < parts.length; index += 1)
     parts[index]!.decision = outcome.decisions[index];
   return outcome;
@@ -58,7 +58,7 @@ export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
 
 /** Runs a command for parts that one store changes atomically, and writes the decisions into them. */
 export function runOne(parts: Group, command: Command): Eventual<Outcome[]> {
-  return onceThere(parts[0]!.store.run(command), (outcome) => [noteDecisions(parts, outcome)]);
+  return onceThere(parts[0]!.store.run(command), (outcome) => [recordDecisions(parts, outcome)]);
 }
 
 /** Like runOne(), for a take. */

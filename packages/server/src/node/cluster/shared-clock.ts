@@ -56,8 +56,10 @@ export class SharedClock {
     return { wallMs, clockAgeMs: readAtMs - this.#own.sinceMs };
   }
 
-  /** Notes the time in an answer of Redis or a peer. Returns how far this node is ahead of it; 0 if both are equal. */
-  note(name: string, { wallMs, clockAgeMs = Infinity }: ClockReading, askedAtMs: number): number {
+  /**
+   * Records the time in an answer of Redis or a peer. Returns how far this node is ahead of it; 0 if both are equal.
+   */
+  record(name: string, { wallMs, clockAgeMs = Infinity }: ClockReading, askedAtMs: number): number {
     this.own();
     const own = this.#own!;
     const readAtMs = this.#timers.now();

@@ -217,7 +217,7 @@ export class SharedLog implements LogReplica {
   /** A wrong clock must not go unnoticed: the shared one may be the wrong one. */
   #compareClocks({ name }: LogReplica, page: LogPage, askedAtMs: number): void {
     const { sharedClock, problems } = this.#options;
-    const aheadMs = sharedClock.note(name, page, askedAtMs);
+    const aheadMs = sharedClock.record(name, page, askedAtMs);
     if (aheadMs === 0) return;
     const seconds = `${Math.round(Math.abs(aheadMs) / 1_000)} s`;
     const problem =

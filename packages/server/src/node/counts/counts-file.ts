@@ -84,7 +84,7 @@ export class CountsFile {
   size = 0;
   #handle: FileHandle | undefined;
   #pending = [sizeLine(0)];
-  #notedSize = 0;
+  #recordedSize = 0;
 
   constructor(path: string) {
     this.path = path;
@@ -109,10 +109,10 @@ export class CountsFile {
   }
 
   /** Puts the size into the first line. Call it after write(), so that the line never states too much. */
-  async noteSize(): Promise<void> {
-    if (this.#notedSize === this.size) return;
+  async recordSize(): Promise<void> {
+    if (this.#recordedSize === this.size) return;
     await this.#handle!.writev([sizeLine(this.size)], 0);
-    this.#notedSize = this.size;
+    this.#recordedSize = this.size;
   }
 
   /** Writes to a deleted file succeed, but nobody can read them. */

@@ -201,7 +201,7 @@ export class SavedCounts {
       const endMs = this.#options.timers.now() + SAVE_EVERY_MS / 2;
       while (this.#snapshot && this.#options.timers.now() < endMs) await this.#writeSnapshot(file);
       const isDeleted = file.isDeleted();
-      await this.#pauseFor(Promise.all([isDeleted, file.noteSize()]));
+      await this.#pauseFor(Promise.all([isDeleted, file.recordSize()]));
       if (await isDeleted) this.#isFileGone = true;
     } while (this.#snapshot && !this.#isFileGone);
   }

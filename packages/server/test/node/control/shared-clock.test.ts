@@ -19,10 +19,10 @@ function createNode(hours: number) {
   machine.ms = HOUR_MS;
   return {
     machine,
-    note(name: string, ahead: number, ageHours = Infinity, delayMs = 0) {
+    record(name: string, ahead: number, ageHours = Infinity, delayMs = 0) {
       const [askedAtMs, wallMs] = [machine.ms, wallAt(ahead)];
       machine.ms += delayMs;
-      clock.note(name, { wallMs, clockAgeMs: ageHours * HOUR_MS }, askedAtMs);
+      clock.record(name, { wallMs, clockAgeMs: ageHours * HOUR_MS }, askedAtMs);
     },
     shared: () => (clock.nowMs() - wallAt(0)) / HOUR_MS,
   };
@@ -53,7 +53,7 @@ for (const [name, own, peers, shared] of [
 ] as const) {
   test(name, () => {
     const node = createNode(own);
-    for (const [at, [ahead, age]] of peers.entries()) node.note(`peer ${at}`, ahead, age);
+    for (const [at, [ahead, age]] of peers.entries()) node.record(`peer ${at}`, ahead, age);
     assert.equal(node.shared(), shared);
   });
 }
@@ -61,7 +61,7 @@ for (const [name, own, peers, shared] of [
 test("a jump of the node's own clock changes nothing, even before the next answer", () => {
   for (const age of [0.5, Infinity]) {
     const node = createNode(0);
-    node.note("other", 0, age);
+    node.record("other", 0, age);
     node.machine.hours = 2;
     assert.equal(node.shared(), 0);
   }
@@ -69,15 +69,15 @@ test("a jump of the node's own clock changes nothing, even before the next answe
 
 test("a slow answer is no wrong clock", () => {
   const node = createNode(0);
-  node.note("Redis", 0, Infinity, 20_000);
+  node.record("Redis", 0, Infinity, 20_000);
   assert.equal(node.shared(), 0);
 });
 
 test("peers that have left lose their votes, but a node that is cut off keeps the clock", () => {
   const node = createNode(0);
-  for (const name of ["a", "b"]) node.note(name, 2, 0);
+  for (const name of ["a", "b"]) node.record(name, 2, 0);
   node.machine.ms += HOUR_MS;
   assert.equal(node.shared(), 2);
-  node.note("c", 0, 0);
+  node.record("c", 0, 0);
   assert.equal(node.shared(), 0);
 });

@@ -196,10 +196,10 @@ test("a crash between the creation of a file and its first write is no damage", 
   for (const node of [first, later, emptied]) await node.close();
 });
 
-test("a crash between a write and the note of its size is no damage", async () => {
+test("a crash between a write and the record of its size is no damage", async () => {
   const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
   await file.write();
-  await file.noteSize();
+  await file.recordSize();
   file.add("page");
   await file.write();
   await file.close();

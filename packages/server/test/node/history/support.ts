@@ -40,7 +40,7 @@ export async function startRecording(
   timers: Timers,
 ) {
   // The clock of Redis does not jump with this clock.
-  context.mock.method(SharedClock.prototype, "note", () => 0);
+  context.mock.method(SharedClock.prototype, "record", () => 0);
   const node = await startNode(context, settings, { timers });
   const history = (query: Record<string, string> = {}) =>
     node.call<History>("GET", `/history?${new URLSearchParams(query)}`);

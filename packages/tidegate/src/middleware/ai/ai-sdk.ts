@@ -40,7 +40,7 @@ export function limitLanguageModel<Name extends string>(
     wrapGenerate: (call) =>
       inTurn(budget, call, false, async (turn) => {
         const result = await call.doGenerate();
-        turn.note(result, readPart);
+        turn.record(result, readPart);
         await turn.end(true);
         return result;
       }),
@@ -48,7 +48,7 @@ export function limitLanguageModel<Name extends string>(
       inTurn(budget, call, true, async (turn) => {
         const result = await call.doStream();
         const size = (part: Json) => PART_BYTES + (part.delta?.length ?? 0);
-        const stream = turn.watch(result.stream, size, (part = {}) => turn.note(part, readPart));
+        const stream = turn.watch(result.stream, size, (part = {}) => turn.record(part, readPart));
         return { ...result, stream };
       }),
   };

@@ -26,7 +26,7 @@ import { watch } from "./watch.ts";
 /** An allowed call. */
 export interface Turn {
   /** Records an event of the response. Never throws. */
-  note<Event>(event: Event, read: (event: Event) => UsageReport): void;
+  record<Event>(event: Event, read: (event: Event) => UsageReport): void;
   /** Settles at the first call. Never rejects. */
   end(isComplete: boolean, failure?: Failure): Promise<void>;
   /** Returns a copy of a stream, and ends the turn with it. */
@@ -104,7 +104,7 @@ export class Budget {
       meter.start();
       opened.resolve({
         end,
-        note: (event, read) => this.#guard(() => meter.note(read(event))),
+        record: (event, read) => this.#guard(() => meter.record(read(event))),
         watch: (source, size, see) =>
           watch(source, { signal, timeoutMs: this.#readTimeoutMs, size, see, end }),
       });

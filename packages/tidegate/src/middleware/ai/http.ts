@@ -127,7 +127,7 @@ async function sendCounted(
     const isStream = type === null ? output.isStream : /event-stream|ndjson/.test(type);
     const see = createEventReader(isStream, (event) =>
       // OpenAI's client cancels the stream at this mark, which must not look like an abort.
-      event === DONE ? turn.end(true) : turn.note(event, read),
+      event === DONE ? turn.end(true) : turn.record(event, read),
     );
     const watched = turn.watch<Uint8Array>(response.body, (chunk) => chunk.length, see);
     return Object.defineProperty(new Response(watched, response), "url", { value: response.url });

@@ -86,7 +86,7 @@ export class TokenMeter {
     this.#sentUs = clock.steady();
   }
 
-  note(report: UsageReport): void {
+  record(report: UsageReport): void {
     const { text, usage } = report;
     this.#error ??= report.error;
     this.#model ||= report.model;

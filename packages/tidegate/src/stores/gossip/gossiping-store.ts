@@ -162,7 +162,7 @@ export class GossipingStore implements StoreProtocol {
   }
 
   run(command: Command): Outcome {
-    this.#saved?.note(command);
+    this.#saved?.recordCommand(command);
     if (command.kind === "take") return this.#take(command);
     if (command.kind === "block") {
       const wrong = 'has the coordination "gossip", which cannot block a key on all nodes';

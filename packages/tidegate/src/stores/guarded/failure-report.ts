@@ -47,7 +47,7 @@ export class FailureReport {
     if (this.#calls > 0) this.reason = reason;
   }
 
-  /** Notes that the circuit has opened, and reported this reason itself. */
+  /** Records that the circuit has opened, and reported this reason itself. */
   opened(reason: string): void {
     this.#reported ??= this.#calls > 0 ? reason : undefined;
   }

@@ -294,7 +294,9 @@ export class GuardedStore implements StoreProtocol {
     },
   };
 
-  /** Returns a cached denial of any part. Undefined if the store may have a record, or must charge or note a waiter. */
+  /**
+   * Returns a cached denial of any part. Undefined if the store may have a record, or must charge or record a waiter.
+   */
   #denialOf(take: TakeCommand, down: boolean): Outcome | undefined {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
     if ((take.chargeDenied || take.parts.some(({ keepUs }) => keepUs)) && !down) return undefined;

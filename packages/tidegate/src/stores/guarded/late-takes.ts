@@ -19,7 +19,7 @@ export class LateTakes {
     this.#send = send;
   }
 
-  /** Notes a take that was sent in vain. Unless its answer arrives, it is settled to 0 once the store is back. */
+  /** Records a take that was sent in vain. Unless its answer arrives, it is settled to 0 once the store is back. */
   add(take: TakeCommand): void {
     // Under the caller's own id, a retry may get the answer.
     if (!(take.record?.fresh || holdsFreshPermit(take))) return;

@@ -20,7 +20,7 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
   const isAllowed = findWaits(keys, command, located, now);
   for (let index = 0; index < parts.length; index += 1) {
     const part = parts[index]!;
-    if (command.waiter !== undefined) keys.waiters.note(command.waiter, part, isAllowed, now);
+    if (command.waiter !== undefined) keys.waiters.record(command.waiter, part, isAllowed, now);
     const one = located[index]!;
     const { table, slot } = one.location;
     // In shadow mode, a part with a wait is allowed, but not taken.

@@ -33,8 +33,8 @@ export class OldestWaiters {
     return Math.min(Math.max(backUs, LEAST_YIELD_US), MOST_YIELD_US);
   }
 
-  /** Notes a denied waiter, unless an older one is noted. Removes an allowed one. */
-  note(
+  /** Records a denied waiter, unless an older one is recorded. Removes an allowed one. */
+  record(
     { id, waitedUs, headStartUs }: TakeWaiter,
     part: Part,
     isAllowed: boolean,

@@ -27,14 +27,16 @@ const RECORDED_DENIAL = 6;
 /** The kind of a command; "peek" for a check that takes nothing. */
 export type AnswerKind = Command["kind"] | "peek";
 
-const NO_NOTE = { blockedUs: 0, held: 0, chosen: "" };
+const NO_PREFIX = { blockedUs: 0, held: 0, chosen: "" };
 
-/** Reads the note before an answer, if it has one: the rest of the block, the held units, and the last choice. */
-export function readNote(reply: NumberReader): typeof NO_NOTE {
-  const note: unknown = reply.numbers[reply.position];
-  if (typeof note !== "string") return NO_NOTE;
+/**
+ * Reads the reply prefix before an answer, if it has one: the rest of the block, the held units, and the last choice.
+ */
+export function readReplyPrefix(reply: NumberReader): typeof NO_PREFIX {
+  const prefix: unknown = reply.numbers[reply.position];
+  if (typeof prefix !== "string") return NO_PREFIX;
   reply.position += 1;
-  const [blockedUs, held, chosen] = note.slice(1).split(" ");
+  const [blockedUs, held, chosen] = prefix.slice(1).split(" ");
   return { blockedUs: Number(blockedUs), held: Number(held), chosen: decodeURIComponent(chosen!) };
 }
 
@@ -75,7 +77,7 @@ function readOutcome(
 ): Outcome | undefined {
   if (kind === "lease") return readGrant(parts[0]!, reply);
   const now = reply.numbers[0]!;
-  const { chosen } = readNote(reply);
+  const { chosen } = readReplyPrefix(reply);
   const status = next(reply);
   if (status === REUSED_ID) return undefined;
   if (status > REUSED_ID) return readRepeated(kind, parts, status, reply);
@@ -128,7 +130,7 @@ function readRepeated(
 function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
   const { limits } = policy;
   const now = reply.numbers[0]!;
-  const { blockedUs } = readNote(reply);
+  const { blockedUs } = readReplyPrefix(reply);
   const head = next(reply);
   const units = Math.floor(head / 2);
   const heldByOthers = next(reply);

@@ -9,7 +9,7 @@ import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
-import { readAnswer, readCrossed, readNote } from "./answer.ts";
+import { readAnswer, readCrossed, readReplyPrefix } from "./answer.ts";
 import {
   idOf,
   isShortLease,
@@ -312,7 +312,7 @@ function readCheck(
   const { numbers } = reply;
   const { numbers: scratch } = state;
   const now = numbers[0]!;
-  const { blockedUs, held } = readNote(reply);
+  const { blockedUs, held } = readReplyPrefix(reply);
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;

@@ -87,8 +87,8 @@ export class SavedGossip implements SavedLines {
   }
 
   /** Call it with each command of this node. */
-  note(command: Command): void {
-    if (command.kind !== "take" || command.record) this.#records.note(command);
+  recordCommand(command: Command): void {
+    if (command.kind !== "take" || command.record) this.#records.recordCommand(command);
   }
 
   get needsSnapshot(): boolean {

@@ -10,8 +10,8 @@ local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPoli
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
 
--- Appends the note for an answer, if it needs one; see main.lua.
-local function pushNote(state, held, withChoice)
+-- Appends the reply prefix for an answer, if it needs one; see main.lua.
+local function pushReplyPrefix(state, held, withChoice)
   local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
   if chosen == '' and held == 0 and blockedFor(state) == 0 then return end
   push(string.format('!%.0f %.0f ', blockedFor(state), held) .. chosen)
@@ -23,7 +23,7 @@ local function checkAny(position, costs)
     local state = (cost > 0 and stateOf or lookAt)(position)
     local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and addLevels(nil, position)
     local isTaken = peek(state, cost) == 0 and cost >= 0
-    pushNote(state, not isTaken and state.ledger and heldOf(state) or 0)
+    pushReplyPrefix(state, not isTaken and state.ledger and heldOf(state) or 0)
     if isTaken then takeFrom(state, cost) end
     for i, limit in ipairs(state.limits) do
       push(2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0))
@@ -66,7 +66,7 @@ local function lease(state, text, owed, returned)
   ledger.holds, ledger.ends = holds .. hold, max(ledger.ends, ends)
   local refunds = granted > 0 and ledger.refunds
   if granted > 0 then takeFrom(state, granted) end
-  pushNote(state, 0)
+  pushReplyPrefix(state, 0)
   push(2 * granted + (refunds and 1 or 0))
   push(held)
   for i = 1, #limits do
@@ -103,7 +103,7 @@ local function look(i)
 end
 
 local function readUsage(i)
-  pushNote(lookAt(list[i]), 0, true)
+  pushReplyPrefix(lookAt(list[i]), 0, true)
   answerStanding(1, i, i)
   push(0)
   local count = filled

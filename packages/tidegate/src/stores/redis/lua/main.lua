@@ -41,7 +41,8 @@
 --       A record is four arguments: its position in KEYS, its ttl in us, the request, the hash of the limits.
 --       Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order, those of the list last.
---       A check of plain limits, a lease request and usage may begin with a note, which is a string: "!", the rest of
+--       A check of plain limits, a lease request and usage may begin with a reply prefix, which is a string: "!", the
+--       rest of
 --         the key's block in us, the held units, and for usage the choice of its last charge, separated by spaces.
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
 --         taken, 1 is added in the first limit. The others are as stored, and left out for buckets whose units return

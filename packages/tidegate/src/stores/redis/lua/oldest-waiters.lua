@@ -25,8 +25,8 @@ local function yieldFor(waiter, part)
   return min(max(ends - LATE_US - now, 5000), 100000)
 end
 
--- Notes a denied waiter, unless an older one is noted. Removes an allowed one.
-local function noteWaiter(waiter, isAllowed)
+-- Records a denied waiter, unless an older one is recorded. Removes an allowed one.
+local function recordWaiter(waiter, isAllowed)
   for at = 4, #waiter, 2 do
     local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
     local id, since = readOldest(number)
@@ -40,4 +40,4 @@ local function noteWaiter(waiter, isAllowed)
   end
 end
 
-return yieldFor, noteWaiter
+return yieldFor, recordWaiter

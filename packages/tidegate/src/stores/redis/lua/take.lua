@@ -2,7 +2,7 @@
 
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
   policyOf, states, looks, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
-  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, noteWaiter, HAS_HOLD, changeHold,
+  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, recordWaiter, HAS_HOLD, changeHold,
   latestStart = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
@@ -73,7 +73,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
   permit = permit ~= '' and permit
   if permit and not isFresh and answerHeld(first, last, permit) then return end
   local longest, delays = peekAll(first, last, waiter)
-  if waiter then noteWaiter(waiter, longest == 0) end
+  if waiter then recordWaiter(waiter, longest == 0) end
   local parts, denialUs = number and { nil }, DENIAL_US
   push(longest == 0 and 1 or 0)
   for i = first, last, 3 do
