@@ -16,12 +16,14 @@ const LONG_TESTS = [
   "test/project/package/*.test.ts",
   "test/project/docs/*.test.ts",
   "test/behaviour/**/*.test.ts",
+  "packages/tidegate/test/stores/{rows,sql}/*.test.ts",
   "packages/{server,simulator}/test/**/*.test.ts",
   ...TESTS,
 ];
-/** No test of these starts another process. */
+/** None of these needs Redis. The tests of SQLite start other processes, which takes too long. */
 const FAST_TESTS = [
-  "packages/{tidegate,quota,schema,simulator}/test/**/*.test.ts",
+  "packages/{tidegate,quota,schema,simulator}/test/**/!(sqlite*).test.ts",
+  "packages/server/test/configuration.*.test.ts",
   "packages/server/test/{config,frontends/grpc,frontends/http,telemetry}/*.test.ts",
   "test/tidy/*.test.ts",
 ];

@@ -12,11 +12,20 @@ import {
 } from "tidegate";
 import { limitFetch } from "tidegate/ai";
 import { connect, serve } from "../../../packages/client/test/support.ts";
+import {
+  CHAT,
+  open,
+  policies,
+  said,
+  setUp,
+  sse,
+  streamed,
+  USER,
+  usage,
+} from "../../../packages/tidegate/test/middleware/ai/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { fc } from "../../support/fast-check.ts";
 import { sized } from "../../support/size.ts";
-
-import { CHAT, open, policies, said, setUp, sse, streamed, USER, usage } from "./support.ts";
 
 const access = {
   callers: {},

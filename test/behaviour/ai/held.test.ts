@@ -4,7 +4,13 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { connect, serve } from "../../../packages/client/test/support.ts";
-import { open, setUp, sse, USER, usage } from "./support.ts";
+import {
+  open,
+  setUp,
+  sse,
+  USER,
+  usage,
+} from "../../../packages/tidegate/test/middleware/ai/support.ts";
 
 const limits = [fixedWindow({ unit: "microdollars", limit: 1_000_000, window: "36500d" })];
 const policies = { user: { limits } };

@@ -1,0 +1,132 @@
+// The commands and the log while a real Redis is down.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { parse } from "yaml";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { createConfiguration } from "../../../src/configuration.ts";
+import { bucket, startNode } from "../../frontends/admin/support.ts";
+import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
+import { runHere } from "../support.ts";
+
+extendTimeouts();
+
+async function startOutage(context: TestContext) {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const { api, login } = PATIENT_POLICIES;
+  const policies = { api: api!, login: { ...login!, onStoreFailure: "deny" as const } };
+  const node = await startNode(context, { policies, store: redis.url });
+  const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
+  const run = async (line: string) => {
+    const { stdout, stderr } = await runHere([...line.split(" "), "--url", url]);
+    return stdout + stderr;
+  };
+  await eventually(() => node.override({ key: "raised", limits: bucket(500) }));
+  await redis.stop();
+  await eventually(async () => {
+    await node.check("ann", 1, "login");
+    assert.match(
+      await run("nodes"),
+      /^Redis is down.*\nCause: no connection \(connect ECONNREFUSED/,
+    );
+    assert.doesNotMatch(await run("nodes"), /problem:/);
+    assert.match(await run("top"), /"ann" \(store outage\).*Redis did not answer/s);
+  });
+  return { redis, node, policies, url, run };
+}
+
+test("an outage", { skip: withoutRedis }, async (context) => {
+  const { redis, node, policies, url, run } = await startOutage(context);
+  await context.test("each command states the cause once at most, and in plain words", async () => {
+    for (const line of [
+      "nodes",
+      "top",
+      "ready",
+      "explain ann",
+      "explain login ann",
+      "reset api a --reason x",
+    ]) {
+      const text = await run(line);
+      assert.ok((text.match(/no connection/g) ?? []).length <= 1, text);
+      assert.doesNotMatch(text, /gave no answer|fail-(open|closed)|next probe|by login/);
+    }
+    assert.doesNotMatch(JSON.stringify(node.log.lines), /gave no answer|next probe/);
+  });
+
+  await context.test(
+    "the lines of a rejected block work in the file, also after a raised limit",
+    async () => {
+      for (const key of ['abuser: "#1"', "raised"]) {
+        const { stderr } = await runHere([
+          "block",
+          "api",
+          key,
+          "--for=1h",
+          "--reason=x",
+          "--url",
+          url,
+        ]);
+        assert.match(stderr, /Nothing was changed: Redis is unavailable\.\n *To block the key now/);
+        const { overrides } = parse(stderr.slice(stderr.indexOf("policies:"))).policies.api;
+        assert.equal((await node.check(key)).allowed, true);
+        const { ports } = TEST_CONFIGURATION;
+        const edited = { ...policies, api: { ...policies.api, overrides } };
+        const configuration = await createConfiguration({
+          ports,
+          store: redis.url,
+          policies: edited,
+        });
+        await node.service.reload({ configuration });
+        assert.equal((await node.check(key)).limitName, "blocked");
+      }
+    },
+  );
+
+  await context.test("no edit of the file is proposed that a change would hide", async () => {
+    assert.match(await run("override set api other --unlimited --reason x"), /unlimited: true/);
+    assert.match(await run("block api raised --reason x"), /Remove the key's other entry/);
+    assert.doesNotMatch(await run("override set api raised --unlimited --reason x"), /file/);
+    assert.match(await run("policy set api --no-shadow --reason x"), /edit policies.api in/);
+  });
+
+  await context.test("afterwards, a new override replaces the block of the file", async (inner) => {
+    const again = await startRedis({ port: redis.port });
+    inner.after(() => again.stop());
+    await eventually(async () => {
+      const { revision } = await node.overrides();
+      await node.override({ key: "raised", unlimited: true, revision });
+    });
+    assert.equal((await node.check("raised")).allowed, true);
+  });
+});
+
+test("neither a batch nor an undo lifts a later block of the file", async (context) => {
+  const { api } = PATIENT_POLICIES;
+  const node = await startNode(context, { policies: { api: api! } });
+  const raise = (capacity: number) =>
+    node.batch({ set: [{ key: "ann", limits: bucket(capacity) }], author: "billing" });
+  const limitOf = async () => (await node.check("ann")).limit;
+  const undoLast = async () => node.undo((await node.changes())[0]!);
+  const write = async (overrides: object[]) => {
+    const settings = { ports: TEST_CONFIGURATION.ports, policies: { api: { ...api, overrides } } };
+    await node.service.reload({ configuration: await createConfiguration(settings) });
+  };
+  await raise(200);
+  await raise(500);
+  await write([{ key: "ann", blocked: true }]);
+  assert.match((await raise(600)).conflicts[0]!.detail, /from the configuration file/);
+  assert.equal(await limitOf(), 0);
+  await undoLast();
+  assert.equal(await limitOf(), 0, "the undo of an earlier change");
+
+  const { revision } = await node.overrides();
+  await node.override({ key: "ann", limits: bucket(900), revision });
+  assert.equal(await limitOf(), 900);
+  await undoLast();
+  assert.equal(await limitOf(), 0, "the undo of the change that replaced the block");
+  await write([]);
+  assert.equal(await limitOf(), 200);
+});

@@ -1,0 +1,269 @@
+// `tidegate explain`, `top` and `nodes` answer who was denied, and why.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { Limit } from "tidegate";
+import { parseTime } from "../../../src/cli/admin/time-range.ts";
+import type { Configuration } from "../../../src/configuration.ts";
+import type { Explanation } from "../../../src/node/resources.ts";
+import { at, createClock, startRecording } from "../../node/history/support.ts";
+import { runHere } from "../support.ts";
+
+process.env.TZ = "UTC";
+
+const NIGHT = `--from ${at("02:55")} --to ${at("03:10")}`;
+
+async function start(context: TestContext, limit: Limit, settings: Partial<Configuration> = {}) {
+  const clock = createClock(at("03:00"));
+  const policies = { api: { limits: [limit] } };
+  const node = await startRecording(context, { policies, ...settings }, clock.timers);
+  const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
+  const run = async (line: string) => {
+    const { stdout, stderr } = await runHere([...line.split(" "), "--url", url]);
+    return stdout + stderr;
+  };
+  const send = async (key: string, count: number, cost = 1) => {
+    let denied = 0;
+    for (let sent = 0; sent < count; sent += 1)
+      if (!(await node.check(key, cost)).allowed) denied += 1;
+    return denied;
+  };
+  const explain = (key: string) =>
+    node.call<Explanation>(
+      "GET",
+      `/explain?${new URLSearchParams({ policy: "api", key, from: at("02:55") })}`,
+    );
+  return { ...node, ...clock, run, send, explain };
+}
+
+const YEARLY: Limit = { algorithm: "calendar-window", limit: 12, per: "year", name: "yearly" };
+
+test("explain leads with the real denials, although a request of cost 1 would pass", async (context) => {
+  const { run, send, jump } = await start(context, YEARLY);
+  await send("a", 6, 5);
+  jump(at("09:00"));
+  const [facts, gap, next] = (await run(`explain api a ${NIGHT}`)).split("\n");
+  assert.equal(
+    facts,
+    'Since 2027-02-02T03:00:00Z, 4 of 6 requests were denied by the limit "yearly", at a cost of 5.',
+  );
+  assert.equal(gap, "", "no higher limit is proposed");
+  assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
+  assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Allowed/);
+  assert.match(await run(`explain api a --from ${at("08:00")}`), /^Allowed/);
+});
+
+test("explain looks at the last 15 minutes by the clock of the service", async (context) => {
+  const { run, send, jump } = await start(context, YEARLY);
+  await send("a", 1, 13);
+  jump(at("03:14"));
+  assert.match(await run("explain api a"), /^Since /);
+  jump(at("03:16"));
+  assert.match(await run("explain api a"), /^Allowed/);
+});
+
+test("no control character of a key reaches the terminal, also as JSON", async (context) => {
+  const { run, send } = await start(context, YEARLY);
+  const key = "\u001b\u009b\u202e\u2028\u{e0041}";
+  await send(key, 1, 13);
+  for (const line of [`top ${NIGHT}`, `explain api ${key}`])
+    for (const json of ["", " --json"])
+      assert.ok((await run(line + json)).includes('"\\u001b\\u009b\\u202e\\u2028\\udb40\\udc41"'));
+});
+
+test("denials of a blocked key come with the way to lift the block", async (context) => {
+  const { run, send, override } = await start(context, YEARLY);
+  await override({ key: "bad", blocked: true });
+  await send("bad", 2);
+  assert.match(
+    await run(`explain api bad ${NIGHT}`),
+    /2 of 2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
+  );
+});
+
+test("explain shows a block that ends before the wait of the limit", async (context) => {
+  const policies = { api: { limits: [YEARLY], blockFor: "1h" }, plain: { limits: [YEARLY] } };
+  const { run, check, call } = await start(context, YEARLY, { policies });
+  for (const policy of ["api", "plain"]) for (const cost of [12, 1]) await check("a", cost, policy);
+  assert.match(await run("explain api a"), /0 of 12 left.* also blocked for (1 h|59 m).*blockFor/);
+  assert.doesNotMatch(await run("explain plain a"), /blocked/);
+  await call("POST", "/policies/api/reset", { key: "a" });
+  assert.doesNotMatch(await run("explain api a"), /blocked/);
+});
+
+test("explain without a policy looks at all of them", async (context) => {
+  const policies = {
+    api: { limits: [YEARLY] },
+    login: { limits: [YEARLY] },
+    quiet: { limits: [YEARLY] },
+  };
+  const { run, send, override } = await start(context, YEARLY, { policies });
+  await send("my_tgd_key", 3, 5);
+  await override({ key: "my_tgd_key", blocked: true }, "login");
+  const text = await run("explain my_tgd_key");
+  assert.match(text, /^The key "my_tgd_key" in all policies:\n/);
+  assert.match(
+    text,
+    /\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
+  );
+  assert.match(text, /\n +login +Denied: an override blocks the key/);
+  assert.match(text, /\nAllowed, and no denial is known: quiet\.\n/);
+  assert.equal(JSON.parse(await run("explain my_tgd_key --json")).length, 3);
+  assert.match(await run("explain a --plan pro"), /pass that policy before the key/);
+});
+
+test("commands print times in the time zone in which they read them, and leave keys alone", async (context) => {
+  process.env.TZ = "America/St_Johns";
+  context.after(() => (process.env.TZ = "UTC"));
+  const { run, send, override, jump } = await start(context, YEARLY);
+  await send(at("01:00"), 1, 13);
+  await override({ key: "c", blocked: true, until: at("12:00") });
+  jump(at("03:12"));
+  const top = await run("top --from 2027-02-01T23:25 --to 2027-02-01T23:40");
+  assert.match(top, /^From 2027-02-01T23:25:00-03:30 to 2027-02-01T23:40:00-03:30\n/);
+  assert.ok(
+    top.includes(`"${at("01:00")}" by yearly, at a cost of 13, since 2027-02-01T23:30:00-03:30`),
+  );
+  for (const line of ["changes", "override list", "explain api c", "nodes"]) {
+    assert.match(await run(line), /:\d\d-03:30/, line);
+    assert.doesNotMatch(await run(line), /\dZ/, line);
+  }
+  assert.match(await run("changes --json"), /"2027-02-02T12:00:00.000Z"/);
+});
+
+test("denials for several reasons are not all blamed on one", async (context) => {
+  const { run, send, override } = await start(context, YEARLY);
+  await send("a", 6, 5);
+  await override({ key: "a", blocked: true });
+  await send("a", 1);
+  assert.match(await run(`explain api a ${NIGHT}`), /5 of 7 requests were denied, mostly by the/);
+  assert.match(await run(`top ${NIGHT}`), /User local changed a in api: blocked \(#1\)/);
+});
+
+test("top lists the keys and events of a past range", async (context) => {
+  const { run, send, jump, override } = await start(context, YEARLY);
+  await Promise.all([send("a\u009b", 6, 5), send("b", 3)]);
+  await override({ key: "c", blocked: true });
+  jump(at("09:00"));
+  const text = await run(`top ${NIGHT}`);
+  assert.match(
+    text,
+    /^From 2027-02-02T02:55:00Z to 2027-02-02T03:10:00Z\n\napi: 5 allowed, 4 denied \(44.4 %\), about 2 keys/,
+  );
+  assert.match(
+    text,
+    /Most denied +4 {2}"a\\u009b" by yearly, at a cost of 5, since 2027-02-02T03:00:00Z/,
+  );
+  assert.match(text, /Most units +10 {2}"a\\u009b"\n +3 {2}"b"\n\nEvents\n.*blocked/s);
+  assert.match(await run(`top api --from ${at("08:00")}`), /to now\nNo requests/);
+  assert.match(await run(`top apo ${NIGHT}`), /did you mean "api"/);
+  assert.match(await run("top --from yesterday"), /must be a time such as 03:00/);
+});
+
+const BY_UNIT: Limit[] = [
+  { algorithm: "sliding-log", limit: 5, window: "1d", name: "requests" },
+  { algorithm: "calendar-window", limit: 1_200, per: "year", name: "budget", unit: "tokens" },
+];
+
+test("a cost by unit is that of the limit that denied, and use is counted in one unit", async (context) => {
+  const policies = { api: { limits: BY_UNIT } };
+  const { run, http, explain, jump } = await start(context, YEARLY, { policies });
+  const send = async (key: string, amounts: number[]) => {
+    for (const tokens of amounts)
+      await http("POST", "/v1/check", { policy: "api", key, cost: { tokens } });
+  };
+  await send("large", [500, 500, 500, 500, 500]);
+  await send("often", [10, 10, 10, 10, 10, 10]);
+  // The last denial of these keys is by the limit that denied less.
+  for (const key of ["mixed", "later"]) await send(key, [2_000, 2_000, 2_000, 1, 1, 1, 1, 1]);
+  await send("mixed", [1]);
+  jump(10_000);
+  await send("later", [1]);
+  const large = await explain("large");
+  assert.equal(
+    large.recent!.summary,
+    '3 of 5 requests were denied by the limit "budget", at a cost of 500 tokens.',
+  );
+  assert.deepEqual([large.cost, large.limitName], [{ tokens: 500 }, "budget"]);
+  assert.deepEqual(
+    large.limits.map(({ windowMs }) => windowMs !== undefined),
+    [false, true],
+  );
+  assert.partialDeepStrictEqual((await explain("often")).recent, {
+    limitName: "requests",
+    cost: 1,
+  });
+  for (const key of ["mixed", "later"]) assert.equal((await explain(key)).recent!.cost, 2_000);
+  assert.match(await run(`top ${NIGHT}`), /Most units +1,000 {2}"large"\n +50 {2}"often"/);
+});
+
+test("a past range has the keys that shadow mode would deny, also from a list", async (context) => {
+  const policies = { api: { limits: [YEARLY], shadow: true }, other: { limits: [YEARLY] } };
+  const { run, send, http, jump, explain } = await start(context, YEARLY, { policies });
+  await send("a", 6, 5);
+  jump(10_000);
+  await send("a", 1, 5);
+  const list = [
+    { policy: "other", key: "c" },
+    { policy: "api", key: "b", cost: 13 },
+  ];
+  await http("POST", "/v1/check", { requests: list });
+  jump(at("09:00"));
+  const text = await run(`top api ${NIGHT}`);
+  assert.match(text, /api: 8 allowed, 0 denied \(0 %\), 6 allowed only by shadow mode/);
+  assert.match(text, /Shadow would deny +5 {2}"a"\n +1 {2}"b"\n/);
+  assert.doesNotMatch(await run(`top other ${NIGHT}`), /shadow/i);
+  assert.partialDeepStrictEqual(await explain("a"), {
+    historyNote: "Without shadow mode, 5 of its requests would have been denied.",
+  });
+});
+
+test("top and explain count the denials whose keys were not kept", async (context) => {
+  const { run, send, jump } = await start(context, YEARLY);
+  for (let key = 0; key < 20; key += 1) await send(`loud-${key}`, 3, 13);
+  assert.doesNotMatch(await run(`explain api quiet ${NIGHT}`), /History/);
+  await send("quiet", 2, 13);
+  jump(at("09:00"));
+  assert.match(await run(`explain api quiet ${NIGHT}`), /History .* kept no key for 2 of the/);
+  assert.match(
+    await run(`top ${NIGHT}`),
+    /\n +47 {2}more, of keys that are not listed or were not/,
+  );
+});
+
+test("without a history, top shows the last minute", async (context) => {
+  const history = { enabled: false, keep: 86_400_000, keys: "plain" } as Configuration["history"];
+  const { run, send } = await start(context, YEARLY, { history });
+  await send("a", 6, 5);
+  assert.match(
+    await run("top"),
+    /^The last minute\n\napi: 2 allowed, 4 denied.*Most denied +4 {2}"a" by yearly, at a cost of 5\n/s,
+  );
+  assert.match(await run(`top ${NIGHT}`), /the history is switched off/);
+});
+
+test("nodes lists each node with its store", async (context) => {
+  const { run } = await start(context, YEARLY);
+  assert.match(
+    await run("nodes"),
+    /:\d+ +ready, version .*, revision 0, .*\n +store memory: reachable\n$/,
+  );
+});
+
+test("a time is a time of day that has passed, a duration ago, or in ISO 8601", () => {
+  const nowMs = new Date(2027, 1, 2, 9, 30).getTime();
+  const parsed = ["3:00", "23:15", "2h", "2027-01-31T03:00+01:00"].map((text) =>
+    parseTime(text, nowMs),
+  );
+  const expected = [
+    new Date(2027, 1, 2, 3),
+    new Date(2027, 1, 1, 23, 15),
+    new Date(2027, 1, 2, 7, 30),
+  ];
+  assert.deepEqual(parsed, [
+    ...expected.map((date) => date.toISOString()),
+    "2027-01-31T02:00:00.000Z",
+  ]);
+  for (const text of ["25:00", "2027-13-45", "soon"])
+    assert.throws(() => parseTime(text, nowMs), /must be a time/);
+});

@@ -1,0 +1,101 @@
+// `tidegate check` against a server that is no Tidegate, and without a server.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { type TestContext, test } from "node:test";
+import { freePort } from "../../../../../test/support/free-port.ts";
+import { runHere } from "../support.ts";
+
+async function answering(t: TestContext, status: number, body: string): Promise<string> {
+  const server = createServer((request, response) => {
+    request.resume();
+    response.writeHead(status, { connection: "close" }).end(body);
+  });
+  server.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close());
+  return `http://127.0.0.1:${(server.address() as { port: number }).port}`;
+}
+
+test("without a running service, check prints how to start one", async (t) => {
+  const url = await answering(t, 200, "");
+  const port = new URL(url).port;
+  const free = await freePort();
+  const unused = await runHere(["check", "api", "a", "--url", `http://127.0.0.1:${free}`]);
+  assert.deepEqual(unused, {
+    code: 2,
+    stdout: "",
+    stderr:
+      `tidegate: nothing answers at http://127.0.0.1:${free}.\n` +
+      "Start the service with `tidegate serve`, or pass its URL with --url.\n",
+  });
+  const tls = await runHere(["check", "api", "a", "--url", `https://127.0.0.1:${port}`]);
+  assert.equal(tls.code, 2);
+  assert.match(
+    tls.stderr,
+    /^tidegate: the TLS handshake with https:\S+ failed\.\nIf the service has no TLS/,
+  );
+});
+
+const strangers: readonly (readonly [number, string])[] = [
+  [200, "<html></html>"],
+  [200, "{}"],
+  [200, "null"],
+  [200, '{"allowed":"yes","limit":1,"remaining":1,"resetAfterMs":0}'],
+  [404, "not found"],
+  [500, '{"detail":5}'],
+];
+
+for (const [status, body] of strangers) {
+  test(`an answer of another service is an error: ${status} ${body}`, async (t) => {
+    const url = await answering(t, status, body);
+    const { code, stdout, stderr } = await runHere(["check", "api", "a", "--url", url]);
+    assert.deepEqual([code, stdout], [2, ""]);
+    const expected = `${url} returned ${status}, but no answer of Tidegate. Is this the URL of another service?`;
+    assert.equal(stderr, `tidegate: ${expected}\n`);
+  });
+}
+
+test("the detail of a problem document is printed", async (t) => {
+  const url = await answering(
+    t,
+    503,
+    '{"title":"x","status":503,"detail":"The store could not decide; try again."}',
+  );
+  const { code, stderr } = await runHere(["check", "api", "a", "--url", url]);
+  assert.deepEqual([code, stderr], [2, "tidegate: The store could not decide; try again.\n"]);
+});
+
+test("the limit is named if the policy has several", async (t) => {
+  const decision = {
+    allowed: true,
+    policy: "api",
+    limitName: "minute",
+    limit: 1_000,
+    remaining: 999,
+  };
+  const url = await answering(
+    t,
+    200,
+    JSON.stringify({ ...decision, retryAfterMs: 0, resetAfterMs: 59_000 }),
+  );
+  const { code, stdout } = await runHere(["check", "api", "a", "--url", url]);
+  assert.deepEqual(
+    [code, stdout],
+    [0, "allowed, 999 of 1,000 remaining, full again in 59 s (api, minute)\n"],
+  );
+});
+
+test("an address with a password is rejected without printing the password", async () => {
+  for (const user of ["user:hunter2@", ":hunter2@", "hunter2@"]) {
+    const asked = await runHere(["check", "api", "a", "--url", `http://${user}127.0.0.1:1`]);
+    assert.deepEqual(asked, {
+      code: 2,
+      stdout: "",
+      stderr:
+        "tidegate: --url must be a URL without user or password, such as http://127.0.0.1:8080, " +
+        'got "http://***@127.0.0.1:1"\n',
+    });
+  }
+});

@@ -1,0 +1,261 @@
+// `tidegate ratelimit`: the service in the place of envoyproxy/ratelimit.
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { credentials } from "@grpc/grpc-js";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../../test/support/redis-server.ts";
+import { startWatched } from "../../../../../test/support/sentinel.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { MAX_DETAILED } from "../../../src/cli/ratelimit/rule-metrics.ts";
+import { descriptor, requestOf, shouldRateLimit } from "../../frontends/envoy/support.ts";
+import { createGrpcClient } from "../../service-support.ts";
+import { limit, startRatelimit } from "../ratelimit-support.ts";
+import { execute } from "../support.ts";
+
+const RULES = `
+domain: edge
+descriptors:
+  - { key: user, ${limit(5)} }
+  - { key: user, value: bot, ${limit(0)} }
+  - { key: ip, detailed_metric: true, ${limit(1)} }
+  - key: plan
+    value_to_metric: true
+    descriptors: [{ key: path, value: /a*, shadow_mode: true, ${limit(1)} }]
+  - { key: model, value: a, quota_mode: true, ${limit(1)}, metadata: { to: { name: a, weight: 0.5 } } }
+  - { key: model, value: b, quota_mode: true, ${limit(3)}, metadata: { to: { name: b, tags: [1, true, null] } } }
+`;
+
+const fixture = (name: string) =>
+  fileURLToPath(new URL(`../../../../../test/fixtures/tls/${name}.pem`, import.meta.url));
+
+test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", async (t) => {
+  const service = await startRatelimit(t, RULES, { RESPONSE_DYNAMIC_METADATA: "true" });
+  const { post, counts, addresses } = service;
+  const send = async (...descriptors: (string | object)[]) =>
+    (await post(requestOf(...descriptors))).status;
+  assert.deepEqual([addresses.grpc.host, addresses.admin.host], ["::", "127.0.0.1"]);
+  assert.doesNotMatch(service.stderr(), /has no effect|not supported/);
+
+  await t.test("/json reads and writes the JSON of protobuf", async () => {
+    const descriptors = [descriptor("user=ann", { hits_addend: "4", limit: null })];
+    const response = await post({ domain: "edge", descriptors });
+    const text = (await response.text()).replace(/"\d+s"/, '"9s"');
+    const currentLimit = { requestsPerUnit: 5, unit: "YEAR", unitMultiplier: 100 };
+    assert.deepEqual(JSON.parse(text), {
+      overallCode: "OK",
+      statuses: [{ code: "OK", currentLimit, limitRemaining: 1, durationUntilReset: "9s" }],
+      dynamicMetadata: { domain: "edge", descriptors: [{ entries: ["user=ann"], hitsAddend: 4 }] },
+    });
+    assert.deepEqual([await send("user=ann"), await send("user=ann")], [200, 429]);
+    for (const body of [{}, [], requestOf(), { ...requestOf("user=bob"), cost: 1 }])
+      assert.equal((await post(body)).status, 400);
+  });
+
+  await t.test("the counters have the labels of the default mapper", async () => {
+    for (const one of ["ip=10.0.0.1", "ip=a.b.c", "plan=pro path=/a1"])
+      for (const _ of [1, 2]) await send(one);
+    await send(descriptor("org=é:1", { limit: { requests_per_unit: 9, unit: "YEAR" } }));
+    const of = (labels: string, values: Record<string, number>) =>
+      Object.entries(values).map(([name, value]) => [`${name}{domain="edge",${labels}}`, value]);
+    const twice = { total_hits: 2, within_limit: 1, near_limit: 1, over_limit: 1 };
+    const expected = [
+      ...of('key1="user"', { total_hits: 6, within_limit: 5, near_limit: 1, over_limit: 1 }),
+      ...of('key1="ip_10_0_0_1"', twice),
+      ...of('key1="ip_a",key2="b"', twice),
+      ...of('key1="plan_pro",key2="path_/a*"', { ...twice, shadow_mode: 1 }),
+      ...of('key1="org_é_1"', { total_hits: 1, within_limit: 1 }),
+    ];
+    assert.deepEqual(await counts(), Object.fromEntries(expected));
+  });
+
+  await t.test("the metadata of the quotas that are left is merged", async () => {
+    const next = async () => {
+      const response = await post(requestOf("model=a", "model=b"));
+      return JSON.parse(await response.text()).dynamicMetadata.metadata?.to;
+    };
+    const tags = [1, true, null];
+    assert.deepEqual(await next(), { name: "a", weight: 0.5, tags });
+    for (const _ of [1, 2]) assert.deepEqual(await next(), { name: "b", tags });
+    assert.equal(await next(), undefined);
+  });
+
+  await t.test("a stranger cannot lift a limit, and the admin port needs no token", async () => {
+    await post(requestOf(descriptor("user=ann", { is_negative_hits: true })));
+    const refund = await fetch(`${service.url("http")}/v1/refund`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ policy: "edge.user", key: "ann", cost: 5 }),
+    });
+    assert.deepEqual([refund.status, await send("user=ann")], [401, 429]);
+    assert.equal((await fetch(`${service.url("admin")}/admin/v1/policies`)).status, 200);
+  });
+
+  service.child.kill("SIGTERM");
+  assert.equal((await service.ended).code, 0);
+});
+
+test("series have a bound, gRPC health has its name, and files are followed", async (t) => {
+  const service = await startRatelimit(t, RULES, {}, [
+    "/bin/ratelimit",
+    "-config=a",
+    "--help",
+    "b",
+  ]);
+  const { post, counts, addresses } = service;
+  const send = async (entries: string) => (await post(requestOf(entries))).status;
+  const grpc = createGrpcClient(addresses.grpc.port);
+  t.after(() => grpc.close());
+
+  await t.test("callers' values make a bounded number of series", async () => {
+    for (let start = 0; start < MAX_DETAILED + 200; start += 200) {
+      const many = Array.from({ length: 200 }, (_, index) => `ip=${start + index}`);
+      await shouldRateLimit(grpc.channel, requestOf(...many));
+    }
+    await send("user=bot");
+    const all = await counts();
+    assert.ok(Object.keys(all).filter((name) => /^total.*"ip_/.test(name)).length <= MAX_DETAILED);
+    assert.ok(all['total_hits{domain="edge",key1="ip"}']! >= 200);
+    assert.equal(all['over_limit{domain="edge",key1="user_bot"}'], 1);
+  });
+
+  await t.test("gRPC health has the name ratelimit", async () => {
+    const same = (bytes: Buffer) => bytes;
+    const name = Buffer.from("\n\tratelimit");
+    const status = await new Promise((resolve) =>
+      grpc.channel.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, name, (e, bytes) =>
+        resolve(e ?? bytes),
+      ),
+    );
+    assert.deepEqual(status, Buffer.from([8, 1]));
+  });
+
+  await t.test("/bin/ratelimit ignores its arguments, and says so", () => {
+    assert.match(service.stderr(), /the arguments are ignored/);
+  });
+
+  await t.test("a denied cost of 0 is one hit over the limit", async () => {
+    for (const hitsAddend of [0, 5, 0, 0])
+      await post(requestOf(descriptor("user=ann", { hitsAddend })));
+    assert.equal((await counts())['over_limit{domain="edge",key1="user"}'], 2);
+  });
+
+  await t.test("a changed file applies", async () => {
+    assert.equal(await send("ip=0"), 429);
+    writeFileSync(service.file, RULES.replace(limit(1), limit(50)));
+    await eventually(async () => assert.equal(await send("ip=0"), 200));
+  });
+});
+
+test("a failure of Redis is a gRPC error, but a denial stands and the probe passes", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis({ args: ["--user", "ann", "on", ">p@ss:/", "~*", "&*", "+@all"] });
+  t.after(redis.stop);
+  const variables = {
+    REDIS_SOCKET_TYPE: "tcp",
+    REDIS_URL: `127.0.0.1:${redis.port}`,
+    REDIS_AUTH: "ann:p@ss:/",
+    CACHE_KEY_PREFIX: "shop_",
+  };
+  const [service, strict] = await Promise.all([
+    startRatelimit(t, RULES, variables),
+    startRatelimit(t, RULES, { ...variables, REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: "true" }),
+  ]);
+  const grpc = createGrpcClient(service.addresses.grpc.port);
+  t.after(() => grpc.close());
+  const ask = async (request: object) => (await shouldRateLimit(grpc.channel, request)).overallCode;
+  await eventually(async () => assert.equal(await ask(requestOf("user=ann")), "OK"));
+  assert.match((await redis.client.keys("*ann*")).join(), /^shop_/);
+  assert.match(String(await redis.client.client("LIST")), /user=ann/);
+  await redis.stop();
+  await assert.rejects(ask(requestOf("user=bob")), { code: 14 });
+  await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: 14 });
+  assert.equal((await service.post(requestOf("user=bob"))).status, 400);
+  assert.equal(await ask(requestOf("user=bob", "user=bot")), "OVER_LIMIT");
+  assert.equal(await ask(Buffer.from([0x0a, 0x7f])), "OVER_LIMIT");
+  await eventually(async () => assert.equal(await strict.health(), 500));
+  assert.equal(await service.health(), 200);
+});
+
+for (const [name, accepted] of [
+  ["", ["shop", "ops"]],
+  ["localhost", ["shop"]],
+] as const) {
+  test(`only the gRPC port has TLS, and demands a certificate${name && " with a name"}`, async (t) => {
+    const token = "a-token-of-this-test-alone";
+    const { addresses, url, post } = await startRatelimit(t, RULES, {
+      GRPC_SERVER_USE_TLS: "true",
+      GRPC_SERVER_TLS_CERT: fixture("callers/shop"),
+      GRPC_SERVER_TLS_KEY: fixture("callers/key"),
+      GRPC_CLIENT_TLS_CACERT: fixture("callers/ca"),
+      GRPC_CLIENT_TLS_SAN: name,
+      HOST: "127.0.0.1",
+      TIDEGATE_HOST: "::",
+      TIDEGATE_ADMIN_TOKEN: token,
+    });
+    const pem = (file: string) => readFileSync(fixture(`callers/${file}`));
+    const answered: string[] = [];
+    for (const client of ["shop", "ops", "self-signed", "none"]) {
+      const own = client === "none" ? [] : [pem("key"), pem(client)];
+      const grpc = createGrpcClient(addresses.grpc.port, credentials.createSsl(pem("ca"), ...own));
+      const call = shouldRateLimit(grpc.channel, requestOf("user=ann"));
+      if (await call.catch(() => false)) answered.push(client);
+      grpc.close();
+    }
+    assert.deepEqual(answered, accepted);
+    assert.deepEqual([addresses.http.host, addresses.grpc.host], ["127.0.0.1", "::"]);
+    const { statuses } = JSON.parse(await (await post(requestOf("user=ann"))).text());
+    assert.equal(statuses[0].limitRemaining, 4 - accepted.length);
+    const headers = { authorization: `Bearer ${token}` };
+    assert.equal((await fetch(`${url("admin")}/admin/v1/policies`, { headers })).status, 200);
+  });
+}
+
+test("SHADOW_MODE allows, and an unsupported variable is reported", {
+  skip: onlyLong,
+}, async (t) => {
+  const variables = { SHADOW_MODE: "true", USE_STATSD: "true" };
+  const { post, counts, stderr } = await startRatelimit(t, RULES, variables);
+  const response = await post(requestOf("user=bot"));
+  assert.equal(response.status, 200);
+  assert.doesNotMatch(await response.text(), /dynamicMetadata/);
+  assert.equal((await counts())['shadow_mode{domain="edge",key1="user_bot"}'], 1);
+  assert.match(stderr(), /USE_STATSD is not supported: set USE_PROMETHEUS=true/);
+});
+
+test("the probe can wait for the first limits of xDS", { skip: onlyLong }, async (t) => {
+  const xds = { CONFIG_TYPE: "GRPC_XDS_SOTW", CONFIG_GRPC_XDS_SERVER_URL: "127.0.0.1:1" };
+  const waits = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
+  const all = await Promise.all(
+    [xds, waits, { ...xds, ...waits }].map((variables) => startRatelimit(t, RULES, variables)),
+  );
+  assert.deepEqual(await Promise.all(all.map(({ health }) => health())), [200, 200, 500]);
+});
+
+test("a Cluster and Sentinels keep the counts", { skip: onlyLong || withoutRedis }, async (t) => {
+  const [cluster, watched] = await Promise.all([startRedisCluster(), startWatched(60_000)]);
+  t.after(() => Promise.all([cluster.stop(), watched.stop()]));
+  for (const variables of [
+    {
+      REDIS_TYPE: "cluster",
+      REDIS_URL: cluster.nodes.map(({ port }) => `127.0.0.1:${port}`).join(),
+    },
+    { REDIS_TYPE: "sentinel", REDIS_URL: `main,127.0.0.1:${watched.sentinel.port}` },
+  ]) {
+    const { post } = await startRatelimit(t, RULES, variables);
+    await eventually(async () => assert.equal((await post(requestOf("ip=1"))).status, 429));
+  }
+});
+
+test("`tidegate serve` says that it ignores the variables", async () => {
+  const environment = { RUNTIME_ROOT: "/data", TIDEGATE_STORE: "wrong" };
+  const { stderr } = await execute(["serve"], { environment });
+  assert.match(stderr, /such as RUNTIME_ROOT, are ignored; to use them, run `tidegate ratelimit`/);
+});

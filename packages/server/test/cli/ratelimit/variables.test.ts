@@ -1,0 +1,103 @@
+// The translation of the variables of envoyproxy/ratelimit.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { parseRedisUrl } from "tidegate/validation";
+import { translateVariables, VARIABLES } from "../../../src/cli/ratelimit/variables.ts";
+import { valueAt } from "../../../src/config/settings.ts";
+import { runHere } from "../support.ts";
+
+/** @param text such as "A=1 B=2". */
+const environmentOf = (text: string) =>
+  Object.fromEntries(text.split(" ").map((pair) => pair.split(/=(.*)/)));
+
+const XDS = "CONFIG_TYPE=GRPC_XDS_SOTW CONFIG_GRPC_XDS_SERVER_URL=plane:18001";
+
+const SETTINGS: [variables: string, path: string, expected: unknown][] = [
+  ["", "envoy", { files: "/srv/runtime_data/current/config" }],
+  ["RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=a RUNTIME_APPDIRECTORY=b", "envoy.files", "/data/a/b"],
+  ["", "store", "redis+unix:///var/run/nutcracker/ratelimit.sock"],
+  ["REDIS_URL=r:6379 REDIS_AUTH=p@ss", "store", "redis://:p%40ss@r:6379"],
+  ["REDIS_URL=rediss://a:b@r:1/2", "store", "rediss://a:b@r:1/2"],
+  ["REDIS_URL=a:1,b:2 REDIS_TYPE=CLUSTER REDIS_TLS=1", "store", "rediss+cluster://a:1,b:2"],
+  [
+    "REDIS_URL=main,a:1,b:2 REDIS_TYPE=sentinel REDIS_AUTH=u:p REDIS_SENTINEL_AUTH=s:a&b",
+    "store",
+    "redis+sentinel://u:p@a:1,b:2/main?sentinelUsername=s&sentinelPassword=a%26b",
+  ],
+  ["REDIS_URL=r:1 REDIS_TLS=true REDIS_TLS_CACERT=ca", "redis", { tls: { ca: "ca" } }],
+  ["REDIS_TLS=false REDIS_TLS_CACERT=ca", "redis", undefined],
+  ["GRPC_SERVER_TLS_CERT=cert", "tls", undefined],
+  ["LOG_LEVEL=WARNING", "log.level", "warn"],
+  ["SHADOW_MODE=True NEAR_LIMIT_RATIO=0.5", "envoy.fileDefaults", { shadow: true, nearLimit: 0.5 }],
+  ["REDIS_TIMEOUT=200ms", "envoy.fileDefaults", { timeout: "200ms" }],
+  ["REDIS_TIMEOUT=0m.5s1500us", "envoy.fileDefaults", { timeout: "502ms" }],
+  ["", "drain", { delay: "5s" }],
+  ["TRACING_ENABLED=true OTEL_EXPORTER_OTLP_ENDPOINT=http://c:1", "tracing.url", "http://c:1"],
+  [
+    `${XDS} RUNTIME_ROOT=/data CONFIG_GRPC_XDS_NODE_METADATA=a=1,b=2=3 CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS=X:Y`,
+    "envoy",
+    {
+      xds: {
+        url: "http://plane:18001",
+        nodeId: "default",
+        nodeMetadata: { a: "1", b: "2=3" },
+        headers: { x: "Y" },
+      },
+    },
+  ],
+  [
+    `${XDS} CONFIG_GRPC_XDS_SERVER_USE_TLS=true CONFIG_GRPC_XDS_SERVER_TLS_SAN=gateway`,
+    "envoy.xds",
+    { url: "https://plane:18001", nodeId: "default", serverName: "gateway" },
+  ],
+];
+
+test("variables become settings", () => {
+  for (const [variables, path, expected] of SETTINGS) {
+    const { settings, problems, warnings } = translateVariables(environmentOf(variables));
+    assert.deepEqual([valueAt(settings, path), problems, warnings], [expected, [], []], variables);
+    parseRedisUrl(valueAt(settings, "store") as string);
+  }
+});
+
+test("REDIS_TIMEOUT is a second at most", () => {
+  for (const REDIS_TIMEOUT of ["10s", "0"]) {
+    const { settings, warnings } = translateVariables({ REDIS_TIMEOUT });
+    assert.equal(valueAt(settings, "envoy.fileDefaults.timeout"), "1000ms");
+    assert.match(warnings.join(), /^REDIS_TIMEOUT is too long: a check waits 1000 ms/);
+  }
+});
+
+const UNSAFE: [variables: string, message: string][] = [
+  ["GRPC_SERVER_USE_TLS=yes", 'GRPC_SERVER_USE_TLS must be true or false, got "yes"'],
+  ["GRPC_SERVER_USE_TLS=true", "GRPC_SERVER_USE_TLS needs GRPC_SERVER_TLS_CERT"],
+  [
+    "GRPC_SERVER_USE_TLS=true GRPC_SERVER_TLS_CERT=a GRPC_CLIENT_TLS_SAN=envoy",
+    "GRPC_CLIENT_TLS_SAN needs GRPC_CLIENT_TLS_CACERT",
+  ],
+  ["REDIS_TLS=on", "REDIS_TLS must be true or false"],
+  ["REDIS_TIMEOUT=200", 'REDIS_TIMEOUT must be a duration such as 200ms, got "200"'],
+  ["GRPC_UDS=/run/a.sock", "GRPC_UDS is not supported"],
+  ["BACKEND_TYPE=memcache", 'BACKEND_TYPE must be redis, got "memcache"'],
+  ["CONFIG_TYPE=xds", "CONFIG_TYPE must be FILE or GRPC_XDS_SOTW"],
+  ["USE_PROMETHEUS=true PROMETHEUS_ADDR=9090", "PROMETHEUS_ADDR must be an address"],
+];
+
+test("a variable that cannot be ignored stops the start", async () => {
+  for (const [variables, message] of UNSAFE) {
+    const { code, stderr } = await runHere(["ratelimit"], environmentOf(variables));
+    assert.equal(code, 2);
+    assert.ok(stderr.includes(message), stderr);
+  }
+});
+
+test("the page names each variable", () => {
+  const page = new URL("../../../../../docs/coming-from/envoy-ratelimit.md", import.meta.url);
+  const text = readFileSync(page, "utf8");
+  assert.deepEqual(
+    Object.keys(VARIABLES).filter((name) => !new RegExp(`\`${name}[\`=]`).test(text)),
+    [],
+  );
+});

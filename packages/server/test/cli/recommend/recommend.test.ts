@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { startNode } from "../../frontends/admin/support.ts";
+import { runHere } from "../support.ts";
+
+const lines = (count: number, key: string, second: number) =>
+  `{"time":${Date.UTC(2026, 0, 31) + 1_000 * second + 500},"key":"${key}","n":2}\n`.repeat(count);
+
+/** 98 callers with two requests, one with 10 on each side of a full minute, and one with 100 at once. */
+function prepare() {
+  const directory = temporaryFolder("admin");
+  const quiet = Array.from({ length: 98 }, (_, index) => lines(2, `quiet${index}`, 20 + index));
+  const log = [
+    ...quiet,
+    lines(10, "busy", 59),
+    lines(10, "busy", 60),
+    lines(100, "bot\\u009b", 30),
+  ];
+  writeFileSync(join(directory, "access.log"), log.join(""));
+  writeFileSync(join(directory, "bot.log"), log.at(-1)!);
+  writeFileSync(join(directory, "other.log"), "hello\n");
+  return (line: string) => runHere(line.split(" ").slice(1), {}, directory);
+}
+
+test("the ladder comes from the log, and its command adds a shadow policy", async (context) => {
+  const page = readFileSync(new URL("../../../../../docs/admin.md", import.meta.url), "utf8");
+  const { stdout, stderr } = await prepare()(/^tidegate recommend .*/m.exec(page)![0]);
+  assert.equal(stderr, "");
+  assert.match(stdout, /^316 requests of 100 callers/);
+  assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
+  assert.match(stdout, /^> 20 +1 % \(1\) +25.3 % \(80\)$/m);
+  assert.match(stdout, /^ {2}70 .* "bot\\u009b": 30 of 100$/m);
+  assert.match(stdout, /^ {2}7 +2 % \(2\) +33.5 % \(106\) +"busy": 13 of 20$/m);
+  assert.match(stdout, /^ {2}2 +2 % \(2\) +36.7 % \(116\)\n\n/m);
+  const node = await startNode(context);
+  const words = /tidegate (policy .*)/.exec(stdout)![1]!.match(/"[^"]*"|\S+/g)!;
+  const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
+  await runHere([...words.map((word) => word.replaceAll('"', "")), "--url", url]);
+  const trial = (await node.policies()).find(({ name }) => name === "api-trial");
+  assert.deepEqual(trial?.definition, {
+    shadow: true,
+    limits: [{ algorithm: "token-bucket", capacity: 20, refill: "20/1m" }],
+  });
+});
+
+test("a control character of a log reaches no terminal", async () => {
+  const run = prepare();
+  const { stdout } = await run("tidegate recommend access.log --json");
+  assert.ok(stdout.includes('"bot\\u009b"'));
+  assert.match((await run("tidegate recommend bot.log --time key")).stderr, /got "bot\\u009b"/);
+});
+
+test("each algorithm runs on the time of the log, with its costs", async () => {
+  const run = prepare();
+  const expected = { "fixed-window": 90, "sliding-log": 100, "token-bucket": 100 };
+  for (const [algorithm, deniedRequests] of Object.entries(expected)) {
+    const options = `--json --cost n --ladder 20 --deny 0.5 --algorithm ${algorithm}`;
+    const { stdout } = await run(`tidegate recommend access.log ${options}`);
+    assert.partialDeepStrictEqual(JSON.parse(stdout), {
+      ladder: [{ units: 20, deniedRequests }],
+      recommended: null,
+    });
+  }
+});
+
+test("wrong input is named", async () => {
+  const run = prepare();
+  for (const [line, message, expected = 2] of [
+    ["missing.log", /the log "missing.log" cannot be read/],
+    ["other.log", /line 1 is neither JSON/],
+    ["access.log --key user", /has no key .* in "user"/],
+    ["access.log --cost tokens", /no request of "access.log" has .* "tokens"/, 0],
+    ["access.log --window soon", /--window must be/],
+    ["access.log --window 1d", /shorter than --window 1d/, 0],
+    ["access.log --ladder 5,x", /--ladder.*whole number/],
+    ["access.log --deny 101", /--deny.*0 to 100/],
+  ] as const) {
+    const { code, stderr } = await run(`tidegate recommend ${line}`);
+    assert.equal(code, expected, line);
+    assert.match(stderr, message);
+  }
+});

@@ -1,0 +1,317 @@
+// `tidegate serve` in a process of its own, asked by `tidegate check`, and stopped by signals.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, openSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { freePort } from "../../../../../test/support/free-port.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { inDirectory } from "../../config/support.ts";
+import {
+  AS_TERMINAL,
+  BIN,
+  execute,
+  type Outcome,
+  type Running,
+  runHere,
+  start,
+} from "../support.ts";
+
+const ANY_PORTS = {
+  TIDEGATE_HTTP_PORT: "0",
+  TIDEGATE_GRPC_PORT: "0",
+  TIDEGATE_ADMIN_PORT: "0",
+};
+
+interface Served extends Running {
+  /** URL of the HTTP server. */
+  readonly url: string;
+  readonly banner: string;
+}
+
+/** Starts the service on free ports and waits for its banner. */
+async function serve(t: TestContext, environment: Record<string, string> = {}): Promise<Served> {
+  const running = start(["serve"], {
+    environment: { ...ANY_PORTS, ...environment },
+    nodeOptions: AS_TERMINAL,
+  });
+  t.after(async () => {
+    running.child.kill("SIGKILL");
+    await running.ended;
+  });
+  const banner = await eventually(() => {
+    const text = running.stdout();
+    assert.match(text, /Ctrl-C stops it\.\n\n$/, `${text}\n${running.stderr()}`);
+    return text;
+  });
+  const url = /HTTP +(http:\S+)/.exec(banner)![1]!;
+  return { ...running, url, banner };
+}
+
+test("a service in memory loads neither the Redis store nor gossip", async (t) => {
+  const hook = `process.getBuiltinModule("module").registerHooks({
+    load: (url, context, next) => (console.error(url), next(url, context)),
+  })`;
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(hook)}`;
+  const { stderr } = await serve(t, { NODE_OPTIONS });
+  await eventually(() => assert.match(stderr(), /memory-store\.ts.*"started"/s));
+  assert.doesNotMatch(stderr(), /src\/stores\/(redis|leasing|guarded|gossip)\//);
+  assert.doesNotMatch(stderr(), /^node:http$/m, "its import loads the WebSocket client");
+});
+
+test("with the example policies, five logins are allowed and the sixth is denied", async (t) => {
+  const { url, banner } = await serve(t);
+  assert.match(banner, /Tidegate \d+\.\d+\.\d+ is listening\./);
+  assert.match(banner, /no file: example policies/);
+  const ask = (...args: string[]) => runHere(["check", "login", "user:1", "--url", url, ...args]);
+  for (let left = 4; left >= 0; left -= 1) {
+    const { code, stdout, stderr } = await ask();
+    assert.deepEqual([code, stderr], [0, ""]);
+    const near = left <= 1 ? ", near the limit" : "";
+    const all = "full again in [\\d.]+ [ms]+";
+    assert.match(
+      stdout,
+      new RegExp(`^allowed, ${left} of 5 remaining${near}, ${all} \\(login\\)\\n$`),
+    );
+  }
+  const denied = await ask();
+  assert.equal(denied.code, 1);
+  assert.match(denied.stdout, /^denied, retry in [\d.]+ s \(login: 0 of 5 remaining\)\n$/);
+  const peeked = await ask("--peek");
+  assert.deepEqual([peeked.code, peeked.stdout.startsWith("would be denied")], [1, true]);
+  const json = await ask("--json", "--cost", "0");
+  assert.equal(json.code, 0);
+  const { allowed, policy, key, limit } = JSON.parse(json.stdout) as Record<string, unknown>;
+  assert.deepEqual(
+    { allowed, policy, key, limit },
+    { allowed: true, policy: "login", key: "user:1", limit: 5 },
+  );
+  const never = await ask("--cost", "6");
+  assert.equal(never.code, 1);
+  assert.equal(never.stdout, "denied, and no wait helps: 6 is above the limit of 5 (login)\n");
+  const unknown = await runHere(["check", "lgin", "user:1", "--url", `${url}/`]);
+  assert.deepEqual([unknown.code, unknown.stdout], [2, ""]);
+  assert.match(unknown.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
+});
+
+/** A file on a full disk. Only Linux has it. */
+const FULL = "/dev/full";
+
+for (const [name, output] of [
+  ["the disk is full", FULL],
+  ["the pipe is closed", "pipe"],
+] as const) {
+  test(`a service keeps running if it cannot write its log: ${name}`, {
+    skip: onlyLong || (output === FULL && !existsSync(FULL)),
+  }, async (t) => {
+    const port = await freePort();
+    const target = output === "pipe" ? output : openSync(output, "w");
+    const child = spawn(process.execPath, [BIN, "serve"], {
+      env: { ...ANY_PORTS, TIDEGATE_HTTP_PORT: `${port}`, TIDEGATE_STORE: "redis://127.0.0.1:1" },
+      stdio: ["ignore", target, target],
+    });
+    t.after(() => child.kill("SIGKILL"));
+    child.stdout?.destroy();
+    child.stderr?.destroy();
+    const url = `http://127.0.0.1:${port}`;
+    await eventually(async () => {
+      const answer = await fetch(`${url}/readyz`);
+      assert.equal(((await answer.json()) as { store: string }).store, "unavailable");
+    });
+    const { code } = await runHere(["check", "login", "user:1", "--url", url]);
+    assert.equal(code, 0);
+    const ended = once(child, "exit");
+    child.kill("SIGTERM");
+    assert.deepEqual(await ended, [0, null]);
+  });
+}
+
+test("a command whose result cannot be written fails", { skip: !existsSync(FULL) }, async () => {
+  const full = openSync(FULL, "w");
+  const child = spawn(process.execPath, [BIN, "--version"], { stdio: ["ignore", full, "pipe"] });
+  const chunks = await child.stderr!.toArray();
+  assert.match(String(Buffer.concat(chunks)), /^tidegate: cannot write the output: ENOSPC/);
+  assert.equal(child.exitCode ?? (await once(child, "exit"))[0], 2);
+});
+
+test("--peek takes nothing, and a real process has the same exit code", {
+  skip: onlyLong,
+}, async (t) => {
+  const { url } = await serve(t);
+  const args = ["check", "login", "a key/ü&x=1", "--url", url];
+  const first = await execute([...args, "--peek", "--cost", "5"]);
+  assert.deepEqual(first, {
+    code: 0,
+    stdout: "would be allowed, 5 of 5 remaining (login)\n",
+    stderr: "",
+  });
+  const second = await execute([...args, "--cost", "5"]);
+  assert.equal(second.code, 0);
+  assert.match(second.stdout, /^allowed, 0 of 5 remaining/);
+  assert.equal((await execute(args)).code, 1);
+});
+
+test("the command in the banner works", async (t) => {
+  const { banner } = await serve(t);
+  const line = /curl -sw '\\n' (\S+) -H '([^:]+): ([^']+)' -d '([^']+)'/.exec(banner);
+  assert.ok(line, banner);
+  const [, url, header, value, body] = line;
+  const response = await fetch(url!, {
+    method: "POST",
+    headers: { [header!]: value! },
+    body: body!,
+  });
+  assert.equal(response.status, 200);
+  const decision = (await response.json()) as { allowed: boolean; policy: string };
+  assert.deepEqual([decision.allowed, decision.policy], [true, "login"]);
+});
+
+test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard error", {
+  skip: onlyLong,
+}, async (t) => {
+  for (const signal of ["SIGTERM", "SIGINT"] as const) {
+    const { child, ended, banner } = await serve(t);
+    child.kill(signal);
+    const { code, stdout, stderr } = await ended;
+    assert.deepEqual(
+      [code, stdout],
+      [0, `${banner}\n  Stopping: calls in flight finish first. Ctrl-C again stops at once.\n`],
+    );
+    const messages = stderr
+      .trimEnd()
+      .split("\n")
+      .map((line) => (JSON.parse(line) as { msg: string }).msg);
+    assert.deepEqual(messages.slice(-2), ["draining", "stopped"]);
+  }
+});
+
+test("a second signal exits with 1 at once, even with calls in flight", {
+  skip: onlyLong,
+}, async (t) => {
+  const { child, ended, url, stderr } = await serve(t, { TIDEGATE_DRAIN_TIMEOUT: "1h" });
+  const { hostname, port } = new URL(url);
+  const socket = connect(Number(port), hostname);
+  t.after(() => socket.destroy());
+  socket.on("error", () => {});
+  await once(socket, "connect");
+  socket.write(
+    "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 99\r\n\r\n{",
+  );
+  // A response on another connection shows that the request above has arrived.
+  await fetch(`${url}/healthz`);
+  child.kill("SIGTERM");
+  await eventually(() => assert.match(stderr(), /"draining"/));
+  assert.equal(child.exitCode, null, "it waits for the request in flight");
+  child.kill("SIGINT");
+  assert.equal((await ended).code, 1);
+});
+
+test("a port in use exits with 1 and names the variable to change", async (t) => {
+  const server = createServer();
+  server.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close());
+  const { port } = server.address() as { port: number };
+  const cases = [
+    ["TIDEGATE_HTTP_PORT", "HTTP", "ports.http"],
+    ["TIDEGATE_GRPC_PORT", "gRPC", "ports.grpc"],
+    ["TIDEGATE_ADMIN_PORT", "metrics", "ports.admin"],
+  ] as const;
+  for (const [variable, name, key] of cases) {
+    const environment = { ...ANY_PORTS, [variable]: String(port), TIDEGATE_LOG_LEVEL: "silent" };
+    const { code, stdout, stderr } = await execute(["serve"], {
+      environment,
+      nodeOptions: AS_TERMINAL,
+    });
+    assert.deepEqual([code, stdout], [1, ""]);
+    assert.ok(
+      stderr.endsWith(
+        `tidegate: cannot listen on port ${port} of 127.0.0.1 for ${name}: another program already listens there.\n` +
+          `Stop that program, or choose another port with ${variable} or ${key} (0: any free port).\n`,
+      ),
+      stderr,
+    );
+  }
+});
+
+test("the error names a host that is not an address of this machine", async () => {
+  const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
+  const { code, stderr } = await execute(["serve"], { environment, nodeOptions: AS_TERMINAL });
+  assert.equal(code, 1);
+  assert.match(
+    stderr,
+    /of 192\.0\.2\.1 for .*\nSet TIDEGATE_HOST or host to an address of this machine\.\n$/,
+  );
+});
+
+test("an invalid file exits with 2 and starts nothing", async () => {
+  await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {
+    const { code, stdout, stderr } = await execute(["serve"], {
+      directory,
+      environment: ANY_PORTS,
+      nodeOptions: AS_TERMINAL,
+    });
+    assert.deepEqual([code, stdout], [2, ""]);
+    assert.match(stderr, /^tidegate\.yaml:1:18: policies\.api must be a map/);
+  });
+});
+
+/** Returns the lines of a log. Throws if one is not JSON, or if there is other output. */
+function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
+  assert.equal(stdout, "");
+  return stderr
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+}
+
+test("without a terminal, each line is JSON: also warnings, and the last error", {
+  skip: onlyLong,
+}, async () => {
+  const hook =
+    'process.on("SIGUSR2", () => { process.emitWarning("odd"); setImmediate(() => null.x); })';
+  const nodeOptions = [`--import=data:text/javascript,${encodeURIComponent(hook)}`];
+  const environment = { ...ANY_PORTS, TIDEGATE_HTPP_PORT: "1" };
+  const { child, stderr, ended } = start(["serve"], { environment, nodeOptions });
+  await eventually(() => assert.match(stderr(), /"started"/));
+  child.kill("SIGUSR2");
+  const log = logOf(await ended);
+  assert.match(String(log[0]!.warning), /TIDEGATE_HTPP_PORT/);
+  assert.deepEqual(
+    log.slice(-2).map(({ msg }) => msg),
+    ["odd", "stopped by an internal error"],
+  );
+  assert.match(JSON.stringify(log.at(-1)), /TypeError.*stack/);
+  assert.equal(child.exitCode, 1);
+});
+
+test("without a terminal, a wrong file and a wrong host are JSON, at any log level", {
+  skip: onlyLong,
+}, async () => {
+  const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
+  await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {
+    const [file, host] = await Promise.all([
+      execute(["serve"], { directory, environment }),
+      execute(["serve"], { environment }),
+    ]);
+    assert.deepEqual([file.code, host.code], [2, 1]);
+    assert.match(
+      String(logOf(file)[0]!.problem),
+      /^tidegate\.yaml:1:18: policies\.api must be a map/,
+    );
+    assert.match(String(logOf(host)[0]!.reason), /^cannot listen on port 0 of 192\.0\.2\.1/);
+  });
+});
+
+test("the service starts without its Redis and never prints the password", async (t) => {
+  const store = "redis://user:hunter2@127.0.0.1:1";
+  const { banner, child, ended } = await serve(t, { TIDEGATE_STORE: store });
+  assert.match(banner, /Store +redis:\/\/\*\*\*@127\.0\.0\.1:1, not reachable yet/);
+  child.kill("SIGTERM");
+  const { code, stdout, stderr } = await ended;
+  assert.equal(code, 0);
+  assert.doesNotMatch(stdout + stderr, /hunter2/);
+});

@@ -1,0 +1,128 @@
+// `tidegate simulate` on the command line.
+
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { Report } from "tidegate-simulator";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { exitCode } from "../../../src/cli/simulate/simulate.ts";
+import { execute, runHere } from "../support.ts";
+
+const directory = temporaryFolder("simulate");
+
+const SCENARIO = `name: two nodes
+duration: 2s
+nodes: { count: 2 }
+traffic:
+  - { rate: 100, keys: [a] }
+configurations:
+  central: { limits: [{ algorithm: token-bucket, capacity: 10, refill: 10/s }] }
+  local:
+    limits: [{ algorithm: token-bucket, capacity: 10, refill: 10/s }]
+    coordination: local
+faults:
+  - { fault: store-refuses, at: 1s, for: 300ms }
+`;
+writeFileSync(join(directory, "two.yaml"), SCENARIO);
+
+const filesOf = () => {
+  return ["a.json", "a.html"].map((file) => readFileSync(join(directory, file), "utf8"));
+};
+
+test("prints a table and writes the files, equal in each run", { skip: onlyLong }, async () => {
+  const args = ["simulate", "two.yaml", "--json", "a.json", "--html", "a.html"];
+  const outcome = await execute(args, { directory });
+  assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
+  assert.match(outcome.stdout, /two nodes\n {2}2 nodes, 2 s of traffic, seed 1\n/);
+  assert.match(outcome.stdout, /1 s to 1\.3 s: store refuses/);
+  assert.match(outcome.stdout, /Allowed ÷ ideal +\d\.\d{3} +\d\.\d{3}\n/);
+  assert.match(outcome.stdout, /Written: a\.html\n/);
+  const files = filesOf();
+  const report = JSON.parse(files[0]!) as Report;
+  assert.deepEqual(
+    report.configurations.map(({ name }) => name),
+    ["central", "local"],
+  );
+  assert.deepEqual(await execute(args, { directory }), outcome);
+  assert.deepEqual(filesOf(), files);
+  await runHere(["simulate", "two.yaml", "--seed", "2", "--json", "a.json"], {}, directory);
+  const other = JSON.parse(filesOf()[0]!) as Report;
+  assert.equal(other.seed, 2);
+  assert.notDeepEqual(other.configurations, report.configurations);
+});
+
+test("--list prints the scenarios of the package", async () => {
+  const { code, stdout } = await runHere(["simulate", "--list"]);
+  assert.equal(code, 0);
+  assert.match(stdout, /^ {2}attacker +an attacker at 10,000\/s behind five nodes$/m);
+  assert.match(stdout, /^ {2}redis-killed +a strict central limiter whose Redis is killed$/m);
+});
+
+test("problems of a scenario have line and column", async () => {
+  writeFileSync(join(directory, "wrong.yaml"), SCENARIO.replace("count: 2", "count: 0"));
+  assert.deepEqual(await runHere(["simulate", "wrong.yaml"], {}, directory), {
+    code: 2,
+    stdout: "",
+    stderr:
+      "wrong.yaml:3:17: nodes.count must be a whole number from 1 to 200, got 0\n\n" +
+      "1 problem. docs/scenarios.md explains every key.\n",
+  });
+});
+
+test("a missing scenario is reported with a similar name", async () => {
+  const { code, stderr } = await runHere(["simulate", "atacker"], {}, directory);
+  assert.equal(code, 2);
+  assert.equal(
+    stderr,
+    'the scenario "atacker" cannot be read: there is no such file; did you mean attacker?\n',
+  );
+  const nowhere = await runHere(["simulate", "somewhere.yaml"], {}, directory);
+  assert.match(
+    nowhere.stderr,
+    /available are adaptive, attacker, .*, notifications, redis-killed, regions\n$/,
+  );
+});
+
+test("finds a log by its path relative to the scenario", async () => {
+  mkdirSync(join(directory, "inner"));
+  const text = SCENARIO.replace("{ rate: 100, keys: [a] }", "{ log: access.log }");
+  writeFileSync(join(directory, "inner", "replay.yaml"), text);
+  const line = '192.0.2.1 - - [31/Jan/2026:12:00:00 +0000] "GET / HTTP/1.1" 200 5\n';
+  writeFileSync(join(directory, "inner", "access.log"), `${line.repeat(200)}?\n`);
+  const { code, stdout, stderr } = await runHere(["simulate", "inner/replay.yaml"], {}, directory);
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /Requests +200 +200\n/);
+  assert.match(
+    stderr,
+    /^1 of 201 lines of "access.log" are skipped .*; line 201 is neither JSON .*\nall requests .* the key "192.0.2.1"/,
+  );
+});
+
+test("without a scenario, the error names the argument", async () => {
+  const { code, stderr } = await runHere(["simulate"]);
+  assert.equal(code, 2);
+  assert.match(stderr, /error: pass a scenario, or --list/);
+});
+
+test("if one file cannot be written, the others are", async () => {
+  const args = ["simulate", "two.yaml", "--json", "not/there.json", "--html", "there.html"];
+  const { code, stdout, stderr } = await runHere(args, {}, directory);
+  assert.equal(code, 2);
+  assert.match(stderr, /^--json "not\/there\.json" cannot be written: ENOENT/);
+  assert.deepEqual(stdout.match(/ {2}Written: .*\n/g), ["  Written: there.html\n"]);
+  assert.match(
+    readFileSync(join(directory, "there.html"), "utf8"),
+    /^<!doctype html>.*<\/html>\n$/s,
+  );
+});
+
+test("a failed check sets the exit code", () => {
+  const reportOf = (...results: boolean[]) =>
+    ({
+      configurations: results.map((held) => ({ verdicts: [{ held: true }, { held }] })),
+    }) as never;
+  assert.equal(exitCode(reportOf(true, true)), 0);
+  assert.equal(exitCode(reportOf(true, false)), 1);
+});

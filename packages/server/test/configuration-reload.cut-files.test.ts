@@ -1,0 +1,160 @@
+// A file that is read while it is written, and a file that takes away a policy with blocks.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../../test/support/eventually.ts";
+import { hashToken } from "../src/access/token.ts";
+import { inSlices, systemTimers } from "../src/base/timers.ts";
+import { followFile } from "../src/cli/serve/follow-file.ts";
+import { POLL_FILES_MS } from "../src/config/watch-files.ts";
+import type { Configuration } from "../src/configuration.ts";
+import type { Reloaded } from "../src/configuration-reload.ts";
+import { findRejections } from "../src/configuration-reload.ts";
+import { accepted, load, POLICIES } from "./config/support.ts";
+import { adminOf } from "./frontends/admin/support.ts";
+import { serveFiles } from "./frontends/envoy/support.ts";
+import { createManualTimers } from "./service-support.ts";
+
+const ACCESS = `access:
+  callers:
+    ops:
+      tokenHash: ${hashToken("ops")}
+      permissions: [admin]
+      policies:
+        - api
+        - login
+`;
+const RULES = `policies:
+  api:
+    limits:
+      - { algorithm: fixed-window, limit: 1, window: 1s }
+      - { algorithm: fixed-window, limit: 9, window: 1h }
+    blockFor: 1m
+    overrides:
+      - { key: 192.0.2.1, blocked: true }
+      - key: 192.0.2.2
+        unlimited: true
+        until: 2099-01-01T00:00:00Z
+  login:
+    limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }]
+forwardAuth:
+  web: { policy: api, key: ip }
+envoy:
+  domains:
+    edge:
+      descriptors:
+        - key: address
+          policy: api
+          descriptors:
+            - { key: user, policy: login }
+  quotas:
+    - { domain: edge, policy: login }
+`;
+
+const rejectionsOf = (...all: Parameters<typeof findRejections>) =>
+  inSlices(findRejections(...all), systemTimers);
+
+async function serve(context: TestContext, text: string) {
+  const started = await serveFiles(context, { "tidegate.yaml": text });
+  const { service } = started;
+  await service.ready();
+  const reload = async (next: string) => service.reload(await load(next));
+  const admin = adminOf(service.addresses.admin.port);
+  // The service of a test has other ports than its file.
+  const problems = async () =>
+    (await admin.status()).nodes[0]!.problems.filter((one) => !/restart to apply/.test(one)).join();
+  return { ...started, admin, reload, problems };
+}
+
+test("a file that is cut after any line does not apply at once", async () => {
+  const lines = (RULES + ACCESS).trimEnd().split("\n");
+  for (const whole of [lines, lines.slice(0, RULES.split("\n").length - 1)]) {
+    const applied = accepted(await load(whole.join("\n")));
+    let valid = 0;
+    for (let count = 1; count < whole.length; count += 1) {
+      const cut = await load(whole.slice(0, count).join("\n"));
+      if ("problems" in cut) continue;
+      valid += 1;
+      assert.notDeepEqual(await rejectionsOf(applied, cut.configuration, true), [], whole[count]);
+    }
+    assert.ok(valid > 10);
+  }
+});
+
+test("other numbers, another algorithm and more rules apply at once", async () => {
+  const next = RULES.replace("limit: 1,", "limit: 2,")
+    .replace("token-bucket, capacity: 9, refill: 9/s", "token-bucket, capacity: 5, refill: 5/s")
+    .replace("fixed-window, limit: 9, window: 1h", "token-bucket, capacity: 9, refill: 1/h");
+  const [before, after] = [accepted(await load(RULES)), accepted(await load(next + ACCESS))];
+  assert.deepEqual(await rejectionsOf(before, after, true), []);
+});
+
+test("a reload never removes access, also if an earlier reload has added it", async (context) => {
+  const { admin, reload, log } = await serve(context, RULES);
+  await reload(RULES + ACCESS);
+  await reload(RULES);
+  await assert.rejects(admin.policies(), /401/);
+  assert.match(JSON.stringify(log.lines), /not applied: access is missing; .*restart/);
+});
+
+test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
+  const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
+  const open = accepted(await load(RULES, environment));
+  const closed = accepted(await load(RULES + ACCESS, environment));
+  assert.match((await rejectionsOf(closed, open)).join(), /^access is missing/);
+  assert.deepEqual(await rejectionsOf(open, open), []);
+});
+
+test("a reload never removes TLS", async () => {
+  const plain = accepted(await load(POLICIES));
+  const secure: Configuration = { ...plain, tls: { ...plain.tls, cert: "a", key: "b" } };
+  assert.match((await rejectionsOf(secure, plain)).join(), /^tls is missing/);
+});
+
+for (const end of ["the file has settled", "SIGHUP"]) {
+  test(`a removed forward auth endpoint stays until ${end}`, async (context) => {
+    const { source, service, http, problems } = await serve(context, RULES);
+    const timers = createManualTimers();
+    const loads: Reloaded[] = [];
+    const options = { ...source, file: "tidegate.yaml" };
+    const follower = followFile(options, timers, (loaded) => loads.push(loaded));
+    const applyNext = (stepMs: number) =>
+      eventually(() => {
+        timers.advance(stepMs);
+        return service.reload(loads.shift() ?? assert.fail("nothing was loaded"));
+      });
+    context.after(follower.stop);
+    const headers = { "x-forwarded-for": "192.0.2.1" };
+    const askForwardAuth = async () =>
+      (await http("GET", "/forward-auth/web", undefined, { headers })).status;
+    writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/forwardAuth:\n.*\n/, ""));
+    await applyNext(POLL_FILES_MS);
+    assert.match(await problems(), /it removes forwardAuth.web, and may be half written/);
+    assert.equal(await askForwardAuth(), 429);
+    if (end === "SIGHUP") follower.reload();
+    await applyNext(end === "SIGHUP" ? 0 : POLL_FILES_MS);
+    assert.equal(await askForwardAuth(), 404);
+    assert.equal(await problems(), "");
+  });
+}
+
+test("the blocks of a renamed policy are reported until it returns, or they are undone", async (context) => {
+  const { admin, reload, problems } = await serve(context, POLICIES);
+  const block = await admin.override({ key: "bad", blocked: true });
+  const renamed = POLICIES.replace("api", "shop");
+  await reload(renamed);
+  assert.match(await problems(), /^policy api no longer exists, so its blocks and overrides \(1\)/);
+  await reload(POLICIES);
+  assert.equal(await problems(), "");
+  await reload(renamed);
+  await admin.undo(block);
+  assert.equal(await problems(), "");
+});
+
+test("a reload logs the warnings of a changed file, once", async (context) => {
+  const { reload, log } = await serve(context, POLICIES);
+  for (const _ of [1, 2]) await reload(POLICIES.replace("limits", "timeout: 9ms, limits"));
+  assert.equal(JSON.stringify(log.lines).match(/ignores timeout/g)?.length, 1);
+});

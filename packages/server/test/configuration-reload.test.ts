@@ -1,0 +1,112 @@
+// A real service process, and a file that changes under it.
+
+import assert from "node:assert/strict";
+import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import type { Decision } from "tidegate";
+import { eventually } from "../../../test/support/eventually.ts";
+import { onlyLong } from "../../../test/support/size.ts";
+import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
+import { start } from "./cli/support.ts";
+import { adminOf, bucket } from "./frontends/admin/support.ts";
+import { createHttpClient } from "./service-support.ts";
+
+const fileWith = (capacity: unknown) =>
+  `policies:\n  api:\n    limits:\n      - { algorithm: token-bucket, capacity: ${capacity}, refill: 1/d }\n`;
+
+async function serve(context: TestContext, directory: string) {
+  const environment = {
+    TIDEGATE_HTTP_PORT: "0",
+    TIDEGATE_GRPC_PORT: "0",
+    TIDEGATE_ADMIN_PORT: "0",
+  };
+  const running = start(["serve"], { directory, environment });
+  context.after(() => running.child.kill("SIGKILL"));
+  const { addresses } = await eventually(() =>
+    JSON.parse(/.*"started".*/.exec(running.stderr())![0]),
+  );
+  const admin = adminOf(addresses.admin.port);
+  const http = createHttpClient(addresses.http.port);
+  const take = async (cost: number, key = "a") =>
+    (await http("POST", "/v1/check", { policy: "api", key, cost })).json as Decision;
+  return {
+    ...running,
+    ...admin,
+    take,
+    hasLeft: (units: number) =>
+      eventually(async () => assert.equal((await take(0)).remaining, units)),
+    shows: (problems: RegExp) =>
+      eventually(async () =>
+        assert.match((await admin.status()).nodes[0]!.problems.join(), problems),
+      ),
+  };
+}
+
+test("a changed file applies and keeps the counts; a wrong or missing one changes nothing", async (context) => {
+  const directory = temporaryFolder("admin");
+  const file = join(directory, "tidegate.yaml");
+  const service = await serve(context, directory);
+  writeFileSync(file, fileWith(10));
+  await service.hasLeft(10);
+  assert.deepEqual(
+    (await service.policies()).map(({ name }) => name),
+    ["api"],
+  );
+  await service.take(4);
+  writeFileSync(file, fileWith("many"));
+  await service.shows(/not applied: tidegate.yaml:4:46: policies.api.limits\[0\].capacity/);
+  await eventually(() => assert.match(service.stderr(), /"warn".*tidegate.yaml:4:46/));
+  rmSync(file);
+  await service.shows(/no such file/);
+  await service.hasLeft(6);
+  writeFileSync(file, `${fileWith(20)}maxMemory: 8MiB\n`);
+  service.child.kill("SIGHUP");
+  await service.hasLeft(16);
+  await service.shows(/^maxMemory was changed in the file; restart to apply it$/);
+});
+
+test("a swapped link is a change, as in a ConfigMap", async (context) => {
+  const directory = temporaryFolder("admin");
+  const mount = (capacity: number) => {
+    mkdirSync(join(directory, `..${capacity}`));
+    writeFileSync(join(directory, `..${capacity}`, "tidegate.yaml"), fileWith(capacity));
+    symlinkSync(`..${capacity}`, join(directory, "..data_tmp"));
+    renameSync(join(directory, "..data_tmp"), join(directory, "..data"));
+  };
+  mount(10);
+  symlinkSync("..data/tidegate.yaml", join(directory, "tidegate.yaml"));
+  const service = await serve(context, directory);
+  for (const capacity of [20, 30]) {
+    mount(capacity);
+    await service.hasLeft(capacity);
+  }
+});
+
+test("changes survive a kill, and are reported if they hide or no longer fit the file", {
+  skip: onlyLong,
+}, async (context) => {
+  const directory = temporaryFolder("admin");
+  const file = join(directory, "tidegate.yaml");
+  writeFileSync(file, fileWith(10));
+  const killed = await serve(context, directory);
+  const change = await killed.call("PUT", "/policies/api", { definition: { limits: bucket(50) } });
+  const unfit = await killed.override({
+    key: "vip",
+    limits: [{ ...bucket(9)[0]!, name: "ninth" }],
+  });
+  await killed.override({ key: "bad", blocked: true });
+  killed.child.kill("SIGKILL");
+  const service = await serve(context, directory);
+  writeFileSync(file, fileWith(20));
+  await service.shows(/policy api was edited in the file, but a change by local replaces it/);
+  await service.hasLeft(50);
+  await service.undo(change);
+  await service.hasLeft(20);
+  const eight = Array.from({ length: 8 }, () => bucket(20)[0]);
+  writeFileSync(file, JSON.stringify({ policies: { api: { limits: eight } } }));
+  await service.shows(new RegExp(`^change #${unfit.revision} is not in force`));
+  assert.equal((await service.explain({ policy: "api", key: "bad" })).allowed, false);
+  await service.undo(unfit);
+  await service.shows(/^$/);
+});

@@ -1,0 +1,77 @@
+// The sections `access` and `tls`.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { hashToken } from "../src/access/token.ts";
+import { runHere } from "./cli/support.ts";
+import { accepted, load, POLICIES, rejected } from "./config/support.ts";
+
+const TOKEN = "hunter2-hunter2-hunter2";
+const HASH = hashToken(TOKEN);
+const caller = (fields: string) => `access: { callers: { a: { ${fields} } } }\n`;
+
+test("`tidegate token new` prints a new token, and a valid section for it", async () => {
+  const { stdout, stderr } = await runHere(["token", "new"]);
+  assert.match(stdout, /^tg_[\w-]{32}\n$/);
+  assert.notEqual((await runHere(["token", "new"])).stdout, stdout);
+  const { access } = accepted(await load(stderr.slice(stderr.indexOf("access:")) + POLICIES));
+  assert.deepEqual(access?.callers["my-team"]?.tokenHash, [hashToken(stdout.trim())]);
+});
+
+test("a caller may have several tokens, and the configuration keeps only their hashes", async () => {
+  const text = caller(`tokenHash: [${hashToken("old")}], tokenVariable: A, permissions: check`);
+  const configuration = accepted(await load(text + POLICIES, { A: `${TOKEN}\n` }));
+  assert.deepEqual(configuration.access?.callers.a?.tokenHash, [hashToken("old"), HASH]);
+  assert.doesNotMatch(JSON.stringify(configuration), /hunter2/);
+});
+
+test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", async () => {
+  const environment = { TIDEGATE_ADMIN_TOKEN: TOKEN };
+  const callers = {
+    admin: {
+      tokenHash: [HASH],
+      permissions: ["check", "hold", "choose", "reset", "block", "read", "admin"],
+    },
+  };
+  const anonymous = { permissions: ["check", "hold"] };
+  assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });
+  assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, { callers });
+});
+
+const VALID = `tokenHash: ${HASH}, permissions: [check]`;
+const WRONG: readonly (readonly [string, RegExp, Record<string, string>?])[] = [
+  [
+    caller(`tokenHash: ${TOKEN}, permissions: [check]`),
+    /:1:38: access.callers.a.tokenHash must be "sha256:"/,
+  ],
+  [
+    caller(`tokenVariable: ${TOKEN}, permissions: [check]`),
+    /must be the name of an environment variable/,
+  ],
+  [
+    caller("tokenVariable: A, permissions: [check]"),
+    /names A, which must hold a token .* got nothing/,
+  ],
+  [caller(`${VALID}, token: ${TOKEN}`), /unknown key "token" of access.callers.a/],
+  [caller("permissions: [check]"), /must have one of tokenHash, tokenVariable, certificate/],
+  [caller(`tokenHash: ${HASH}`), /permissions is missing/],
+  [caller(`${VALID}, policies: []`), /policies must be .* a list of at least one/],
+  [caller(`${VALID}, policies: `), /policies must be the name of a policy/],
+  [caller(`${VALID}, policies: [a*b]`), /policies\[0\] must be the name of a policy/],
+  [caller("certificate: shop, permissions: [check]"), /certificate needs tls.clientCa/],
+  [`access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`, /access.callers.a has the same/],
+  [`access: { callers: { local: { ${VALID} } } }\n`, /access.callers.local has an invalid name/],
+  ["access: { anonymous: { permissions: [admin] } }\n", /permissions\[0\] must be .* got "admin"/],
+  ["tls: { clientCertificate: required }\n", /tls.clientCa must be set together with/],
+  ["", /TIDEGATE_ADMIN_TOKEN must hold .* got 7 of them/, { TIDEGATE_ADMIN_TOKEN: "hunter2" }],
+  [caller(VALID), /has the same name or token/, { TIDEGATE_ADMIN_TOKEN: TOKEN }],
+];
+
+for (const [text, expected, environment] of WRONG) {
+  test(`rejects without showing a token: ${expected.source}`, async () => {
+    const problems = rejected(await load(text + POLICIES, environment));
+    assert.equal(problems.length, 1, problems.join("\n"));
+    assert.match(problems[0]!, expected);
+    assert.doesNotMatch(problems[0]!, /hunter2/);
+  });
+}

@@ -1,0 +1,94 @@
+// Files that are no text, or that would exhaust the memory of a naive parser.
+
+import assert from "node:assert/strict";
+import { truncateSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { onlyLong } from "../../../test/support/size.ts";
+import { loadConfiguration } from "../src/configuration.ts";
+import { inDirectory, POLICIES, problemsOf, rejected } from "./config/support.ts";
+
+test("reports the position of bytes that are not UTF-8", async () => {
+  const bytes = Buffer.concat([
+    Buffer.from("store: memory\nhost: b\u00fc"),
+    Buffer.from([0xfc, 0x0a]),
+  ]);
+  assert.deepEqual(await problemsOf(bytes), [
+    "f.yaml:2:9: the file must be in UTF-8, but has bytes that are not: save it as UTF-8",
+  ]);
+});
+
+test("recognizes UTF-16", async () => {
+  const bytes = Buffer.from("\ufeffstore: memory\n", "utf16le");
+  assert.deepEqual(await problemsOf(bytes), [
+    "f.yaml:1:1: the file must be in UTF-8, but is UTF-16: save it as UTF-8",
+  ]);
+});
+
+test("rejects files that are too large without parsing them", async () => {
+  const files = { "a.yaml": POLICIES.replace("limits", "overridesFile: large, limits"), large: "" };
+  await inDirectory(files, async (directory) => {
+    truncateSync(join(directory, "large"), 2 ** 28 + 1);
+    const problemsIn = async (file: string) =>
+      rejected(await loadConfiguration({ file, environment: {}, directory })).join();
+    assert.equal(
+      await problemsIn("large"),
+      "large:1:1: the file must have 268435456 bytes at most, got 268435457",
+    );
+    assert.match(await problemsIn("a.yaml"), /overridesFile .* it has more than 268435456 bytes$/);
+  });
+});
+
+test("rejects very deep nesting", async () => {
+  for (const text of ["[".repeat(50_000), "- ".repeat(20_000), "{a: ".repeat(5_000)]) {
+    const problems = await problemsOf(text);
+    assert.match(problems.join("\n"), /the file is nested too deeply/);
+    assert.ok(problems.length <= 5, `${problems.length} problems`);
+  }
+});
+
+test("aliases cannot grow without bound", async () => {
+  const levels = Array.from({ length: 30 }, (_, level) => {
+    const inner = level === 0 ? "x" : `*a${level - 1}`;
+    return `a${level}: &a${level} [${Array(9).fill(inner).join(", ")}]`;
+  });
+  const problems = await problemsOf(`${levels.join("\n")}\npolicies: { api: { limits: *a29 } }\n`);
+  assert.equal(problems.length, 1);
+  assert.match(problems[0]!, /at most 72 levels and 1000000 keys and values: check its aliases$/);
+});
+
+test("an alias to its own parent is rejected", async () => {
+  const problems = await problemsOf("policies: &p\n  api: *p\n");
+  assert.match(problems.join("\n"), /^f.yaml:2:3: the file must have at most 72 levels/);
+});
+
+test("a hundred thousand keys are rejected quickly", { skip: onlyLong }, async () => {
+  const text = Array.from({ length: 100_000 }, (_, index) => `k${index}: 1`).join("\n");
+  assert.equal((await problemsOf(text)).length, 100_001);
+});
+
+/** Ten thousand overrides, each as `write` writes it. */
+const manyOverrides = (write: (index: number) => string) => {
+  const lines = Array.from({ length: 10_000 }, (_, index) => `      - ${write(index)}\n`);
+  const limits = "    limits:\n      - &l { algorithm: fixed-window, limit: 1, window: 1s }\n";
+  return `policies:\n  api:\n${limits}    overrides:\n${lines.join("")}`;
+};
+
+test("ten thousand overrides are read quickly, and so are ten thousand invalid ones", {
+  skip: onlyLong,
+}, async () => {
+  const right = [
+    manyOverrides((index) => `{ key: "user:${index}", limits: [*l], until: 2027-01-01T00:00:00Z }`),
+    manyOverrides((index) => `{ key: "user:${index}-*", unlimited: true }`),
+    manyOverrides((index) => {
+      return `{ key: "${index}", limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }`;
+    }),
+  ];
+  for (const text of right) assert.deepEqual(await problemsOf(text), []);
+  const wrong = await problemsOf(manyOverrides((index) => `{ key: "a*${index}*", blocked: true }`));
+  assert.equal(wrong.length, 10_000);
+  assert.match(wrong[9_999]!, /^f\.yaml:10005:16: policies\.api\.overrides\[9999\]\.key must be/);
+  const same = await problemsOf(manyOverrides(() => "{ key: a, blocked: true }"));
+  assert.equal(same.length, 9_999);
+  assert.match(same[9_998]!, /overrides\[9999\]\.key "a" is written twice, first in line 6$/);
+});

@@ -1,0 +1,132 @@
+// Large files: their bounds, their way from the worker thread, and their reloads.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { MessageChannel } from "node:worker_threads";
+import { eventually } from "../../../test/support/eventually.ts";
+import { sized } from "../../../test/support/size.ts";
+import { receivePieces, sendPieces } from "../src/base/pieces.ts";
+import { inSlices, systemTimers } from "../src/base/timers.ts";
+import { followFile } from "../src/cli/serve/follow-file.ts";
+import { loadAside } from "../src/cli/serve/load-aside.ts";
+import { CSV_HEADER } from "../src/config/overrides-csv.ts";
+import { POLL_FILES_MS, watchFiles } from "../src/config/watch-files.ts";
+import { loadConfiguration } from "../src/configuration.ts";
+import { findRejections } from "../src/configuration-reload.ts";
+import { runHere } from "./cli/support.ts";
+import { accepted, inDirectory, load } from "./config/support.ts";
+import { serveFiles, writeFiles } from "./frontends/envoy/support.ts";
+
+const POLICY = `policies:
+  api:
+    limits: [{ algorithm: fixed-window, limit: 1, window: 1h }]
+    plans:
+      pro: [{ algorithm: fixed-window, limit: 5, window: 1h }]
+      pro-plus: [{ algorithm: fixed-window, limit: 9, window: 1h }]
+`;
+const withRows = (rows: string) => ({
+  "tidegate.yaml": `${POLICY}    overridesFile: c.csv\n`,
+  "c.csv": rows,
+});
+const linesOf = (length: number, write: (index: number) => string) =>
+  Array.from({ length }, (_, index) => `${write(index)}\n`).join("");
+
+test("a large value arrives unchanged, and in many steps", () => {
+  const list = Array.from({ length: 5_000 }, (_, index) => ({ key: `${index}`, list: [index] }));
+  const names = Object.fromEntries([
+    ["__proto__", { list }],
+    ...list.map((one) => [`a${one.key}`, one]),
+  ]);
+  const value = { first: undefined, lists: [[], list, 1], names, last: Number.POSITIVE_INFINITY };
+  const { port1, port2 } = new MessageChannel();
+  sendPieces(port2, value);
+  const steps = receivePieces(port1);
+  let [step, count] = [steps.next(), 0];
+  for (; !step.done; step = steps.next()) count += 1;
+  port1.close();
+  assert.deepEqual(step.value, value);
+  assert.ok(count >= 60, `${count} steps`);
+});
+
+test("the worker thread loads the same configuration as this thread", async () => {
+  const count = sized(100_000, 2_000);
+  const files = withRows(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
+  const options = { directory: writeFiles(files), environment: { TIDEGATE_REGION: "eu" } };
+  const loaded = await loadAside(options);
+  assert.equal(accepted(loaded).policies.api!.overrides!.length, count);
+  assert.deepEqual(loaded, await loadConfiguration(options));
+});
+
+test("a file may have more than a MiB, and overrides with limits of their own", async () => {
+  const count = sized(100_000, 1_100);
+  const limits = "[{ algorithm: fixed-window, limit: 2, window: 1h }]";
+  const override = (index: number) =>
+    `      - { key: "${"k".repeat(1_100_000 / count)}${index}", limits: ${limits} }`;
+  const { policies } = accepted(await load(`${POLICY}    overrides:\n${linesOf(count, override)}`));
+  assert.equal(policies.api!.overrides!.length, count);
+});
+
+test("the import of thousands of Envoy rules is a valid file", async () => {
+  const count = sized(4_000, 100);
+  const rule = (index: number) =>
+    `  - { key: customer, value: "${"c".repeat(99)}${index}", rate_limit: { unit: minute, requests_per_unit: 9 } }`;
+  const directory = writeFiles({
+    "e.yaml": `domain: edge\ndescriptors:\n${linesOf(count, rule)}`,
+  });
+  const { stdout } = await runHere(["config", "import", "e.yaml"], {}, directory);
+  assert.equal(Object.keys(accepted(await load(stdout)).policies).length, count + 1);
+});
+
+test("a CSV file that is cut after any character takes no plan or end from a customer", async () => {
+  const loadRows = (rows: string) =>
+    inDirectory(withRows(rows), (directory) => loadConfiguration({ environment: {}, directory }));
+  for (const [header, old, added] of [
+    ["key,plan\n", "a,pro\nb,pro-plus", "x,pro\ny,pro\nz,pro\n"],
+    [CSV_HEADER, "a,pro,2099-01-01T00:00:00Z", "x,pro,\n"],
+  ] as const) {
+    const applied = accepted(await loadRows(header + old));
+    const whole = header + added + old;
+    for (let length = header.length; length <= whole.length; length += 1) {
+      const cut = await loadRows(whole.slice(0, length));
+      if ("problems" in cut) continue;
+      const rejections = await inSlices(
+        findRejections(applied, cut.configuration, true),
+        systemTimers,
+      );
+      assert.equal(rejections.length, length < whole.length ? 1 : 0, whole.slice(0, length));
+    }
+  }
+});
+
+test("files that have not changed since their load are not loaded again", async () => {
+  const directory = writeFiles(withRows(CSV_HEADER));
+  const { versions } = await loadConfiguration({ environment: {}, directory });
+  let [poll, changes] = [() => undefined as unknown, 0];
+  const every = (ms: number, work: () => void) => {
+    assert.equal(ms, POLL_FILES_MS);
+    poll = work;
+    return () => undefined;
+  };
+  watchFiles(new Map(versions), { every }, () => changes++);
+  for (const _ of [1, 2, 3]) await poll();
+  assert.equal(changes, 0);
+  writeFileSync(join(directory, "c.csv"), `${CSV_HEADER}a,pro,`);
+  for (const _ of [1, 2, 3]) await poll();
+  assert.equal(changes, 1);
+});
+
+test("an edited CSV file applies while the service runs, and a wrong one does not", async (context) => {
+  const { source, service, http, log } = await serveFiles(context, withRows("key,plan\nann,pro"));
+  context.after(followFile(source, systemTimers, service.reload).stop);
+  const assertLimit = async (limit: number) => {
+    const response = await http("POST", "/v1/check", { policy: "api", key: "ann", cost: 0 });
+    assert.partialDeepStrictEqual(response.json, { limit });
+  };
+  writeFileSync(join(source.directory, "c.csv"), "key,plan\nann,gold");
+  await eventually(() => assert.match(JSON.stringify(log.lines), /not applied: c.csv:2:1: plan/));
+  await assertLimit(5);
+  writeFileSync(join(source.directory, "c.csv"), "key,plan\nann,pro-plus");
+  await eventually(() => assertLimit(9));
+});

@@ -1,0 +1,176 @@
+// Settings and changes that are valid, and would do nothing.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { forwardAuthKey } from "../src/frontends/forward-auth/forward-auth-key.ts";
+import { policyRulesOf } from "../src/frontends/frontends.ts";
+import type { KeyPart } from "../src/frontends/key-forms.ts";
+import { findMisfit } from "../src/node/control/policy-rules.ts";
+import { accepted, load, POLICIES, rejected } from "./config/support.ts";
+import { adminOf, bucket } from "./frontends/admin/support.ts";
+import { serveFiles } from "./frontends/envoy/support.ts";
+
+const forwardAuth = (key: string) => `forwardAuth: { web: { policy: api, key: ${key} } }\n`;
+const FORMS = forwardAuth("[ip, method, path]");
+const rule = (text: string) => `envoy: { domains: { edge: { descriptors: [${text}] } } }`;
+const quota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${more} }] }`;
+const policy = (options: string) =>
+  `policies: { api: { limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }], ${options} } }\n`;
+
+for (const [frontends, fitting, others] of [
+  [
+    FORMS,
+    ["192.0.2.1|POST|/a", "192.0.2.1|*", "192.0.*", "*|/a", "*|GET|/", "192.0.2.1|GET|/a/*", "*"],
+    ["192.0.2.1", "192.0.2.0/24", "192.0.2.0/24|*", "2001:db8::1|*", "user:*", "*|get|/a", "*|/A"],
+  ],
+  [FORMS, ["2001:db8::/64|*"], ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"]],
+  [forwardAuth("ip"), ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"], ["ann", "2001:db8::1/128"]],
+  [forwardAuth("header:X-User"), ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"], ["ann|/a"]],
+  [rule("{ key: a, descriptors: [{ key: b, policy: api }] }"), ["x|y", "x|*"], ["x", "x|y|z"]],
+  [rule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"), ["y"], ["x|y"]],
+  [rule("{ key: a, value: x, policy: api }"), ["*"], ["x"]],
+  [rule("{ key: a, shared: true, policy: api }"), ["*"], ["x"]],
+  ["envoy: { domains: { edge: { overridePolicy: api } } }", ["user|ann|*", "a|b|1d"], ["ann"]],
+  [quota(""), ["all", "*"], ["ann"]],
+  [quota(", key: user"), ["ann", "a|b"], []],
+  [FORMS + rule("{ key: user, policy: api }"), ["ann", "192.0.2.1|GET|/"], ["a|b"]],
+  ["", ["ann", "a|b"], []],
+] as const) {
+  test(`overrides in the file that ${frontends.trim() || "no proxy"} never matches`, async () => {
+    const overrides = [...fitting, ...others].map((key) => ({ key, blocked: true }));
+    const loaded = await load(policy(`overrides: ${JSON.stringify(overrides)}`) + frontends);
+    accepted(loaded);
+    const indexes = loaded.warnings.map(
+      (text) => /overrides\[(\d+)\] has no effect/.exec(text)![1],
+    );
+    assert.deepEqual(
+      indexes.map((index) => overrides[Number(index)]!.key),
+      others,
+    );
+  });
+}
+
+test("every key that a forward auth endpoint builds fits its form", async () => {
+  const key: KeyPart[] = ["header:x-user", "ip", "method", "path"];
+  const configuration = accepted(await load(POLICIES + forwardAuth(JSON.stringify(key))));
+  const forms = policyRulesOf(configuration).keyForms.get("api");
+  for (const user of ["", "Ann|%*", "x".repeat(9_000)])
+    for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
+      for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {
+        const built = forwardAuthKey(configuration.forwardAuth.web!, {
+          "x-user": user,
+          "x-forwarded-for": address,
+          "x-forwarded-method": "get",
+          "x-forwarded-uri": uri,
+        });
+        assert.equal(findMisfit(forms, built, false), undefined, built);
+      }
+});
+
+test("a block, a reset and an explanation tell that a forward auth endpoint has no such key", async (context) => {
+  const { service, http } = await serveFiles(context, { "tidegate.yaml": POLICIES + FORMS });
+  await service.ready();
+  const admin = adminOf(service.addresses.admin.port);
+  const problems = async () => (await admin.status()).nodes[0]!.problems.join();
+  const key = "203.0.113.9";
+  const block = await admin.override({ key, blocked: true });
+  assert.match(block.summary, /^blocked, but it has no effect on forwardAuth.web, .*"IP\|\*"/);
+  assert.match(
+    await problems(),
+    new RegExp(`^change #${block.revision} has no effect on forwardAuth.web`),
+  );
+  assert.match((await admin.explain({ policy: "api", key })).summary, /no key of forwardAuth.web/);
+  for (const one of [key, `${key}|*`]) {
+    const { summary } = await admin.call("POST", "/policies/api/reset", { key: one });
+    assert.match(summary, /no effect on forwardAuth.web/);
+  }
+  assert.equal((await admin.undo(block)).summary, "removed");
+  assert.equal((await admin.override({ key: `${key}|*`, blocked: true })).summary, "blocked");
+  assert.equal(await problems(), "");
+  const headers = { "x-forwarded-for": key, "x-forwarded-method": "GET", "x-forwarded-uri": "/" };
+  assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
+  await service.reload(await load(POLICIES + forwardAuth("[path, ip]")));
+  assert.match(
+    await problems(),
+    /has no effect on forwardAuth.web, whose keys are PATH\|IP.*"\*\|IP"/,
+  );
+});
+
+test("other changes that do less than they seem to tell so", async (context) => {
+  const { service } = await serveFiles(context, { "tidegate.yaml": policy("shadow: true") });
+  await service.ready();
+  const { call, override } = adminOf(service.addresses.admin.port);
+  const reset = async (key: string) => (await call("POST", "/policies/api/reset", { key })).summary;
+  assert.match((await override({ key: "a", blocked: true })).summary, /but the policy has shadow/);
+  assert.match(await reset("user:*"), /takes no patterns/);
+  assert.equal(await reset("user:7"), "counts cleared");
+  const put = (more: object) =>
+    call("PUT", "/policies/new", { definition: { limits: bucket(1), ...more } });
+  await assert.rejects(
+    put({ blockFor: 15 }),
+    /400 definition.blockFor must be a duration with its unit/,
+  );
+  assert.match((await put({ timeout: "20ms" })).summary, /ignores timeout/);
+});
+
+const REDIS = "store: redis://127.0.0.1:6379\n";
+const grant = (names: string) =>
+  `access: { anonymous: { permissions: check, policies: ${names} } }`;
+const until = (year: number) =>
+  policy(`overrides: [{ key: a, blocked: true, until: ${year}-01-01T00:00:00Z }]`);
+const replacing = (more: string) => POLICIES + rule(`{ key: a, replaces: [api]${more} }`);
+
+for (const [text, environment, warning] of [
+  [until(2020), {}, /^policies.api.overrides\[0\] has no effect, because it ended at 2020-01-01/],
+  [until(9999), {}, /^$/],
+  [replacing(""), {}, /^replaces has no effect: .*"edge" has no rule with the policy "api"$/],
+  [replacing(", descriptors: [{ key: b, policy: api }]"), {}, /^$/],
+  [policy("timeout: 20ms"), {}, /^policies.api: .*"local" .* ignores timeout$/],
+  [REDIS + policy("timeout: 20ms"), {}, /^$/],
+  // Clients follow it while the service is unavailable.
+  [policy("onStoreFailure: deny"), {}, /^$/],
+  [policy("coordination: local, onStoreFailure: deny"), {}, /^$/],
+  [POLICIES + grant("[apj]"), {}, /^access: "apj" .* matches no policy.*did you mean api/],
+  [POLICIES + grant("[api, a*]"), {}, /^$/],
+  [
+    POLICIES + forwardAuth("path, trustedHops: 1"),
+    {},
+    /^forwardAuth.web.trustedHops has no effect/,
+  ],
+  [POLICIES + forwardAuth("ip, trustedHops: 1"), {}, /^$/],
+  [POLICIES, { TIDEGATE_REGION: "eu" }, /^region has no effect/],
+  [REDIS + policy("regions: { eu: 1 }"), { TIDEGATE_REGION: "eu" }, /^$/],
+  [POLICIES, { TIDEGATE_REDIS_URL: "redis://a" }, /^TIDEGATE_REDIS_URL is not a variable/],
+  [POLICIES, { TIDEGATE_PORT: "9000" }, /^TIDEGATE_PORT is not a variable/],
+  [POLICIES, { TIDEGATE_SHOP_TOKEN: "a", TIDEGATE_VALKEY_PORT: "tcp://10.0.0.1:6379" }, /^$/],
+] as const) {
+  test(`warns ${warning} for ${text.slice(-50).trim()} ${Object.keys(environment)}`, async () => {
+    const loaded = await load(text, environment);
+    accepted(loaded);
+    assert.match(loaded.warnings.join(), warning);
+  });
+}
+
+test("of many settings without effect, only the first are listed", async () => {
+  const overrides = Array.from({ length: 25 }, (_, index) => `{ key: u${index}, blocked: true }`);
+  const { warnings } = await load(policy(`overrides: [${overrides}]`) + FORMS);
+  assert.deepEqual(warnings.slice(20), ["5 more settings have no effect"]);
+});
+
+for (const [text, problem] of [
+  [policy("blockFor: 15"), /blockFor must be a duration with its unit.*got 15/],
+  [POLICIES + rule("{ key: a, alternative: true }"), /alternative has no effect/],
+] as const) {
+  test(`rejects ${problem}`, async () => assert.match(rejected(await load(text)).join(), problem));
+}
+
+test("envoy.files reads a file of any name, and reports a skipped one", async (context) => {
+  const limit = "{ unit: year, requests_per_unit: 5, replaces: [{ name: gone }] }";
+  const { ask, warnings } = await serveFiles(context, {
+    "tidegate.yaml": "envoy: { files: config }",
+    "config/edge": `domain: edge\ndescriptors: [{ key: user, rate_limit: ${limit} }]`,
+    "config/README.md": "Limits",
+  });
+  assert.equal(await ask("user=ann"), "OK 4");
+  assert.match(warnings.join(), /no limit with the name "gone".*README.md" is not read/);
+});

@@ -1,0 +1,176 @@
+// Real processes that share their ports and a Redis.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdirSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { Client, credentials } from "@grpc/grpc-js";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { freePort } from "../../../../test/support/free-port.ts";
+import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { createConfiguration } from "../../src/configuration.ts";
+import { runHere, start } from "../cli/support.ts";
+import { createHttpClient } from "../service-support.ts";
+import { adminOf, bucket } from "./admin/support.ts";
+
+const api = { limits: bucket(1_000), timeout: "1s" };
+const adaptive = { algorithm: "adaptive", target: "100ms" };
+
+for (const [settings, message] of [
+  [{ store: "memory" }, /reusePort cannot be true, because the policy api has coordination local/],
+  [{ policies: { api, own: { limits: bucket(1), coordination: "local" } } }, /policy own has/],
+  [
+    { policies: { api, own: { limits: bucket(1), coordination: "gossip" } } },
+    /coordination gossip, which/,
+  ],
+  [{ policies: { api, own: { limits: [adaptive] } } }, /own has an adaptive limit/],
+  [{ ports: { admin: 0 } }, /ports.admin must be a fixed port/],
+  [{ changes: { file: "a.jsonl" } }, /changes.file does not work with reusePort/],
+  [{ log: { denials: { file: "a.jsonl" } } }, /log.denials.file does not work with reusePort/],
+  [{ socket: "/tmp/a.sock" }, /socket does not work with reusePort/],
+  [
+    { envoy: { xds: { url: "http://a:1", nodeId: "a" } } },
+    /envoy.xds does not work with reusePort/,
+  ],
+] as const) {
+  test(`reusePort is rejected: ${message.source}`, () => {
+    const all = { reusePort: true, store: "redis://a:1", policies: { api }, ...settings };
+    return assert.rejects(createConfiguration(all), message);
+  });
+}
+
+test("reusePort allows a log of denials on standard output", async () => {
+  const log = { denials: { file: "stdout" } };
+  await createConfiguration({ reusePort: true, store: "redis://a:1", policies: { api }, log });
+});
+
+/** Checks on a new connection each. The bytes are a CheckLimitRequest with the policy and the key. */
+const CHECKS = {
+  http: async (port: number, key: string) => {
+    const { json } = await createHttpClient(port)("POST", "/v1/check", { policy: "api", key });
+    return json;
+  },
+  grpc: async (port: number, key: string) => {
+    const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+      "grpc.use_local_subchannel_pool": 1,
+    });
+    const request = Buffer.from(`\x0a\x03api\x12${String.fromCharCode(key.length)}${key}`);
+    const same = (bytes: Buffer) => bytes;
+    await new Promise((resolve, reject) =>
+      client.makeUnaryRequest(
+        "/tidegate.v1.RateLimiter/CheckLimit",
+        same,
+        same,
+        request,
+        (error) => (error ? reject(error) : resolve(undefined)),
+      ),
+    ).finally(() => client.close());
+  },
+  resp: async (port: number, key: string) => {
+    const socket = connect(port, "127.0.0.1");
+    socket.write(`*3\r\n$14\r\nTIDEGATE.CHECK\r\n$3\r\napi\r\n$${key.length}\r\n${key}\r\n`);
+    await once(socket, "data").finally(() => socket.destroy());
+  },
+};
+
+async function startTwo(context: TestContext) {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const directory = temporaryFolder("admin");
+  const ports = { http: await freePort(), grpc: await freePort(), resp: await freePort() };
+  const write = (more: object) => {
+    const { resp: port, ...own } = ports;
+    const settings = { store: redis.url, ports: own, resp: { port }, data: { directory: "data" } };
+    writeFileSync(
+      join(directory, "tidegate.yaml"),
+      JSON.stringify({ ...settings, policies: { api, ...more } }),
+    );
+  };
+  write({});
+  const serve = (port: number) => {
+    const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(port) };
+    const running = start(["serve"], { directory, environment });
+    context.after(() => running.child.kill("SIGKILL"));
+    const ready = async () => (await runHere(["ready"], environment, directory)).code === 0;
+    const decided = async () => {
+      const { text } = await createHttpClient(port)("GET", "/metrics");
+      const counts = text.match(/(?<=^rate_limiter_request_total\{.*\} )\d+/gm) ?? [];
+      return counts.reduce((sum, count) => sum + Number(count), 0);
+    };
+    return { ...running, ...adminOf(port), port, ready, decided };
+  };
+  const nodes = [serve(await freePort()), serve(await freePort())] as const;
+  for (const node of nodes)
+    await eventually(async () => assert.ok(await node.ready(), node.stderr()));
+  return { directory, ports, write, serve, nodes };
+}
+
+const skip = withoutRedis || process.platform !== "linux";
+
+test("two services share their data ports", { skip }, async (context) => {
+  const { directory, ports, write, serve, nodes } = await startTwo(context);
+  const [first, second] = nodes;
+  for (const frontend of ["http", "grpc", "resp"] as const) {
+    await context.test(`both get calls through ${frontend}, and count them together`, async () => {
+      const before = await Promise.all(nodes.map((node) => node.decided()));
+      for (let call = 0; call < 30; call += 1) await CHECKS[frontend](ports[frontend], frontend);
+      const own = await Promise.all(
+        nodes.map(async (node, at) => (await node.decided()) - before[at]!),
+      );
+      assert.ok(Math.min(...own) > 0, own.join());
+      await eventually(async () => {
+        const { limits } = await first.explain({ policy: "api", key: frontend });
+        assert.ok(1_000 - limits[0]!.remaining > Math.max(...own));
+      });
+    });
+  }
+
+  await context.test("each has its own name, folder and admin port", async () => {
+    const own = nodes.map(({ port }) => String(port)).sort();
+    await eventually(async () =>
+      assert.deepEqual(
+        (await first.status()).nodes.map(({ name }) => name.split(":")[1]),
+        own,
+      ),
+    );
+    assert.deepEqual(
+      readdirSync(join(directory, "data")).sort(),
+      own.map((port) => `port-${port}`),
+    );
+    assert.match((await serve(first.port).ended).stderr, /another program already listens there/);
+  });
+
+  await context.test(
+    "neither a reload nor a change adds a policy that counts in one process",
+    async () => {
+      const own = { limits: bucket(1), coordination: "local" };
+      await assert.rejects(
+        first.call("PUT", "/policies/own", { definition: own }),
+        /400 reusePort/,
+      );
+      await assert.rejects(first.override({ key: "a", limits: [adaptive] }), /400 reusePort/);
+      write({ own });
+      for (const node of nodes) {
+        await eventually(() =>
+          assert.match(node.stderr(), /file is not applied.*reusePort cannot/),
+        );
+        assert.equal((await node.policies()).length, 1);
+      }
+      write({});
+    },
+  );
+
+  await context.test("a starting service gets no request before it has the blocks", async () => {
+    await eventually(() => first.override({ key: "bad", blocked: true }));
+    second.child.kill("SIGTERM");
+    await second.ended;
+    assert.equal(await second.ready(), false, "the other service does not answer for it");
+    const next = serve(await freePort());
+    do assert.partialDeepStrictEqual(await CHECKS.http(ports.http, "bad"), { allowed: false });
+    while ((await next.decided().catch(() => 0)) === 0 && next.child.exitCode === null);
+    assert.equal(next.child.exitCode, null, next.stderr());
+  });
+});

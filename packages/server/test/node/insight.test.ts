@@ -1,0 +1,165 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { tokenBucket } from "tidegate";
+import { hashOf } from "../../src/node/traffic/distinct-keys.ts";
+import { addKeys } from "../../src/node/traffic/tally.ts";
+import { TopKeys } from "../../src/node/traffic/top-keys.ts";
+import { startNode } from "../frontends/admin/support.ts";
+import { createHttpClient, createManualTimers, POLICIES } from "../service-support.ts";
+
+test("heavy keys are found among 200,000 others, and never counted too high", () => {
+  const top = new TopKeys();
+  const add = (key: string) => top.add(key, hashOf(key), 1);
+  for (let index = 0; index < 200_000; index += 1) {
+    add(`rare:${index}`);
+    if (index % 10 === 0) add(`heavy:${(index / 10) % 20}`);
+  }
+  assert.equal(top.highest(1_000).length, 512);
+  for (const key of top.highest(20)) {
+    const { count } = top.find(key, hashOf(key));
+    assert.ok(key.startsWith("heavy:") && count > 950 && count <= 1_000, `${key} ${count}`);
+  }
+});
+
+test("a key has the limit of most of its denials, over all intervals and nodes", () => {
+  const parts = [3, 4, 2].map((count) => {
+    const denials = { limitName: count === 4 ? "daily" : "burst", lead: count, cost: 1 };
+    return {
+      key: "a",
+      units: 0,
+      allowed: 0,
+      denied: count,
+      useScore: 0,
+      denialScore: count,
+      denials,
+    };
+  });
+  assert.partialDeepStrictEqual(addKeys(addKeys(parts[0]!, parts[1]!), parts[2]!), {
+    key: "a",
+    denied: 9,
+    denials: { limitName: "burst" },
+  });
+  assert.equal(addKeys(parts[0]!, parts[1]!).denials!.limitName, "daily");
+});
+
+test("keys leave the lists after a minute", async (context) => {
+  const timers = createManualTimers();
+  const node = await startNode(context, {}, { timers });
+  for (const cost of [70, 70]) await node.check("a", cost);
+  await node.http("POST", "/v1/check", {
+    requests: [
+      { policy: "api", key: "b", cost: 5 },
+      { policy: "login", key: "c" },
+    ],
+  });
+  const after = async (ms: number) => {
+    timers.advance(ms);
+    return (await node.status()).traffic[0]!;
+  };
+  const recent = await after(60_000);
+  assert.deepEqual(recent.mostUsed, [
+    {
+      key: "a",
+      count: 70,
+      units: 70,
+      allowed: 1,
+      denied: 1,
+      shadowDenied: 0,
+      limitName: "api",
+      cost: 70,
+    },
+    { key: "b", count: 5, units: 5, allowed: 1, denied: 0, shadowDenied: 0 },
+  ]);
+  assert.deepEqual([recent.allowed, recent.denied], [2, 1]);
+  const { mostDenied, denied, distinctKeys } = await after(10_000);
+  assert.deepEqual([mostDenied, denied, distinctKeys], [[], 0, 0]);
+});
+
+test("explain has every limit and the author of the override, and takes nothing", async (context) => {
+  const node = await startNode(context);
+  await node.check("user:1", 1, "login");
+  const query = { policy: "login", key: "user:1" };
+  await node.explain(query);
+  const { limits, summary } = await node.explain({ ...query, cost: "2" });
+  assert.deepEqual(
+    limits.map(({ name, remaining }) => [name, remaining]),
+    [
+      ["short", 1],
+      ["long", 4],
+    ],
+  );
+  assert.match(
+    summary,
+    /^Denied: the limit "short" has 1 of 2 left, and the request costs 2. Allowed again in/,
+  );
+  await node.override({ key: "user:*", blocked: true, author: "ada" }, "login");
+  assert.partialDeepStrictEqual(await node.explain(query), {
+    summary: "Denied: an override blocks the key. Waiting does not help.",
+    ...{ allowedAt: null, revision: 1, override: { key: "user:*", origin: { author: "ada" } } },
+  });
+});
+
+test("explain has the limits of a key that a denial has blocked", async (context) => {
+  const node = await startNode(context, {
+    policies: { api: { ...POLICIES.api!, blockFor: "1h" } },
+  });
+  for (const cost of [70, 70]) await node.check("a", cost);
+  const { summary, limits } = await node.explain({ policy: "api", key: "a" });
+  assert.match(summary, /^Denied: the key is blocked, .* by an earlier denial/);
+  assert.equal(limits[0]!.remaining, 30);
+});
+
+test("the id of a denial finds it an hour later, and does not show the key", async (context) => {
+  const timers = createManualTimers();
+  const node = await startNode(context, {}, { timers });
+  assert.equal((await node.check("customer", 99)).problem, undefined);
+  const { instance, status } = (await node.check("customer", 5)).problem;
+  const id = instance.split(":").at(-1)!;
+  assert.equal(status, 429);
+  assert.ok(!Buffer.from(id.slice(4), "base64url").includes("customer"));
+  timers.advance(3_600_000);
+  await node.call("POST", "/policies/api/reset", { key: "customer" });
+  const denial = { at: timers.timestamp(3_600_000), remaining: 1, revision: 0 };
+  assert.partialDeepStrictEqual(await node.explain({ id }), {
+    key: "customer",
+    cost: 5,
+    allowed: true,
+    denial,
+  });
+  await assert.rejects(node.explain({ id: id.slice(0, -3) }), /404 This id is incomplete/);
+  await assert.rejects((await startNode(context)).explain({ id }), /404/);
+});
+
+test("metrics, explain and the status show the requests that a shadow policy in a list would deny", async (context) => {
+  const trial = { limits: [tokenBucket({ capacity: 2, refill: "1/d" })], shadow: true };
+  const node = await startNode(context, { policies: { api: POLICIES.api!, trial } });
+  const http = createHttpClient(node.service.addresses.http.port);
+  const requests = ["api", "trial"].map((policy) => ({ policy, key: "a" }));
+  for (let count = 0; count < 5; count += 1)
+    assert.equal((await http("POST", "/v1/check", { requests })).status, 200);
+  const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
+  assert.match(text, /^rate_limiter_shadow_denied_total\{policy="trial"\} 3$/m);
+  assert.match(
+    (await node.explain({ policy: "trial", key: "a" })).summary,
+    /only because of shadow mode/,
+  );
+  assert.partialDeepStrictEqual((await node.status()).traffic, [
+    { policy: "api", denied: 0, mostUsed: [{ key: "a", count: 5 }] },
+    { policy: "trial", denied: 0, mostShadowDenied: [{ key: "a", count: 3 }] },
+  ]);
+});
+
+test("explain promises no time if the missing units are only held", async (context) => {
+  const node = await startNode(context);
+  const query = { policy: "login", key: "user:1" };
+  await createHttpClient(node.service.addresses.http.port)("POST", "/v1/reserve", {
+    ...query,
+    cost: 2,
+  });
+  const { summary, onlyHeld } = await node.explain(query);
+  assert.match(
+    summary,
+    /0 of 2 left. The missing units are only held, and may come back at any time.$/,
+  );
+  assert.equal(onlyHeld, true);
+});

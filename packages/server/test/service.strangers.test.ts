@@ -1,0 +1,232 @@
+// Connections that have not authenticated get little time and little work, on every port.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { networkInterfaces } from "node:os";
+import { type TestContext, test } from "node:test";
+import { gzipSync } from "node:zlib";
+import { httpTransport } from "tidegate/gossip";
+import { eventually } from "../../../test/support/eventually.ts";
+import { hashToken } from "../src/access/token.ts";
+import { FRAME } from "../src/net/http2/frames.ts";
+import { literal } from "../src/net/http2/hpack.ts";
+import { STATUS } from "../src/net/http2/status.ts";
+import { accepted, load, POLICIES } from "./config/support.ts";
+import { encode } from "./frontends/resp/support.ts";
+import {
+  answerOf,
+  connectRaw,
+  data,
+  frame,
+  goAwayCode,
+  head,
+  prefixedWith,
+} from "./net/http2/raw-client.ts";
+import {
+  createHttpClient,
+  createManualTimers,
+  startTestService,
+  until,
+} from "./service-support.ts";
+
+const ACCESS = `access: { callers: { shop: { tokenHash: "${hashToken("shop")}", permissions: [check] } } }`;
+const PORTS = `
+ports: { http: 0, grpc: 0, admin: 0 }
+resp: { port: 0 }
+coordination: gossip
+peers: { port: 0, members: ["127.0.0.1:1"], secret: a-secret-of-this-test }
+`;
+const PROBE = "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n";
+const STATUS_REQUEST =
+  "GET /v1/status?policy=api&key=k HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer shop\r\n\r\n";
+const CHECK = "/tidegate.v1.RateLimiter/CheckLimit";
+const HEALTH = "/grpc.health.v1.Health/Check";
+const WATCH = "/grpc.health.v1.Health/Watch";
+const GZIP = literal("grpc-encoding", "gzip");
+const TOKEN = literal("authorization", "Bearer shop");
+const NOTHING = Buffer.alloc(0);
+
+async function start(context: TestContext, access = ACCESS, more = "") {
+  const timers = createManualTimers();
+  const configuration = accepted(await load(POLICIES + PORTS + access + more));
+  // Before the service stops: with manual timers, it would wait for its connections for ever.
+  const ends: (() => void)[] = [];
+  context.after(() => {
+    for (const end of ends) end();
+  });
+  const { service } = await startTestService(context, configuration, { timers });
+  const open = async (name: keyof typeof service.addresses) => {
+    const socket = connect(service.addresses[name]!).on("error", () => undefined);
+    ends.push(() => socket.destroy());
+    await once(socket, "connect");
+    const closed = new Promise<string>((resolve) => socket.on("close", () => resolve("closed")));
+    const ask = (text: string | Buffer) => {
+      socket.write(text);
+      return Promise.race([
+        closed,
+        new Promise<string>((resolve) => socket.once("data", (bytes) => resolve(String(bytes)))),
+      ]);
+    };
+    return { socket: socket.resume(), closed, ask };
+  };
+  const openGrpc = async () => {
+    const client = await connectRaw(context, service.addresses.grpc.port);
+    ends.push(() => client.socket.destroy());
+    const statusOf = async (id: number) => {
+      await until(() => answerOf(client, id).status !== undefined);
+      return answerOf(client, id).status;
+    };
+    return Object.assign(client, { statusOf });
+  };
+  return { service, timers, open, openGrpc };
+}
+
+test("a connection without a token ends after 20 s, and one with a token stays", async (context) => {
+  const { timers, open, openGrpc } = await start(context);
+  const strangers = await Promise.all([open("http"), open("admin"), open("peers"), open("resp")]);
+  for (const [index, { ask }] of strangers.entries())
+    assert.notEqual(await ask(index === 3 ? encode("PING") : PROBE), "closed");
+  const [http, resp, grpc, watcher] = await Promise.all([
+    open("http"),
+    open("resp"),
+    openGrpc(),
+    openGrpc(),
+  ]);
+  await Promise.all([http.ask(STATUS_REQUEST), resp.ask(encode("AUTH shop"))]);
+  grpc.call(1, WATCH, NOTHING, TOKEN);
+  watcher.call(1, WATCH, NOTHING);
+  await until(() => [grpc, watcher].every((one) => answerOf(one, 1).body.length > 0));
+  timers.advance(22_000);
+  await Promise.all(strangers.map(({ closed }) => closed));
+  await until(() => watcher.isClosed);
+  assert.match(await http.ask(PROBE), /Connection: keep-alive/);
+  assert.equal(await resp.ask(encode("PING")), "+PONG\r\n");
+  grpc.call(3, HEALTH, NOTHING);
+  assert.deepEqual([await grpc.statusOf(3), goAwayCode(grpc)], [STATUS.ok, undefined]);
+});
+
+test("after 10 s, probes are answered and asked to connect again", async (context) => {
+  const { timers, open, openGrpc } = await start(context);
+  const [admin, grpc] = await Promise.all([open("admin"), openGrpc()]);
+  assert.match(await admin.ask(PROBE), /Connection: keep-alive/);
+  grpc.call(1, HEALTH, NOTHING);
+  await grpc.statusOf(1);
+  timers.advance(11_000);
+  assert.match(await admin.ask(PROBE), /^HTTP\/1.1 200.*Connection: close/s);
+  grpc.call(3, HEALTH, NOTHING);
+  assert.deepEqual([await grpc.statusOf(3), goAwayCode(grpc)], [STATUS.ok, 0]);
+});
+
+test("if no token is needed, a pool's connection may wait long for its first call", async (context) => {
+  const { timers, open } = await start(context, "");
+  const { ask } = await open("resp");
+  await ask(encode("PING"));
+  timers.advance(60_000);
+  assert.equal(await ask(encode("PING")), "+PONG\r\n");
+});
+
+test("a signed message lets the connection of a peer stay, and an unsigned one does not", async (context) => {
+  const first = await start(context);
+  const kept: Uint8Array[] = [];
+  const recorder = await httpTransport({ listen: "127.0.0.1:0", members: ["sender:1"] });
+  context.after(() => recorder.close());
+  recorder.open((message) => kept.push(message), 65_536);
+  const yaml =
+    POLICIES + PORTS.replace('"127.0.0.1:1"]', `"${recorder.address}"], advertise: "sender:1"`);
+  await startTestService(context, accepted(await load(yaml)));
+  const signed = Buffer.from(await eventually(() => kept[0] ?? assert.fail()));
+  const post = (body: Buffer) =>
+    Buffer.concat([
+      Buffer.from(`POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n`),
+      body,
+    ]);
+  const [peer, stranger] = await Promise.all([first.open("peers"), first.open("peers")]);
+  await Promise.all([peer.ask(post(signed)), stranger.ask(post(signed.subarray(0, -1)))]);
+  first.timers.advance(22_000);
+  await stranger.closed;
+  assert.match(await peer.ask(post(signed)), /^HTTP\/1.1 204.*keep-alive/s);
+});
+
+test("trap 39: a stranger that causes much work is disconnected, and a caller is not", async (context) => {
+  const { service, open, openGrpc } = await start(context);
+  const pings = encode("PING").repeat(3_000);
+  const body = (bytes: number) =>
+    `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes + 1}\r\n\r\n${" ".repeat(bytes)}`;
+  // The first request of a peer may be large.
+  const inputs = { http: body(3e6), admin: body(3e6), peers: body(4e7), resp: pings };
+  for (const port of ["http", "admin", "peers", "resp"] as const) {
+    const { socket, closed } = await open(port);
+    socket.write(inputs[port]);
+    await closed;
+  }
+  const grpc = await openGrpc();
+  grpc.socket.write(Buffer.concat([head(1, WATCH), frame(FRAME.data, 0, 1, Buffer.alloc(15_000))]));
+  await until(() => grpc.isClosed);
+  const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.match(metrics.text, /shed_total\{kind="connections"\} 5$/m);
+  const caller = await open("resp");
+  let replies = "";
+  caller.socket.on("data", (bytes) => (replies += bytes)).write(encode("AUTH shop") + pings);
+  await until(() => replies === `+OK\r\n${"+PONG\r\n".repeat(3_000)}`);
+});
+
+test("trap 39: gRPC authenticates before it collects or decompresses a message", async (context) => {
+  const grpc = await (await start(context)).openGrpc();
+  const notGzip = Buffer.from("not gzip");
+  const start100kB = prefixedWith(0, Buffer.alloc(100_000)).subarray(0, 100);
+  grpc.socket.write(Buffer.concat([head(1, CHECK, GZIP), data(1, notGzip, 1)]));
+  grpc.socket.write(Buffer.concat([head(3, CHECK), frame(FRAME.data, 0, 3, start100kB)]));
+  grpc.socket.write(Buffer.concat([head(5, CHECK, GZIP, TOKEN), data(5, notGzip, 1)]));
+  assert.equal(await grpc.statusOf(1), STATUS.unauthenticated);
+  assert.equal(await grpc.statusOf(3), STATUS.unauthenticated);
+  assert.equal(await grpc.statusOf(5), STATUS.invalidArgument);
+});
+
+test("trap 39: a health check may be compressed, but not large, and is not echoed whole", async (context) => {
+  const grpc = await (await start(context, "")).openGrpc();
+  const named = (bytes: number) =>
+    Buffer.concat([Buffer.from([10, 0x80 | (bytes & 0x7f), bytes >> 7]), Buffer.alloc(bytes, "x")]);
+  for (const [index, message] of [NOTHING, named(5_000), named(3_000)].entries()) {
+    const id = 2 * index + 1;
+    grpc.socket.write(Buffer.concat([head(id, HEALTH, GZIP), data(id, gzipSync(message), 1)]));
+  }
+  const statuses = await Promise.all([1, 3, 5].map(grpc.statusOf));
+  assert.deepEqual(statuses, [STATUS.ok, STATUS.invalidArgument, STATUS.notFound]);
+  assert.ok(grpc.frames.every(({ payload }) => payload.length < 300));
+});
+
+test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
+  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
+  const cookies = `Cookie: a=${"x".repeat(7_490)}\r\n`.repeat(8);
+  const request = `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\n${cookies}X-Forwarded-For: 192.0.2.1\r\n\r\n`;
+  assert.match(await (await open("http")).ask(request), /^HTTP\/1.1 200/);
+});
+
+test("large headers of a proxy's clients end its connection in order, and never cut it", async (context) => {
+  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
+  let proxy = await open("http");
+  for (let place = 0; place < 180; place += 1) {
+    const large = "x".repeat(58_000);
+    const fields = `${"A: b\r\n".repeat(place >> 1)}${place % 2 ? `A: ${large}` : `${large}: b`}`;
+    const answer = await proxy.ask(
+      `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.1\r\n${fields}\r\n\r\n`,
+    );
+    assert.match(answer, /^HTTP\/1.1 (200|429)/);
+    if (answer.includes("Connection: close")) proxy = await open("http");
+  }
+});
+
+test('with the host "::", every port accepts IPv6 and IPv4', async (context) => {
+  const { service } = await start(context, "", 'host: "::"');
+  const hasIpv6 = Object.values(networkInterfaces())
+    .flat()
+    .some((one) => one?.address === "::1");
+  for (const { port } of Object.values(service.addresses)) {
+    for (const host of hasIpv6 ? ["::1", "127.0.0.1"] : ["127.0.0.1"]) {
+      const socket = connect(port, host);
+      await once(socket, "connect");
+      socket.destroy();
+    }
+  }
+});

@@ -1,0 +1,143 @@
+// Without faults, `hybrid` allows nearly as much as one limiter that sees every request, on all nodes alike, and asks
+// the store rarely.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { tokenBucket } from "tidegate";
+import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
+import { onlyLong } from "../../../test/support/size.ts";
+
+interface Load {
+  readonly name: string;
+  readonly capacity: number;
+  readonly refill: string;
+  /** Requests a second, of all nodes together. */
+  readonly rate: number;
+  readonly nodes?: number;
+  readonly keys?: number;
+  readonly latencyMs?: number;
+  readonly seconds?: number;
+  /** The first node's part of the requests. If left out, all have the same. */
+  readonly firstPart?: number;
+  readonly costs?: readonly number[];
+}
+
+const HOT = { capacity: 7_000, refill: "7000/s", rate: 15_000 };
+
+/** Loads above the limit: at least 99 % of the ideal is allowed. */
+const ABOVE: readonly Load[] = [
+  { name: "one hot key", ...HOT },
+  { name: "one hot key, 5 ms", ...HOT, latencyMs: 5 },
+  { name: "one node", nodes: 1, capacity: 100, refill: "100/s", rate: 300 },
+  { name: "two nodes", nodes: 2, capacity: 100, refill: "100/s", rate: 1_000, latencyMs: 2 },
+  { name: "50 nodes", nodes: 50, ...HOT },
+  { name: "50 nodes, small", nodes: 50, capacity: 100, refill: "100/s", rate: 3_000, seconds: 110 },
+  { name: "small bucket", capacity: 20, refill: "10/s", rate: 100, seconds: 60 },
+  { name: "slow", capacity: 5, refill: "5/m", rate: 5, seconds: 3_600 },
+  { name: "20 users", keys: 20, capacity: 100, refill: "100/s", rate: 15_000 },
+  { name: "one node has 90 %", ...HOT, firstPart: 0.9 },
+  {
+    name: "costs of 1 to 10",
+    capacity: 1_000,
+    refill: "1000/s",
+    rate: 1_000,
+    seconds: 60,
+    costs: [1, 5, 10],
+  },
+  { name: "a little above", capacity: 1_000, refill: "1000/s", rate: 1_100, seconds: 60 },
+];
+
+/** Loads below the limit: at most one request in a thousand is denied. */
+const BELOW: readonly Load[] = [
+  { name: "one hot key", capacity: 15_000, refill: "20000/s", rate: 15_000 },
+  { name: "one hot key, 5 ms", capacity: 15_000, refill: "20000/s", rate: 15_000, latencyMs: 5 },
+  { name: "near the limit", capacity: 1_000, refill: "1000/s", rate: 900 },
+  { name: "half of a small bucket", capacity: 20, refill: "10/s", rate: 5, seconds: 120 },
+  { name: "50 nodes, half", nodes: 50, capacity: 100, refill: "100/s", rate: 50, seconds: 60 },
+  { name: "50 nodes, a handful", nodes: 50, capacity: 100, refill: "10/s", rate: 2, seconds: 120 },
+  { name: "login, 5 a minute", capacity: 5, refill: "5/m", rate: 0.03, seconds: 3_600 },
+];
+
+/** A simulation has no more streams of requests. */
+const MAX_STREAMS = 16;
+
+async function run(load: Load): Promise<ConfigurationReport> {
+  const { nodes = 5, keys = 1, latencyMs = 0.5, seconds = 20, costs = [1] } = load;
+  const { firstPart = 1 / nodes } = load;
+  const stream = { keys: { count: keys, distribution: "zipf" } } as const;
+  // One stream for each node, so that the report has the units of each.
+  const traffic = Array.from({ length: nodes }, (_, node): TrafficOptions[] => {
+    const part = node === 0 ? firstPart : (1 - firstPart) / (nodes - 1);
+    const weights = Array.from({ length: nodes }, (_, other) => (other === node ? 1 : 0));
+    const rate = (load.rate * part) / costs.length;
+    return costs.map((cost) => ({ ...stream, name: `node ${node + 1}`, rate, cost, weights }));
+  }).flat();
+  const limits = [tokenBucket({ capacity: load.capacity, refill: load.refill })];
+  const { configurations } = await simulate({
+    name: load.name,
+    duration: `${seconds}s`,
+    nodes: { count: nodes },
+    network: { latencyMs: latencyMs / 4, jitterMs: latencyMs / 8 },
+    traffic: traffic.length > MAX_STREAMS ? [{ ...stream, rate: load.rate }] : traffic,
+    configurations: { hybrid: { limits, coordination: "hybrid" } },
+  });
+  const [report] = configurations as [ConfigurationReport];
+  for (const { check, held, detail } of report.verdicts) assert.ok(held, `${check}: ${detail}`);
+  return report;
+}
+
+/** Returns allowed / ideal after the first two seconds, in which units are on nodes that do not need them. */
+function laterRatio({ timeline }: ConfigurationReport): number {
+  const from = Math.ceil(2_000 / timeline.intervalMs);
+  const sum = (units: readonly number[]) => units.slice(from).reduce((all, one) => all + one, 0);
+  return sum(timeline.allowedUnits) / sum(timeline.idealUnits);
+}
+
+/** Returns Jain's index of the nodes' parts, and the smallest part divided by that of all nodes together. */
+function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationReport, count = 5) {
+  const nodes = new Map<string, { asked: number; allowed: number }>();
+  for (const stream of traffic) {
+    const { asked, allowed } = nodes.get(stream.name) ?? { asked: 0, allowed: 0 };
+    const sums = { asked: asked + stream.units, allowed: allowed + stream.allowedUnits };
+    nodes.set(stream.name, sums);
+  }
+  const parts = [...nodes.values()].map(({ asked, allowed }) => allowed / asked);
+  const sum = parts.reduce((all, part) => all + part, 0);
+  const squares = parts.reduce((all, part) => all + part ** 2, 0);
+  // If there are more nodes than streams, only the simulator's own check has the index.
+  const said = verdicts.find(({ check }) => check === "fairness")?.detail;
+  const index = Number(/index of the nodes is ([\d.]+)/.exec(said ?? "")?.[1]);
+  return {
+    index: count > MAX_STREAMS ? index : sum ** 2 / (parts.length * squares),
+    least: (Math.min(...parts) * units) / allowedUnits,
+  };
+}
+
+/** A simulation takes time for each request and for each node. */
+function skipOf({ rate, seconds = 20, nodes = 5 }: Load) {
+  return (rate * seconds > 10_000 || nodes > 5) && onlyLong;
+}
+
+for (const load of ABOVE) {
+  test(`above the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
+    const report = await run(load);
+    const ratio = laterRatio(report);
+    assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
+    const { index, least } = fairnessOf(report, load.nodes);
+    if (load.firstPart === undefined) assert.ok(index >= 0.95, `Jain's index is ${index}`);
+    // A node with few requests finds units by chance, half as many as a node that asks all the time.
+    else assert.ok(least >= 0.5, `one node got ${least} of its part`);
+    // After a grant that fell short a node asks again after 100 ms at the earliest.
+    const { nodes = 5, keys = 1, seconds = 20 } = load;
+    const perSecond = report.keyUpdates / nodes / keys / seconds;
+    assert.ok(perSecond <= 10, `each node asks for a key ${perSecond} times a second`);
+  });
+}
+
+for (const load of BELOW) {
+  test(`below the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
+    const { units, allowedUnits } = await run(load);
+    const denied = 1 - allowedUnits / units;
+    assert.ok(denied <= 0.001, `denied ${denied} of the requests`);
+  });
+}

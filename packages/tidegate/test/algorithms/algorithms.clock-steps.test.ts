@@ -1,0 +1,300 @@
+// Trap 15, a clock that steps back or forward, or a paused process. For each algorithm: the most units that it then
+// allows (no flood), and the longest time that it denies (no lock-out beyond one more window).
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  calendarWindow,
+  fixedWindow,
+  type Limit,
+  leakyBucket,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { fc } from "../../../../test/support/fast-check.ts";
+import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
+import { ALGORITHMS, type Algorithm, COUNTING, limitArbitraries } from "../support/any-limit.ts";
+import { numbersOf } from "../support/numbers-of.ts";
+import { createOpenKey, createTestKey } from "../support/test-key.ts";
+import {
+  type Burst,
+  boundaryFrom,
+  costOf,
+  instantOf,
+  START_US,
+  trafficArbitrary,
+} from "../support/traffic.ts";
+
+/** Size of a clock step: thousandths of a window, and microseconds. */
+interface Step {
+  readonly thousandths: number;
+  readonly us: number;
+}
+
+const stepsArbitrary = fc.array(
+  fc.oneof(
+    { arbitrary: fc.constant({ thousandths: 0, us: 0 }), weight: 3 },
+    {
+      arbitrary: fc.record({
+        thousandths: fc.oneof(
+          fc.integer({ min: -3_000, max: 3_000 }),
+          fc.constantFrom(-3_000, -2_000, -1_000, 1_000, 2_000),
+        ),
+        us: fc.integer({ min: -1, max: 1 }),
+      }),
+      weight: 1,
+    },
+  ),
+  { minLength: 30, maxLength: 30 },
+);
+
+const stepUs = ({ thousandths, us }: Step, limit: Limit) => {
+  const { windowUs } = numbersOf(limit);
+  return Math.floor((windowUs / 1_000) * thousandths) + us;
+};
+
+interface Event {
+  readonly trueUs: number;
+  /** Units allowed; 0 for steps. */
+  readonly cost: number;
+  /** Negative for a step back, positive for a step forward, 0 for an allowed request. */
+  readonly step: number;
+}
+
+/**
+ * Runs a history on a clock that sometimes steps. Returns the events in true time. Checks that a store makes the same
+ * decisions.
+ * @param look called with the key before and after each step, and after each request.
+ */
+function happenings(
+  limit: Limit,
+  traffic: readonly Burst[],
+  steps: readonly Step[],
+  look?: (key: ReturnType<typeof createOpenKey>, now: number, step: number) => void,
+): Event[] {
+  const key = createOpenKey(limit);
+  const stored = createTestKey([limit]);
+  // The open key moves its state with every call. In a store a look does not, but a denial does.
+  const advanceStored = (to: number) => {
+    stored.clock.setUs(to);
+    stored.check(numbersOf(limit).limit + 1);
+  };
+  const events: Event[] = [];
+  let now = START_US;
+  let trueUs = 0;
+  traffic.forEach((burst, index) => {
+    const then = instantOf(burst, limit, now);
+    trueUs += then - now;
+    if (look !== undefined) advanceStored(then);
+    look?.(key, then, 0);
+    const step = stepUs(steps[index]!, limit);
+    now = then + step;
+    if (step !== 0) events.push({ trueUs, cost: 0, step });
+    look?.(key, now, step);
+    const cost = costOf(burst, limit);
+    advanceStored(now);
+    for (let time = 0; time < burst.times; time += 1) {
+      const wait = key.waitUs(now, cost);
+      const retryAfterMs = wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000);
+      assert.equal(stored.check(cost).retryAfterMs, retryAfterMs);
+      if (key.take(now, cost, `p${index}.${time}`)) events.push({ trueUs, cost, step: 0 });
+      look?.(key, now, 0);
+    }
+  });
+  return events;
+}
+
+/** The longest time for which a cost within the limit is denied: without clock steps, and with them. */
+const LONGEST: Record<
+  Algorithm,
+  (limit: CompiledLimit, now: number) => { usual: number; most: number }
+> = {
+  "token-bucket": ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
+  "leaky-bucket": ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
+  "fixed-window": ({ windowUs }) => ({ usual: windowUs, most: 2 * windowUs }),
+  "sliding-window": ({ windowUs }) => ({ usual: 2 * windowUs, most: 3 * windowUs }),
+  "sliding-log": ({ windowUs }) => ({ usual: windowUs, most: 2 * windowUs }),
+  "calendar-window": (limit, now) => {
+    assert.ok(limit.algorithm === "calendar-window");
+    const boundaries = limit.calendar.boundariesAround(now);
+    return { usual: boundaries[2]! - now, most: boundaries[3]! - now };
+  },
+  concurrency: ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
+};
+
+for (const algorithm of ALGORITHMS) {
+  test(`${algorithm}: no lockout: clock steps lengthen a wait by at most one window`, () => {
+    const seen = { denied: 0, longer: 0, never: 0 };
+    fc.assert(
+      fc.property(
+        limitArbitraries(false)[algorithm],
+        trafficArbitrary,
+        stepsArbitrary,
+        (limit, traffic, steps) => {
+          happenings(limit, traffic, steps, (key, now) => {
+            const { usual, most } = LONGEST[algorithm](numbersOf(limit), now);
+            for (const cost of [1, numbersOf(limit).limit]) {
+              const wait = key.waitUs(now, cost);
+              assert.ok(wait <= most, `${wait} of ${most}`);
+              if (wait > 0) seen.denied += 1;
+              if (wait > usual) seen.longer += 1;
+            }
+          });
+        },
+      ),
+      { numRuns: 300 },
+    );
+    assert.ok(seen.denied > 500, `${seen.denied} were denied`);
+    const mayBeLonger = !["token-bucket", "leaky-bucket", "concurrency"].includes(algorithm);
+    assert.equal(seen.longer > 0, mayBeLonger, `${seen.longer} waited for longer than ever`);
+  });
+}
+
+for (const algorithm of ALGORITHMS) {
+  const what =
+    algorithm === "sliding-window" ? "at most some units of the previous window" : "nothing";
+  test(`${algorithm}: no flood: a clock step back frees ${what}`, () => {
+    const seen = { stepped: 0, far: 0 };
+    fc.assert(
+      fc.property(
+        limitArbitraries(false)[algorithm],
+        trafficArbitrary,
+        stepsArbitrary,
+        (limit, traffic, steps) => {
+          let used = 0;
+          let start = 0;
+          let count = 0;
+          happenings(limit, traffic, steps, (key, now, step) => {
+            const far = algorithm === "sliding-window" && start - now > numbersOf(limit).windowUs;
+            const stays = far ? count : used;
+            if (step < 0) {
+              assert.ok(key.used(now) >= stays, `${key.used(now)} in use, and before ${stays}`);
+              if (stays > 0) seen[far ? "far" : "stepped"] += 1;
+            }
+            used = key.used(now);
+            [start, count] = [key.numbers[0]!, key.numbers[1]!];
+          });
+        },
+      ),
+      { numRuns: 300 },
+    );
+    assert.ok(seen.stepped > 100, JSON.stringify(seen));
+    assert.ok(algorithm !== "sliding-window" || seen.far > 50, JSON.stringify(seen));
+  });
+}
+
+for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
+  test(`${algorithm}: a fully refunded key is like an unused one, even after a clock step back`, () => {
+    const stepArbitrary = fc.integer({ min: -2_500, max: 0 });
+    fc.assert(
+      fc.property(limitArbitraries(false)[algorithm], stepArbitrary, (limit, thousandths) => {
+        const key = createOpenKey(limit);
+        const fresh = createOpenKey(limit);
+        assert.ok(key.take(START_US, numbersOf(limit).limit));
+        key.give(START_US, numbersOf(limit).limit);
+        const now = START_US + stepUs({ thousandths, us: 0 }, limit);
+        for (const one of [key, fresh]) assert.ok(one.take(now, numbersOf(limit).limit));
+        assert.equal(
+          key.waitUs(now, numbersOf(limit).limit),
+          fresh.waitUs(now, numbersOf(limit).limit),
+        );
+        assert.equal(key.resetUs(now), fresh.resetUs(now));
+      }),
+      { numRuns: 100 },
+    );
+  });
+}
+
+/** The most units allowed within the true time of one window, by the number of steps in it. */
+const FLOODS: [Algorithm, (limit: number, forward: number, back: number) => number][] = [
+  ["token-bucket", (limit, forward) => (2 + forward) * limit],
+  ["leaky-bucket", (limit, forward) => (2 + forward) * limit],
+  ["fixed-window", (limit, forward, back) => (2 + 2 * forward + back) * limit],
+  ["calendar-window", (limit, forward, back) => (2 + 2 * forward + back) * limit],
+  ["sliding-window", (limit, forward, back) => (1 + forward + back) * (2 * limit - 1)],
+  ["sliding-log", (limit, forward) => (1 + forward) * limit],
+];
+
+for (const [algorithm, mostOf] of FLOODS) {
+  test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, () => {
+    const seen = { steps: 0, beyond: 0 };
+    fc.assert(
+      fc.property(
+        limitArbitraries(false)[algorithm],
+        trafficArbitrary,
+        stepsArbitrary,
+        (limit, traffic, steps) => {
+          const events = happenings(limit, traffic, steps);
+          // No day in these zones is shorter; the others' windows all are as long.
+          const spanUs =
+            numbersOf(limit).windowUs - (algorithm === "calendar-window" ? 3_600_000_000 : 0);
+          const span = { cost: 0, forward: 0, back: 0 };
+          const count = ({ cost, step }: Event, sign: number) => {
+            span.cost += sign * cost;
+            if (step > 0) span.forward += sign;
+            if (step < 0) span.back += sign;
+          };
+          let first = 0;
+          for (const event of events) {
+            count(event, 1);
+            for (; events[first]!.trueUs <= event.trueUs - spanUs; first += 1) {
+              count(events[first]!, -1);
+            }
+            const { cost, forward, back } = span;
+            const most = mostOf(numbersOf(limit).limit, forward, back);
+            assert.ok(cost <= most, `${cost} of ${most}, ${forward} forward, ${back} back`);
+            seen.steps += forward + back;
+            if (cost > mostOf(numbersOf(limit).limit, 0, 0)) seen.beyond += 1;
+          }
+        },
+      ),
+      { numRuns: 300 },
+    );
+    assert.ok(seen.steps > 500, `${seen.steps} steps were in spans`);
+    assert.ok(seen.beyond > 0, `${seen.beyond} spans held more than without steps`);
+  });
+}
+
+/** A limit of 10 per minute, the step back right after all units were taken, and the wait for the next unit. */
+const WITNESSES: [string, Limit, number, number][] = [
+  ["token bucket", tokenBucket({ capacity: 10, refill: "10/m" }), -3_600_000, 6_000],
+  ["leaky bucket", leakyBucket({ queue: 9, rate: "10/m" }), -3_600_000, 6_000],
+  ["fixed window", fixedWindow({ limit: 10, window: "1m" }), -60_000, 120_000],
+  ["fixed window, farther", fixedWindow({ limit: 10, window: "1m" }), -60_000.001, 0.001],
+  ["sliding window", slidingWindow({ limit: 10, window: "1m" }), -60_000, 126_000],
+  ["sliding log", slidingLog({ limit: 10, window: "1m" }), -60_000, 120_000],
+  ["sliding log, farther", slidingLog({ limit: 10, window: "1m" }), -60_000.001, 60_000],
+  ["day", calendarWindow({ limit: 10, per: "day" }), -86_400_000, 172_800_000],
+  ["day, farther", calendarWindow({ limit: 10, per: "day" }), -86_400_000.001, 0.001],
+];
+
+for (const [name, limit, steppedMs, waitMs] of WITNESSES) {
+  test(`tight bound: ${name}: a full window at its start, and a clock step back of ${-steppedMs} ms`, () => {
+    const key = createOpenKey(limit);
+    const day = calendarWindow({ limit: 1, per: "day" });
+    const start = boundaryFrom(day, START_US);
+    assert.ok(key.take(start, 10));
+    const now = start + Math.round(steppedMs * 1_000);
+    assert.equal(key.waitUs(now, 1), Math.round(waitMs * 1_000));
+    assert.equal(key.used(now), 10);
+  });
+}
+
+test("tight bound: fixed window: 4 × the limit within microseconds with a step forward, 3 × with one back", () => {
+  const limit = fixedWindow({ limit: 10, window: "1m" });
+  const boundary = boundaryFrom(limit, START_US);
+  const before = (minutes: number) => boundary + minutes * 60_000_000 - 1;
+  for (const [minutes, allowed] of [
+    [5, 4],
+    [-5, 3],
+  ] as const) {
+    const key = createOpenKey(limit);
+    let batches = 0;
+    for (const now of [before(0), boundary, before(minutes), before(minutes) + 1]) {
+      if (key.take(now, 10)) batches += 1;
+      assert.equal(key.take(now, 1), false);
+    }
+    assert.equal(batches, allowed);
+  }
+});

@@ -1,0 +1,45 @@
+// A calendar window whose start moves runs to its own end, also on nodes that decide in their memory.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow } from "tidegate";
+import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
+import { Cluster } from "../stores/gossip/cluster.ts";
+import { createHybridNodes } from "../stores/leasing/hybrid-nodes.ts";
+
+/** Both tests begin at midnight. The old period ends after 20 s, and a new one begins after 10 s. */
+const from = (second: number) => ({
+  limits: [calendarWindow({ name: "quota", limit: 9, per: "day", startsAt: `00:00:${second}` })],
+});
+
+test("under hybrid, used units end with their own period", async () => {
+  const { limiters, allowed, timer, close } = createHybridNodes(from(20).limits, {}, { count: 2 });
+  assert.equal(await allowed(6), 6);
+  for (const limiter of limiters) limiter.setPolicy("api", from(10));
+  assert.equal(await allowed(1), 1);
+  await timer.advanceMs(15_000);
+  assert.equal(await allowed(9, "k", 1), 2);
+  await timer.advanceMs(6_000);
+  assert.equal(await allowed(12, "k", 1), 9);
+  await close();
+});
+
+test("under gossip, used units end with their own period", async () => {
+  const [random, startUs] = [createSeededRandom(17), Date.UTC(2026, 0, 1) * 1_000];
+  const cluster = new Cluster({ policies: { api: from(20) }, nodes: 2, random, startUs });
+  const leftAfter = async (node: number, ms: number) => {
+    assert.equal(await cluster.ask(node, "api", "k", 1), 1);
+    await cluster.pass(ms);
+    const looks = cluster.nodes.map((one) =>
+      one!.limiter.peek({ policy: "api", key: "k", cost: 0 }),
+    );
+    return (await Promise.all(looks)).map(({ remaining }) => remaining);
+  };
+  await cluster.pass(1_000);
+  assert.deepEqual(await leftAfter(0, 1_000), [8, 8]);
+  for (const node of cluster.nodes) node!.limiter.setPolicy("api", from(10));
+  assert.deepEqual(await leftAfter(1, 13_000), [7, 7]);
+  assert.deepEqual(await leftAfter(0, 1_000), [6, 6]);
+  assert.deepEqual(await leftAfter(1, 5_000), [9, 9]);
+  assert.deepEqual(await leftAfter(0, 1_000), [8, 8]);
+});

@@ -1,0 +1,72 @@
+// checkNow(): decisions without a promise.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, fixedWindow } from "tidegate";
+import { createHybridNodes } from "../stores/leasing/hybrid-nodes.ts";
+
+const LIMITS = [fixedWindow({ limit: 2, window: "1h" })];
+
+test("checkNow decides at once in memory, like check", async () => {
+  const decided: boolean[] = [];
+  const limiter = createLimiter({
+    policies: { api: { limits: LIMITS, overrides: [{ key: "staff", unlimited: true }] } },
+    telemetry: { onDecision: ({ allowed }) => void decided.push(allowed) },
+  });
+  const request = { policy: "api", key: "k" };
+  assert.equal(limiter.checkNow(request)?.remaining, 1);
+  assert.equal((await limiter.check(request)).remaining, 0);
+  assert.equal(limiter.checkNow(request)?.allowed, false);
+  assert.equal(limiter.checkNow({ policy: "api", key: "staff", cost: 9 })?.allowed, true);
+  assert.deepEqual(decided, [true, true, false, true]);
+});
+
+test("checkNow decides a list as one", () => {
+  const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
+  const list = [1, 2].map((cost) => ({ policy: "api", key: `k${cost}`, cost }));
+  assert.deepEqual(
+    [limiter.checkNow(list)?.allowed, limiter.checkNow(list)?.allowed],
+    [true, false],
+  );
+  assert.equal(limiter.checkNow(list[0]!)?.allowed, true);
+});
+
+test("checkNow throws where check rejects", async () => {
+  const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
+  assert.throws(() => limiter.checkNow({ policy: "x" as string, key: "k" }), {
+    code: "UNKNOWN_POLICY",
+  });
+  assert.throws(() => limiter.checkNow({ policy: "api", key: "" }), { field: "key" });
+  await limiter.close();
+  assert.throws(() => limiter.checkNow({ policy: "api", key: "k" }), { code: "LIMITER_CLOSED" });
+});
+
+test("hybrid: checkNow spends a lease, and takes nothing without one", async () => {
+  const nodes = createHybridNodes();
+  const { limiter, store } = nodes;
+  const request = { policy: "api", key: "k" };
+  assert.equal(limiter.checkNow(request), undefined);
+  assert.deepEqual([store.calls.length, await nodes.left()], [0, 1_000]);
+  await nodes.check("k");
+  const decision = limiter.checkNow(request);
+  assert.deepEqual(
+    [decision?.allowed, decision?.source, decision?.remaining],
+    [true, "lease", 998],
+  );
+  assert.equal(limiter.checkNow({ ...request, cost: 1_001 }), undefined);
+  await nodes.close();
+});
+
+test("central: checkNow knows recent denials, and what an unavailable store means", async () => {
+  const nodes = createHybridNodes(LIMITS, {}, { coordination: "central" });
+  const { limiter, store } = nodes;
+  const request = { policy: "api", key: "k" };
+  assert.equal(limiter.checkNow(request), undefined);
+  for (const allowed of [true, true, false]) {
+    assert.equal((await nodes.check("k")).allowed, allowed);
+  }
+  const denial = limiter.checkNow(request);
+  assert.deepEqual([denial?.allowed, denial?.source], [false, "cache"]);
+  assert.equal(store.calls.length, 3);
+  await nodes.close();
+});

@@ -1,0 +1,57 @@
+// The fields of several middlewares on one response: every policy once, the tighter of two items of one name.
+
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { Decision } from "tidegate";
+import { combineHeaders } from "../../../src/middleware/core/combined-headers.ts";
+
+function answer(limitName: string, remaining: number, allowed = true) {
+  const decision: Decision = {
+    allowed,
+    policy: "api",
+    key: "k",
+    limitName,
+    limit: 9,
+    remaining,
+    retryAfterMs: allowed ? 0 : 1_000,
+    resetAfterMs: 1_000,
+    delayMs: 0,
+    soft: false,
+    nearLimit: false,
+    shadow: false,
+    source: "local",
+  };
+  const headers = {
+    "RateLimit-Policy": `"${limitName}";q=9;w=1`,
+    RateLimit: `"${limitName}";r=${remaining};t=1`,
+  };
+  return { decision, headers: allowed ? headers : { ...headers, "Retry-After": "1" } };
+}
+
+it("lists each policy once, in order", () => {
+  assert.deepEqual(combineHeaders([answer("a", 5), answer("b", 3, false)]), {
+    "RateLimit-Policy": '"a";q=9;w=1, "b";q=9;w=1',
+    RateLimit: '"a";r=5;t=1, "b";r=3;t=1',
+    "Retry-After": "1",
+  });
+});
+
+it("keeps the earlier values if a policy has none", () => {
+  const first = answer("a", 5);
+  assert.deepEqual(combineHeaders([first, { ...answer("b", 0), headers: {} }]), first.headers);
+});
+
+// [remaining of the first, remaining of the second, second allowed, value in the header]
+const table: readonly [number, number, boolean, number][] = [
+  [5, 4, true, 4],
+  [4, 5, true, 4],
+  [4, 4, true, 4],
+  [0, 3, false, 3],
+];
+for (const [first, second, allowed, told] of table) {
+  it(`sends r=${told} for ${first} and then ${second}, ${allowed ? "allowed" : "denied"}`, () => {
+    const combined = combineHeaders([answer("a", first), answer("a", second, allowed)]);
+    assert.equal(combined["RateLimit-Policy"], '"a";q=9;w=1');
+    assert.equal(combined.RateLimit, `"a";r=${told};t=1`);
+  });
+}

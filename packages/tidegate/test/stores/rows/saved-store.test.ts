@@ -1,0 +1,290 @@
+// A store that is loaded from its saved rows decides like one that has never stopped.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  adaptive,
+  type Clock,
+  calendarWindow,
+  concurrency,
+  createLimiter,
+  fixedWindow,
+  type Limit,
+  leakyBucket,
+  manualClock,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
+import { InMemory, type InMemoryOptions, wrapStore } from "tidegate/internal";
+import { SavedStore } from "tidegate/internal/saved-store";
+import { EdgeFinder, withSomeEdges } from "../../../../../test/support/edges.ts";
+import { FAIR_SHARES } from "../../../../../test/support/fair-share-histories.ts";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import {
+  ALGORITHMS,
+  BUSY_LEASES,
+  CHANGING_LIMITS,
+  type History,
+  historyArbitrary,
+} from "../../../../../test/support/histories.ts";
+import { Side } from "../../../../../test/support/history-side.ts";
+import { answerOf, asksOf, looksAfter, START_US } from "../../../../../test/support/hold-equal.ts";
+import { withLists } from "../../../../../test/support/list-histories.ts";
+import { chance, createSeededRandom } from "../../../../../test/support/seeded-random.ts";
+import { sized } from "../../../../../test/support/size.ts";
+import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
+import { createPolicy, shareOfPolicy } from "../../../src/policy/policy.ts";
+import { readLimits, writeLimits } from "../../../src/stores/rows/limit-text.ts";
+import { createServerClock } from "../../support/manual-clock.ts";
+
+/** A store with its saved pages. `store` stays the same object after a restart. */
+class Restarting {
+  saved: SavedStore;
+  pages: string[] = [];
+  readonly store = new Proxy({} as SavedStore, {
+    get: (_, name: keyof SavedStore) => {
+      const member = this.saved[name];
+      return typeof member === "function" ? member.bind(this.saved) : member;
+    },
+  });
+  readonly #options: InMemoryOptions;
+
+  constructor(options: InMemoryOptions) {
+    this.#options = options;
+    this.saved = new SavedStore(options);
+  }
+
+  restart(from: "changes" | "snapshot" = "changes"): void {
+    if (from === "snapshot") this.pages = [...this.saved.snapshot()];
+    else this.pages.push(...this.saved.changes());
+    this.saved = new SavedStore(this.#options);
+    const reader = this.saved.reader();
+    for (const page of this.pages) reader.read(page);
+  }
+}
+
+async function compare(history: History): Promise<void> {
+  const clock = createServerClock(START_US);
+  const kept = new InMemory({ clock, sweepSlots: 0 });
+  const restarting = new Restarting({ clock, sweepSlots: 0 });
+  const steady = new Side(history, clock, () => kept);
+  const restarted = new Side(history, clock, () => restarting.store);
+  const edges = new EdgeFinder(history, kept, clock);
+  for (const [index, drawn] of history.steps.entries()) {
+    const step = edges.goTo(drawn);
+    if (step.act === "restart") continue;
+    for (const ask of [...asksOf(step, index), ...looksAfter(step)]) {
+      const actual = await answerOf(ask, restarted);
+      assert.deepEqual(actual, await answerOf(ask, steady), `step ${index}, ${step.act}`);
+    }
+    if (index % 3 > 0) restarting.restart(index % 7 === 5 ? "snapshot" : "changes");
+  }
+  await Promise.all([steady.close(), restarted.close()]);
+}
+
+for (const [name, histories] of [
+  ...ALGORITHMS.map((one) => [one, withLists(historyArbitrary(one, true))] as const),
+  ["refunds and leases", BUSY_LEASES],
+  ["changing limits", withLists(CHANGING_LIMITS)],
+  ["fair shares", withLists(FAIR_SHARES)],
+] as const) {
+  test(`restarts change no answer of random histories: ${name}`, () =>
+    fc.assert(fc.asyncProperty(withSomeEdges(histories), compare), { numRuns: sized(100, 10) }));
+}
+
+test("the text of limits gives the same limits again, also those of a region", () => {
+  const limits: Limit[] = [
+    tokenBucket({ capacity: 10, refill: "3/s", name: "burst", soft: true }),
+    leakyBucket({ rate: "7/m", queue: 4 }),
+    windowFromFirstRequest({ limit: 5, window: "1m" }),
+    calendarWindow({ limit: 9, per: "month", startsOn: 15, timeZone: "UTC+05:30" }),
+    calendarWindow({ limit: 9, per: "day", startsAt: "14:30:05", keepPrevious: true }),
+    calendarWindow({ limit: 9, per: "year", startsOn: "04-01", timeZone: "America/Sao_Paulo" }),
+    calendarWindow({ limit: 9, per: "day" }),
+    adaptive({ target: "60ms" }),
+  ];
+  const policy = createPolicy("api", { limits });
+  for (const own of [policy.limits, shareOfPolicy(policy, 3).limits])
+    assert.equal(JSON.stringify(readLimits(writeLimits(own))), JSON.stringify(own));
+});
+
+const HOURLY = { api: { limits: [fixedWindow({ limit: 2, window: "1h" })] } };
+
+function open(options: InMemoryOptions & { clock: Clock }, limits = HOURLY.api.limits as Limit[]) {
+  const restarting = new Restarting(options);
+  const { store } = restarting;
+  const limiter = createLimiter({
+    policies: { api: { limits } },
+    store: wrapStore(store),
+    clock: options.clock,
+  });
+  const take = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
+  return { restarting, limiter, take };
+}
+
+test("keys may change, come and go between the pages of a snapshot", async () => {
+  const { restarting, limiter, take } = open({ clock: manualClock() });
+  for (let key = 0; key < 3_000; key += 1) take(`${key}`);
+  const { saved, pages } = restarting;
+  Array.from(saved.changes());
+  let round = 0;
+  for (const page of saved.snapshot()) {
+    pages.push(page);
+    round += 1;
+    for (const key of [round, 2_990 + round]) take(`${key}`);
+    for (const key of [100 + round, 2_900 + round])
+      await limiter.reset({ policy: "api", key: `${key}` });
+    // More new keys than a page has.
+    for (let key = 0; key < 1_500; key += 1) take(`${round}:${key}`);
+    pages.push(...saved.changes());
+  }
+  restarting.restart();
+  assert.equal(restarting.saved.size, saved.size);
+  const left = ["1", "2991", "101", "2901", "1:0", "500"].map((key) => take(key, 0).remaining);
+  assert.deepEqual(left, [0, 0, 2, 2, 1, 1]);
+});
+
+test("a changed key is saved although its table shrinks before", () => {
+  const clock = manualClock();
+  const { restarting, take } = open({ clock }, [tokenBucket({ capacity: 100, refill: "1/m" })]);
+  for (let key = 0; key < 3_000; key += 1) take(`${key}`);
+  restarting.restart();
+  take("late", 50);
+  clock.advanceMs(120_000);
+  // These checks sweep the others.
+  for (let count = 0; count < 60_000; count += 1) take("busy");
+  assert.equal(restarting.saved.size, 2);
+  restarting.restart();
+  assert.equal(take("late", 0).remaining, 52);
+});
+
+test("a snapshot leaves out the keys that have expired", () => {
+  const clock = manualClock();
+  const { restarting, take } = open({ clock });
+  take("old");
+  clock.advanceMs(3_600_000);
+  take("new");
+  restarting.restart("snapshot");
+  assert.doesNotMatch(restarting.pages.join(), /"old"/);
+  assert.equal(take("new").remaining, 0);
+});
+
+for (const from of ["changes", "snapshot"] as const) {
+  test(`keys without room keep their shared counts: ${from}`, () => {
+    const { restarting, take } = open({ clock: manualClock(), maxBytes: 10_000 });
+    const keys = Array.from({ length: 300 }, (_, key) => `${key}`);
+    for (const key of keys) take(key, 2);
+    restarting.restart(from);
+    assert.ok(!keys.some((key) => take(key).allowed));
+  });
+
+  test(`an adaptive limit keeps its permits: ${from}`, async () => {
+    const limits = [adaptive({ target: "60ms", max: 1 })];
+    const { restarting, limiter } = open({ clock: manualClock() }, limits);
+    const reserve = () => limiter.reserve({ policy: "api", key: "backend" });
+    const held = await reserve();
+    restarting.restart(from);
+    assert.equal((await reserve()).allowed, false);
+    assert.equal((await limiter.settle({ ...held })).settled, true);
+  });
+}
+
+test("long logs and many permits are saved in short pages, and only as a whole", async () => {
+  const clock = manualClock();
+  const limits = [
+    slidingLog({ limit: 5_000, window: "5s" }),
+    concurrency({ limit: 5_000, ttl: "5s" }),
+  ];
+  const { restarting, limiter } = open({ clock }, limits);
+  const request = { policy: "api", key: "a" };
+  const reserve = () => limiter.reserve(request).then(() => clock.advanceMs(1));
+  const look = () => limiter.peek({ ...request, cost: 4_500 });
+  for (let count = 0; count < 2_500; count += 1) await reserve();
+  const { saved, pages } = restarting;
+  Array.from(saved.changes());
+  for (const page of saved.snapshot()) {
+    pages.push(page);
+    if (pages.length !== 2) continue;
+    // This change is later than the copy in the snapshot.
+    await reserve();
+    pages.push(...saved.changes());
+  }
+  assert.ok(pages.every((page) => page.length < 100_000));
+  clock.advanceMs(3_700);
+  const expected = await look();
+  restarting.restart();
+  assert.deepEqual(await look(), expected);
+  restarting.pages = [...restarting.saved.snapshot()].toSpliced(1, 1);
+  restarting.restart();
+  assert.equal(restarting.saved.size, 0);
+});
+
+test("the shared counts of one policy do not take the room of another's limited keys in a restart", () => {
+  const clock = manualClock();
+  const { restarting, limiter, take } = open({ clock, maxBytes: 10_000 });
+  limiter.setPolicy("other" as "api", HOURLY.api);
+  const takeOther = () => limiter.checkNow({ policy: "other" as "api", key: "a", cost: 2 })!;
+  take("first", 2);
+  takeOther();
+  for (let key = 0; key < 300; key += 1) take(`${key}`, 2);
+  restarting.restart("snapshot");
+  assert.equal(takeOther().allowed, false);
+});
+
+test("keys that were evicted do not take the room of limited keys in a restart", () => {
+  const seeded = createSeededRandom(1);
+  const options = {
+    clock: manualClock(),
+    maxBytes: 200_000,
+    random: { next: () => chance(seeded) },
+  };
+  const { restarting, take } = open(options);
+  const limited: string[] = [];
+  for (let count = 0; count < 6_000; count += 1) {
+    const cost = count % 10 === 0 ? 1 : 2;
+    if (take(`${count}`, cost).remaining === 0) limited.push(`${count}`);
+    if (count % 50 === 0) restarting.pages.push(...restarting.saved.changes());
+  }
+  const { size } = restarting.saved;
+  restarting.restart();
+  // The store had missed a few keys to evict, and the load finds room for them.
+  assert.ok(restarting.saved.size < size + 100, "the load keeps the bound");
+  assert.equal(limited.filter((key) => take(key).allowed).length, 0);
+  options.maxBytes = 20_000;
+  restarting.restart();
+  assert.ok(restarting.saved.size < limited.length - 1_500, "a smaller store still drops keys");
+});
+
+test("a change of the wall clock needs a snapshot, which keeps the receipts valid", async () => {
+  const clock = manualClock();
+  const limits = [tokenBucket({ capacity: 10, refill: "1/m" })];
+  const { restarting, limiter, take } = open({ clock }, limits);
+  const held = await limiter.reserve({ policy: "api", key: "a", cost: 8 });
+  assert.equal(restarting.saved.needsSnapshot, false);
+  clock.advanceMs(-3_600_000);
+  assert.equal(restarting.saved.needsSnapshot, true);
+  restarting.restart("snapshot");
+  assert.equal(take("a", 0).remaining, 2);
+  await limiter.settle(held, 3);
+  assert.equal(take("a", 0).remaining, 7);
+});
+
+test("changes that nobody saves have a bound, and then need a snapshot", () => {
+  const saved = new SavedStore({ clock: manualClock() });
+  const policy = createPolicy("api", HOURLY.api);
+  // A cost above the limit stores no key.
+  for (let key = 0; key <= 500_000; key += 1) saved.decide(policy, `${key}`, 3, true);
+  assert.deepEqual([saved.needsSnapshot, [...saved.changes()].length], [true, 1]);
+  Array.from(saved.snapshot());
+  assert.equal(saved.needsSnapshot, false);
+});
+
+test("a page of this version stays readable, and one of another version is rejected", () => {
+  const { restarting, take } = open({ clock: manualClock() });
+  const rows =
+    '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw=="]';
+  const page = `["fixed-window fw,3600000000 2"],[${rows}]]`;
+  restarting.saved.reader().read(`[1,${page}`);
+  assert.deepEqual([take("a").remaining, take("b").remaining], [0, 0]);
+  assert.throws(() => restarting.saved.reader().read(`[2,${page}`), /its format is 2, not 1/);
+});
