@@ -98,9 +98,9 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 	for _, request := range requests {
 		// Only a key that was blocked meanwhile is denied a cost of 0.
 		request.Cost = Units(0)
-		if look, err := c.decide(ctx, "peek", nil, request); err != nil || !look.Allowed {
+		if peeked, err := c.decide(ctx, "peek", nil, request); err != nil || !peeked.Allowed {
 			turn.abandon()
-			return look, err
+			return peeked, err
 		}
 	}
 	turn.Delay = 0
@@ -171,12 +171,12 @@ func (j job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
 		if j.maxWait == Never || !j.client.remote.catalog.Load().mayQueue(request) {
 			continue
 		}
-		look, err := j.client.Peek(ctx, request)
+		peeked, err := j.client.Peek(ctx, request)
 		if err != nil {
 			return nil, err
 		}
-		if look.Delay > j.left() {
-			return &Reservation{Decision: look.denied(look.Delay)}, nil
+		if peeked.Delay > j.left() {
+			return &Reservation{Decision: peeked.denied(peeked.Delay)}, nil
 		}
 	}
 	return j.client.decide(ctx, "reserve", hint, j.requests...)

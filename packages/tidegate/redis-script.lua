@@ -1368,7 +1368,7 @@ do
   end
 end
 if nextKey or list and list[nextCommand] then
-  local scored, scoreText, MAX_COUNT, knownKinds, commons, NO_EXTRAS, policyOf, states, looks
+  local scored, scoreText, MAX_COUNT, knownKinds, commons, NO_EXTRAS, policyOf, states, peeked
   local F = { nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil }
   setmetatable(F, { __index = function(_, n)
     if n <= 81 then
@@ -1396,7 +1396,7 @@ if nextKey or list and list[nextCommand] then
                     local run = commons and letter == 't' and at == first + 3 and F[79] -- takeShare
                     or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] -- take, settle, takeOrCharge
                     or letter == 'e' and F[128] or letter == 'g' and F[103] or letter == 'l' and F[106] or letter == 'z' and F[105] -- extend, give, leaseListed, reset
-                    or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- blockKey, readUsage, look
+                    or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do levels = F[72](levels, list[i]) end -- addLevels
                     run(first, last, unpack(list, last + 3, at - 1))
@@ -1462,13 +1462,13 @@ if nextKey or list and list[nextCommand] then
                   states[position] = state
                   return state
                 end
-                F[5] = function(position, isLook) -- readState
+                F[5] = function(position, isPeek) -- readState
                   local policy, key, value = policyOf[position], KEYS[position], values[position]
                   local limits = policy.hasEntries and { unpack(policy.limits) } or policy.limits
                   for i = 1, policy.hasEntries and #limits or 0 do
                     local limit = limits[i]
                     if limit.suffix then
-                      limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isLook and 0, renewed = false }, limit)
+                      limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isPeek and 0, renewed = false }, limit)
                     end
                   end
                   local isUsual = value and #value >= policy.length and find(value, policy.header, 1, true) == 1
@@ -1486,7 +1486,7 @@ if nextKey or list and list[nextCommand] then
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
                   for i = 1, policy.width do state.s[i] = 0 end
-                  for i = 1, policy.hasEntries and not isLook and #limits or 0 do
+                  for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
                     if limits[i].entries then F[66](limits[i].entries) end -- drop
                   end
                   return state
@@ -1781,7 +1781,7 @@ if nextKey or list and list[nextCommand] then
                     F[69](state, cost - actual, at, marks, lacking) -- giveBack
                   end
                   F[27] = function(position, permit) -- release
-                    local state = F[36](position) -- lookAt
+                    local state = F[36](position) -- peekState
                     if not state.policy.hasPermits and state.extras.isShared then return false end
                     if state.policy.hasPermits and F[127](state) then -- isCurrent
                       if not F[70](state, 'release', permit) then return false end -- onPermit
@@ -1919,13 +1919,13 @@ if nextKey or list and list[nextCommand] then
                 F[35] = function(status, first, last, hasCosts) -- answerStanding
                   if status then F[11](status) end -- push
                   for i = first, last, 3 do
-                    local state = states[list[i]] or F[36](list[i]) -- lookAt
+                    local state = states[list[i]] or F[36](list[i]) -- peekState
                     F[12](state, 0, F[10](state, hasCosts and list[i + 1] or 0)) -- append, peek
                   end
                 end
-                F[36] = function(position) -- lookAt
-                  local state = states[position] or looks[position] or F[5](position, true) -- readState
-                  if not state.policy.hasEntries then looks[position] = state end
+                F[36] = function(position) -- peekState
+                  local state = states[position] or peeked[position] or F[5](position, true) -- readState
+                  if not state.policy.hasEntries then peeked[position] = state end
                   return state
                 end
               else
@@ -2611,7 +2611,7 @@ if nextKey or list and list[nextCommand] then
               if n <= 72 then
                 F[72] = function(levels, position) -- addLevels
                   if not policyOf[position].isWatched then return levels end
-                  local state = F[36](position) -- lookAt
+                  local state = F[36](position) -- peekState
                   F[10](state, 0) -- peek
                   levels = levels or {}
                   for i, limit in ipairs(state.limits) do
@@ -2708,7 +2708,7 @@ if nextKey or list and list[nextCommand] then
                     local position, cost = list[i], list[i + 1]
                     local policy, value = policyOf[position], values[position]
                     local header, s = policy.header, nil
-                    local isRead = states[position] or looks[position]
+                    local isRead = states[position] or peeked[position]
                     if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
                       local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
                       s = isUsual and F[6](10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 } -- readNumbers
@@ -3047,7 +3047,7 @@ if nextKey or list and list[nextCommand] then
                 if n <= 102 then
                   F[102] = function(position, costs) -- checkAny
                     for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-                      local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, lookAt
+                      local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
                       local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
                       local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
                       F[101](state, not isTaken and state.ledger and F[38](state) or 0) -- pushReplyPrefix, heldOf
@@ -3136,17 +3136,17 @@ if nextKey or list and list[nextCommand] then
           if n <= 113 then
             if n <= 110 then
               if n <= 108 then
-                F[108] = function(i) -- look
+                F[108] = function(i) -- peekKey
                   F[35](0, i, i, true) -- answerStanding
                 end
               else
                 if n <= 109 then
                   F[109] = function(i) -- readUsage
-                    F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, lookAt
+                    F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
                     F[35](1, i, i) -- answerStanding
                     F[11](0) -- push
                     local count = filled
-                    F[38](F[36](list[i]), function(at, held) -- heldOf, lookAt
+                    F[38](F[36](list[i]), function(at, held) -- heldOf, peekState
                       F[11](at) -- push
                       F[11](held) -- push
                     end)
@@ -3363,7 +3363,7 @@ if nextKey or list and list[nextCommand] then
                   F[128] = function(first, last, permit, hasOnlyPermits) -- extend
                     local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
                     for i = first, last, 3 do
-                      held[i] = F[126](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, lookAt, onPermit, stateOf
+                      held[i] = F[126](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
                       if not held[i] and list[i + 1] > 0 then isWhole = false end
                     end
                     local function extendPart(i, _, _, ttlUs, _, _, flags)
@@ -3440,7 +3440,7 @@ if nextKey or list and list[nextCommand] then
   knownKinds = { tb = nil }
   NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
   policyOf = { nil }
-  states, looks = { nil }, {}
+  states, peeked = { nil }, {}
   local runCommands = F[1] -- runCommands
   runCommands()
 elseif mayPack and filled < (7000) then
@@ -3449,4 +3449,4 @@ end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 53933ec0de7bfd08dbd5358b97c5a310fa0f10b6 and "user_script:12", see line 12.
+-- If an error of Redis names the script 970c7b13b9150eacda7a99274534c19c460482cd and "user_script:12", see line 12.

@@ -17,7 +17,7 @@ const GROUPS = [
   "loadLedger ledgerOf changeHold withHold",
   "settle eachReserved settlePart release readPart changeRecord receiptOf readRecord",
   "tokenBucket takeBucket consumedOfBucket",
-  "answerStanding lookAt",
+  "answerStanding peekState",
 ].map(namesIn);
 
 /** Each slot in `F` costs every call 50 instructions. So `F` grows only if a call needs a function of these files. */

@@ -31,7 +31,7 @@ export async function readAccount(
   client: RedisReader,
   { policy, key }: Pick<Entry, "policy" | "key">,
 ): Promise<number> {
-  const seen = ledger.look({ policy, key });
+  const seen = ledger.peek({ policy, key });
   const units = await unitsInRedis(client, policy, key);
   seen(units);
   return units;

@@ -15,6 +15,6 @@ export interface Aims {
   readonly cost: Aim<"left" | "size"> | undefined;
   /** For the further parts of a list. */
   readonly others: Aim<"left"> | undefined;
-  /** Whether looks at the step's keys follow it. */
-  readonly looks: boolean;
+  /** Whether peeks at the step's keys follow it. */
+  readonly peeks: boolean;
 }

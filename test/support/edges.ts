@@ -32,7 +32,7 @@ const aimsArbitrary: fc.Arbitrary<Aims> = fc.record({
   retry: aimArbitrary("end"),
   cost: aimArbitrary("left", "left", "left", "size"),
   others: aimArbitrary("left"),
-  looks: fc.constantFrom(false, false, true),
+  peeks: fc.constantFrom(false, false, true),
 });
 
 /** Adds aims to the steps. The arbitraries of histories stay as they are, and so do their stored seeds. */
@@ -49,7 +49,7 @@ export function withSomeEdges(histories: fc.Arbitrary<History>): fc.Arbitrary<Hi
   return fc.oneof(histories, withEdges(histories));
 }
 
-/** Finds edges by looks at the memory store, and moves the clock. */
+/** Finds edges by peeks at the memory store, and moves the clock. */
 export class EdgeFinder {
   readonly #history: History;
   readonly #store: StoreProtocol;
@@ -94,7 +94,7 @@ export class EdgeFinder {
     };
   }
 
-  #look(policy: Policy, key: string, cost: number) {
+  #peek(policy: Policy, key: string, cost: number) {
     return this.#store.decide(policy, key, cost, false) as Required<Decision>;
   }
 
@@ -123,7 +123,7 @@ export class EdgeFinder {
     const nowUs = this.#clock.now();
     const waitsAfter = (us: number) => {
       this.#clock.setUs(nowUs + us);
-      const { retryAfterMs, limits } = this.#look(policy, key, cost);
+      const { retryAfterMs, limits } = this.#peek(policy, key, cost);
       return [retryAfterMs ?? 0, ...limits.map(({ resetAfterMs }) => resetAfterMs)];
     };
     const waits = [...waitsAfter(0).entries()].filter(([, ms]) => ms > 0);
@@ -141,7 +141,7 @@ export class EdgeFinder {
 
   #cost(aim: Aims["cost"], policy: Policy, { key, cost }: Step["others"][number]): number {
     if (aim === undefined) return cost;
-    const { limit, remaining } = choose(this.#look(policy, key, 0).limits, aim.pick);
+    const { limit, remaining } = choose(this.#peek(policy, key, 0).limits, aim.pick);
     const aimed = (aim.kind === "left" ? remaining : limit) + aim.offset;
     return Math.min(Math.max(aimed, 0), MAX_UNITS);
   }

@@ -77,8 +77,8 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
     if (step.act === "restart") await Promise.all([other.restart(), memory.restart()]);
     else await compare(asksOf(step, index), `step ${index}, ${step.act}`);
     // A wrong write may change no answer of its own step.
-    if (step.aims?.looks || index === history.steps.length - 1)
-      await compare(looksAfter(step), `the looks after step ${index}`);
+    if (step.aims?.peeks || index === history.steps.length - 1)
+      await compare(peeksAfter(step), `the peeks after step ${index}`);
   }
   await Promise.all([other.close(), memory.close()]);
   return answers;
@@ -120,8 +120,8 @@ export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
   }
 }
 
-/** Returns a look at each key that a step may have changed. */
-export function looksAfter({ policy, cost }: Step): Ask[] {
+/** Returns a peek at each key that a step may have changed. */
+export function peeksAfter({ policy, cost }: Step): Ask[] {
   return ["a", "b"].flatMap((key): Ask[] => [
     async ({ store, policies }) => store.decide(policies[policy]!, key, cost, false),
     async ({ store, other }) => store.decide(other, key, 1, false),

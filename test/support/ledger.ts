@@ -94,7 +94,7 @@ export class Ledger {
   }
 
   /** Records that the units in use are about to be read. Pass the result to the returned function, which checks it. */
-  look(entry: Pick<Entry, "policy" | "key">): (units: number) => void {
+  peek(entry: Pick<Entry, "policy" | "key">): (units: number) => void {
     const account = this.#accountOf(entry);
     const flight = { account, cost: 0, least: account.low, most: account.high };
     account.flights.add(flight);

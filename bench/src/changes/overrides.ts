@@ -148,13 +148,13 @@ function untilAllHave(
   key: string,
   limit: number,
 ): Promise<void> {
-  const look = async () => {
+  const peek = async () => {
     for (const { httpPort } of nodes) {
       const answer = await send("POST", httpPort, "/v1/check", { policy: "api", key, cost: 0 });
       if (answer.limit !== limit) throw new Error(`${key} has the limit ${answer.limit}`);
     }
   };
-  return eventually(look, 60_000, 100);
+  return eventually(peek, 60_000, 100);
 }
 
 /** Returns the highest resident size that a process has had. It needs Linux. */

@@ -10,7 +10,7 @@ const [which, keyCountText, outcome] = process.argv.slice(2);
 const keyCount = Number(keyCountText);
 const denying = outcome === "deny";
 
-// Flat and hashed strings, like a key from a request after its first look-up.
+// Flat and hashed strings, like a key from a request after its first lookup.
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
 
 /** Decisions between two readings of the clock. */

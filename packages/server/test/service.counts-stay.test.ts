@@ -1,4 +1,4 @@
-// Promise 8 through the frontends and the command line: neither a look nor an override and its undo hands out units.
+// Promise 8 through the frontends and the command line: neither a peek nor an override and its undo hands out units.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -32,7 +32,7 @@ async function start(context: TestContext) {
   return { ...started, clock, run, send: started.open() };
 }
 
-test("no look frees a caller of CL.THROTTLE, and explain shows the limit of its last charge", async (context) => {
+test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its last charge", async (context) => {
   const { send, run, http, grpc, clock } = await start(context);
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");
   assert.match(
@@ -50,7 +50,7 @@ test("no look frees a caller of CL.THROTTLE, and explain shows the limit of its 
   assert.match(await send("CL.THROTTLE bob 2 1 86400"), /^1,3,0,/);
 });
 
-test("no look changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
+test("no peek changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
   const redis = await startRedis();
   const cell = { ...policies.cell, timeout: "1s" };
   const { open, http, service } = await startResp(context, {
@@ -76,7 +76,7 @@ test("no look changes a key in Redis, or its life", { skip: withoutRedis }, asyn
   assert.ok((await redis.client.ttl(name!)) > 2 * 86_400);
 });
 
-test("no look frees a caller under a limit that Envoy sends", async (context) => {
+test("no peek frees a caller under a limit that Envoy sends", async (context) => {
   const limits = "[{ algorithm: fixed-window, limit: 100, window: 1ms }]";
   const yaml = `policies: { sent: { limits: ${limits} } }\nenvoy: { domains: { edge: { overridePolicy: sent } } }`;
   const { ask, service } = await serveFiles(context, { "tidegate.yaml": yaml });

@@ -217,8 +217,8 @@ describe("services with leases", { skip: withoutRedis }, () => {
         assert.equal((await one.status("plan")).remaining, 1_000 - used);
         assert.equal((await other.status("plan")).remaining, 1_000 - used - held);
       }
-      const looked = await one.grpc.call("GetStatus", { policy: "plan", key: "a" });
-      const { allowed: would, remaining, source: from } = looked;
+      const peeked = await one.grpc.call("GetStatus", { policy: "plan", key: "a" });
+      const { allowed: would, remaining, source: from } = peeked;
       assert.deepEqual([would, remaining, from], [true, 1_000 - used, "store"]);
       assert.equal(await one.held("plan"), held);
       return held;

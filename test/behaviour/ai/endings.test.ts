@@ -98,8 +98,8 @@ async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
     onError: assert.ifError,
   };
   const inUse = async () => {
-    const looks = await Promise.all([USER, ORG].map((one) => real.peek({ ...one, cost: 0 })));
-    const limits = looks.flatMap((look) => look.limits);
+    const peeks = await Promise.all([USER, ORG].map((one) => real.peek({ ...one, cost: 0 })));
+    const limits = peeks.flatMap((peeked) => peeked.limits);
     return Object.fromEntries(
       limits.map(({ name, limit, remaining }) => [name, limit - remaining]),
     );
@@ -167,9 +167,9 @@ for (const [name, connect] of Object.entries(CLIENTS))
       it("pauses the provider's key after its 429, and no other", async (t) => {
         const { client, limiter, inUse, settled } = await setUp(t, connect, isGateway);
         await assert.rejects(client().ask("#busy"), (error) => statusOf(error) === 429);
-        const looks = await Promise.all([PROVIDER, USER, ORG].map((one) => limiter.peek(one)));
+        const peeks = await Promise.all([PROVIDER, USER, ORG].map((one) => limiter.peek(one)));
         assert.deepEqual(
-          looks.map(({ retryAfterMs }) => retryAfterMs),
+          peeks.map(({ retryAfterMs }) => retryAfterMs),
           [30_000, 0, 0],
         );
         assert.deepEqual([(await inUse()).tokens, settled[0]?.outcome], [0, "overload"]);

@@ -1,4 +1,4 @@
-// Random histories: calls, changes of policies, looks and pauses. A history depends only on its seed and its
+// Random histories: calls, changes of policies, peeks and pauses. A history depends only on its seed and its
 // coordination, never on an answer.
 
 import type {
@@ -95,7 +95,7 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
     ...drawer.next(),
     frontend: random.below(60),
   }));
-  // The last looks find wrong counts that no decision has shown.
+  // The last peeks find wrong counts that no decision has shown.
   for (const policy of Object.keys(policies))
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, frontend: 0 });
   return { policies, steps, isExact: !changesRules && !hasShare };

@@ -55,7 +55,7 @@ export function inRedis(server: () => RedisServer) {
       inFlight.add(done);
       return answer;
     };
-    // The ping that opens a connection writes a key of its own, and must not count as the write of a look.
+    // The ping that opens a connection writes a key of its own, and must not count as the write of a peek.
     await send(() => redis.connecting());
     const store = shareStore<StoreProtocol>({
       decide: (policy, key, cost, consume) => send(() => redis.decide(policy, key, cost, consume)),
@@ -142,7 +142,7 @@ export function libraryWorld(
     const timer = createManualTimer(clock, idle);
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
     const limiters = connect(names).map((transport, index) => {
-      // It depends on the time alone, so that a look does not shift the later numbers.
+      // It depends on the time alone, so that a peek does not shift the later numbers.
       const next = () => chance(createSeededRandom(clock.now() / 1_000 + 7_919 * (seed + index)));
       return createLimiter({
         policies,

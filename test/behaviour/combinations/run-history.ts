@@ -61,24 +61,24 @@ async function runHistory(history: History, kind: WorldKind, seed: number) {
   };
   try {
     const { answers, isExact } = await run(history.steps);
-    // An exact model notices a look that writes. Otherwise, the same history without its looks does.
-    // With gossip, a look draws the node's share for the round, which changes no count.
+    // An exact model notices a peek that writes. Otherwise, the same history without its peeks does.
+    // With gossip, a peek draws the node's share for the round, which changes no count.
     if (isExact || kind.coordination === "gossip" || kind.isRandom) return undefined;
-    lines.push("Again, without the looks:");
-    const unseen = await run(history.steps.filter((step) => !isLook(step)));
+    lines.push("Again, without the peeks:");
+    const unseen = await run(history.steps.filter((step) => !isPeek(step)));
     const at = answers.findIndex((answer, index) => answer !== unseen.answers[index]);
-    assert.ok(at < 0, `a look changed an answer from ${unseen.answers[at]} to ${answers[at]}`);
+    assert.ok(at < 0, `a peek changed an answer from ${unseen.answers[at]} to ${answers[at]}`);
     return undefined;
   } catch (error) {
     return [...lines, String(error).replaceAll(/\s+/g, " ")];
   }
 }
 
-const isLook = ({ kind }: Step) => kind === "peek" || kind === "check nothing";
+const isPeek = ({ kind }: Step) => kind === "peek" || kind === "check nothing";
 const oneOrList = (requests: Request[]) => (requests.length === 1 ? requests[0]! : requests);
 
 class Runner {
-  /** The decisions of all calls but looks. */
+  /** The decisions of all calls but peeks. */
   readonly answers: string[] = [];
   readonly isExact: boolean;
   readonly #world: World;
@@ -99,7 +99,7 @@ class Runner {
 
   async run(step: Step): Promise<void> {
     // A reset separates the units before it from those after it by their time.
-    if (!isLook(step)) await this.#world.pass(1);
+    if (!isPeek(step)) await this.#world.pass(1);
     const { frontend, ...action } = step;
     this.#frontend = frontend;
     this.#lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${JSON.stringify(action)}`);
@@ -111,7 +111,7 @@ class Runner {
       await this.#world.change(step);
       this.#model.policies[step.policy] = step.options;
     } else if ("back" in step) await this.#useHeld(step);
-    else if (isLook(step)) return this.#lookWithoutWrite(step.kind, step.request);
+    else if (isPeek(step)) return this.#peekWithoutWrite(step.kind, step.request);
     else await this.#changeKey(step.kind, step.request);
     const { coordination } = this.#kind;
     if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind))
@@ -265,13 +265,13 @@ class Runner {
   }
 
   /** The model notices a write only if it changes a later answer. Most do so only after a step of the clock. */
-  async #lookWithoutWrite(kind: string, request: Request): Promise<void> {
+  async #peekWithoutWrite(kind: string, request: Request): Promise<void> {
     const before = await this.#world.countWrites?.();
-    await this.#look(kind, request);
-    assert.equal(await this.#world.countWrites?.(), before, "a look wrote to Redis");
+    await this.#read(kind, request);
+    assert.equal(await this.#world.countWrites?.(), before, "a peek wrote to Redis");
   }
 
-  async #look(kind: string, request: Request): Promise<void> {
+  async #read(kind: string, request: Request): Promise<void> {
     const call = { requests: [request] };
     if (kind === "check nothing") {
       const answer = await this.#call("check", call, (check) => check(request, {}));

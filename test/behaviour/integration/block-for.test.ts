@@ -64,29 +64,29 @@ inEveryWorld("blockFor", (world) => {
     await limiter.check({ ...login, cost: 2 });
     assert.equal((await limiter.peek(login)).retryAfterMs, 30_000, "by the limit alone");
     await limiter.check(login);
-    const look = await limiter.peek(login);
-    assert.deepEqual([look.limitName, look.retryAfterMs], ["blocked", 15 * MINUTE_MS]);
+    const peeked = await limiter.peek(login);
+    assert.deepEqual([peeked.limitName, peeked.retryAfterMs], ["blocked", 15 * MINUTE_MS]);
     await limiter.reset(login);
     assert.deepEqual((await limiter.check(login)).remaining, 1);
   });
 
   test("a cost of 0 is denied while its key is blocked, and starts no block", async () => {
     const limiter = open();
-    const look = { ...login, cost: 0 };
+    const peeked = { ...login, cost: 0 };
     await limiter.check({ ...login, cost: 2 });
-    assert.equal((await limiter.check(look)).allowed, true, "used up, but not blocked");
+    assert.equal((await limiter.check(peeked)).allowed, true, "used up, but not blocked");
     await limiter.check(login);
     for (const ask of [
-      () => limiter.check(look),
-      () => limiter.peek(look),
-      () => limiter.reserve(look),
-      () => limiter.check([look, { policy: "other", key: "k" }]),
+      () => limiter.check(peeked),
+      () => limiter.peek(peeked),
+      () => limiter.reserve(peeked),
+      () => limiter.check([peeked, { policy: "other", key: "k" }]),
     ]) {
       const { allowed, limitName, retryAfterMs } = await ask();
       assert.deepEqual([allowed, limitName, retryAfterMs], [false, "blocked", 15 * MINUTE_MS]);
     }
     await world.pass(15 * MINUTE_MS);
-    assert.equal((await limiter.check(look)).allowed, true);
+    assert.equal((await limiter.check(peeked)).allowed, true);
   });
 
   test("refunds and settled reservations do not end a block", async () => {

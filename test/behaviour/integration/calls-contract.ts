@@ -205,7 +205,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     }
   });
 
-  test("a look shows the limits of a charge that was denied", async () => {
+  test("a peek shows the limits of a charge that was denied", async () => {
     const { limiter, request } = limiterOf(limitsOf(1_000).slice(0, 1));
     const limits = limitsOf(5).slice(0, 1);
     await limiter.check({ ...request, limits, cost: 6 }, { chargeDenied: true });

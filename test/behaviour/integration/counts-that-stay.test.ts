@@ -1,4 +1,4 @@
-// Promise 8, in memory and on Redis: a look changes nothing, and a count stays until it expires by itself, whichever
+// Promise 8, in memory and on Redis: a peek changes nothing, and a count stays until it expires by itself, whichever
 // limits are in force meanwhile.
 
 import assert from "node:assert/strict";
@@ -15,19 +15,19 @@ const throttle = policyOf([tokenBucket({ capacity: 3, refill: "1/d" })]);
 const burst = tokenBucket({ name: "burst", capacity: 300, refill: "10/s" });
 const daily = calendarWindow({ name: "daily", limit: 1_000, per: "day" });
 
-inEveryStore("looks", ({ check, peek, run, pass }) => {
-  test("trap 33: a look under other limits frees no caller", async () => {
+inEveryStore("peeks", ({ check, peek, run, pass }) => {
+  test("trap 33: a peek under other limits frees no caller", async () => {
     await check(throttle, 3);
-    for (const look of [() => peek(fast), () => check(fast, 0)]) {
-      assert.equal((await look()).remaining, 97);
+    for (const read of [() => peek(fast), () => check(fast, 0)]) {
+      assert.equal((await read()).remaining, 97);
       await pass(5_000);
-      assert.equal((await look()).remaining, 97, "the first look has converted nothing");
+      assert.equal((await read()).remaining, 97, "the first peek has converted nothing");
     }
     assert.equal((await check(throttle)).retryAfterMs, DAY_MS - 10_000);
   });
 
   for (const { name, limitOf, overMs } of ALGORITHMS) {
-    test(`a look drops no expired units: ${name}`, async () => {
+    test(`a peek drops no expired units: ${name}`, async () => {
       const policy = policyOf([limitOf(3)]);
       await check(policy, 3);
       await pass(overMs);

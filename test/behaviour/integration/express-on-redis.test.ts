@@ -42,7 +42,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
   async function serveTwice(
     options: Omit<RateLimitOptions, "limiter" | "key">,
     handler: RequestHandler,
-  ): Promise<{ urls: string[]; look: Limiter["peek"] }> {
+  ): Promise<{ urls: string[]; peek: Limiter["peek"] }> {
     const urls: string[] = [];
     for (let node = 0; node < 2; node += 1) {
       const limiter = createLimiter({
@@ -57,7 +57,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
       await once(server, "listening");
       urls.push(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
     }
-    return { urls, look: (request) => limiters.at(-1)!.peek(request) };
+    return { urls, peek: (request) => limiters.at(-1)!.peek(request) };
   }
 
   test("requests of one key queue across servers", async () => {
@@ -84,7 +84,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
 
   test("permits are shared and extended, and released when the client disconnects", async () => {
     let handled = 0;
-    const { urls, look } = await serveTwice({ policy: "exports" }, (_req, res) => {
+    const { urls, peek } = await serveTwice({ policy: "exports" }, (_req, res) => {
       handled += 1;
       res.write("and so on");
     });
@@ -104,13 +104,13 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     abort.abort();
     await Promise.allSettled(long.map((response) => response.text()));
     await eventually(async () => {
-      assert.equal((await look({ policy: "exports", key: "k" })).remaining, 2);
+      assert.equal((await peek({ policy: "exports", key: "k" })).remaining, 2);
     });
   });
 
   test("a failed request is refunded", async () => {
     const refundWhen: RateLimitOptions["refundWhen"] = (_req, res) => res.statusCode >= 500;
-    const { urls, look } = await serveTwice(
+    const { urls, peek } = await serveTwice(
       { policy: "orders", cost: 2, refundWhen },
       (req, res) => {
         res.sendStatus(req.method === "POST" ? 503 : 200);
@@ -123,11 +123,11 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
         [503, '"orders";r=3'],
       );
       await eventually(async () => {
-        assert.equal((await look({ policy: "orders", key: "k" })).remaining, 5);
+        assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 5);
       });
     }
     await fetch(urls[0]!);
     await fetch(urls[1]!);
-    assert.equal((await look({ policy: "orders", key: "k" })).remaining, 1);
+    assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 1);
   });
 });

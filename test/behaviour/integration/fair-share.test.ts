@@ -187,7 +187,7 @@ inEveryWorld("a fair share", (world) => {
     assert.equal(await flood(limiter, "vip"), 240);
   });
 
-  it("a look does not begin the reserve, and a denial does", async () => {
+  it("a peek does not begin the reserve, and a denial does", async () => {
     const limiter = open({ plans: { vip: [fairShare({ guaranteed: "1/s" })] } });
     await limiter.check(of("ann", 800));
     await limiter.peek({ ...of("vip"), plan: "vip" });

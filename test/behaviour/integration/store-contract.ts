@@ -134,9 +134,9 @@ export function storeContract(
       assert.equal(never.allowed, false);
       assert.equal(never.retryAfterMs, null);
       assert.equal((await check("k", 5)).remaining, 0);
-      const look = await check("k", 0);
-      assert.equal(look.allowed, true);
-      assert.equal(look.remaining, 0);
+      const peeked = await check("k", 0);
+      assert.equal(peeked.allowed, true);
+      assert.equal(peeked.remaining, 0);
       assert.equal((await peek("k")).allowed, false);
     });
 

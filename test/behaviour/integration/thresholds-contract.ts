@@ -30,7 +30,7 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
     }
   });
 
-  test("a look and a repeated id report no crossing", async () => {
+  test("a peek and a repeated id report no crossing", async () => {
     const { limiter, request } = limiterOf([quota], { thresholds });
     const asked = { ...request, cost: 80 };
     assert.deepEqual(sharesOf(await limiter.peek(asked)), []);

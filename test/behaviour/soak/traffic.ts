@@ -77,7 +77,7 @@ export class Traffic {
   }
 
   async #run(): Promise<void> {
-    const kinds = [this.#check, this.#check, this.#exhaust, this.#reserve, this.#look, this.#pass];
+    const kinds = [this.#check, this.#check, this.#exhaust, this.#reserve, this.#peek, this.#pass];
     while (!this.#isStopped) {
       const { round } = this;
       const member = this.#random.pick(this.#services.running);
@@ -133,7 +133,7 @@ export class Traffic {
     this.#book(visit, request, used - Number(request.cost), times, outcome);
   }
 
-  async #look(visit: Visit): Promise<void> {
+  async #peek(visit: Visit): Promise<void> {
     const { cost: _, ...request } = this.#sumRequest(visit);
     const call = this.#random.pick(["peek", "usage"] as const);
     const frontend = this.#frontendFor(visit, call, [request]);

@@ -23,9 +23,9 @@ inEveryWorld("time", (world) => {
       for (const stepMs of [0, 1, 700, 13, 2_000]) {
         await world.pass(stepMs);
         passedMs += stepMs;
-        const look = await limiter.peek({ ...request, cost: 4 });
-        if (!look.allowed) assert.equal(look.retryAfterMs! + passedMs, denied.retryAfterMs);
-        resets.push(look.resetAfterMs + passedMs);
+        const peeked = await limiter.peek({ ...request, cost: 4 });
+        if (!peeked.allowed) assert.equal(peeked.retryAfterMs! + passedMs, denied.retryAfterMs);
+        resets.push(peeked.resetAfterMs + passedMs);
       }
       assert.deepEqual(new Set(resets).size, 1, resets.join(" "));
       await world.pass(denied.retryAfterMs! - passedMs - 1);

@@ -156,14 +156,14 @@ async function holdRow(context: TestContext, table: string, name: string) {
 }
 
 /** Locks rows and writes them, as a batch does. Returns the time of the transaction. */
-async function lockRows(database: InPostgres, locked: string[], looks: string[] = []) {
+async function lockRows(database: InPostgres, locked: string[], peeks: string[] = []) {
   let time = 0;
   const changes = locked.map((name) => ({ name, text: "x", expires: 0 }));
   const work = (_texts: unknown, now: number) => {
     time = now;
     return { changes, sweep: 0 };
   };
-  await database.transact({ names: [...locked, ...looks], locked, isOver: false, work });
+  await database.transact({ names: [...locked, ...peeks], locked, isOver: false, work });
   return time;
 }
 
@@ -171,13 +171,13 @@ async function lockRows(database: InPostgres, locked: string[], looks: string[] 
 for (const [way, earlier] of Object.entries({ upsert: 1, "FOR UPDATE": 5 })) {
   test(`${way}: the time is read after the wait for the last lock`, async (context) => {
     const { pool } = open(context, {});
-    const cases = [{ size: 1 }, { size: 3 }, { size: 20 }, { size: 3, looks: ["look"] }];
-    for (const { size, looks } of cases) {
+    const cases = [{ size: 1 }, { size: 3 }, { size: 20 }, { size: 3, peeks: ["peek"] }];
+    for (const { size, peeks } of cases) {
       const database = new InPostgres(pool, "tidegate_counts");
       const names = Array.from({ length: size }, (_, index) => `time${10 + index}`);
       for (let count = 0; count < earlier; count += 1) await lockRows(database, names);
       const release = await holdRow(context, "tidegate_counts", names.at(-1)!);
-      const time = lockRows(database, names, looks);
+      const time = lockRows(database, names, peeks);
       const [held] = await release("SELECT date_part('epoch', clock_timestamp()) * 1e6 AS until");
       assert.ok((await time) >= held.until, `${size} rows`);
     }

@@ -254,12 +254,12 @@ class Client:
         end = time.monotonic() + max_wait
 
         def ask(hint: Json) -> Decision:
-            # A slot in a queue cannot be returned, so look first.
+            # A slot in a queue cannot be returned, so peek first.
             for request in requests_in(body) if end < math.inf else ():
                 if self._may_queue(request):
-                    look = self._decide("peek", present(**request | {"ttl": None}))
-                    if look.delay > max(end - time.monotonic(), 0):
-                        return too_late(look)
+                    peeked = self._decide("peek", present(**request | {"ttl": None}))
+                    if peeked.delay > max(end - time.monotonic(), 0):
+                        return too_late(peeked)
             return self._decide("reserve", body | hint)
 
         turn = yield from self._own.queues.wait(body, ask, end, wake)
@@ -271,8 +271,8 @@ class Client:
                 while (left := start - time.monotonic()) > 0:
                     yield left
                 # Only a key that was blocked meanwhile is denied a cost of 0.
-                looks = (self._decide("peek", present(**one | {"ttl": None, "cost": 0})) for one in requests_in(body))
-                decision = next((look for look in looks if not look.allowed), turn)
+                peeks = (self._decide("peek", present(**one | {"ttl": None, "cost": 0})) for one in requests_in(body))
+                decision = next((peeked for peeked in peeks if not peeked.allowed), turn)
             return decision
         finally:
             if decision is not turn:

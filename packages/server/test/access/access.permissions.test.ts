@@ -159,15 +159,15 @@ for (const frontend of ["HTTP", "gRPC"]) {
   test(`${frontend}: only an admin of the policy sees the override of a key`, async (context) => {
     const withVips = { ...api, overrides: [{ key: "vip-*", plan: "pro" }] };
     const send = await start(context, frontend, { policies: { "a-api": withVips } });
-    const look = async (token: string, key: string) => {
+    const peek = async (token: string, key: string) => {
       const status = await send(token, "peek", { policy: "a-api", key });
       return ["plan", "override"].filter((field) => field in status).join();
     };
     assert.deepEqual(
-      [await look("team-a", "vip-1"), await look("team-a", "k")],
+      [await peek("team-a", "vip-1"), await peek("team-a", "k")],
       ["plan,override", ""],
     );
-    assert.deepEqual([await look("check", "vip-1"), await look("check", "k")], ["plan", ""]);
+    assert.deepEqual([await peek("check", "vip-1"), await peek("check", "k")], ["plan", ""]);
   });
 
   test(`${frontend}: a rejected batch or refund changes no count`, async (context) => {

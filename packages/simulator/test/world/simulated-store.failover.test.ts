@@ -48,7 +48,7 @@ function take({ time, store }: Fixture, atMs: number, key = "a"): void {
 }
 
 /** Returns the state of a key. */
-function look({ time, store }: Fixture, atMs: number, key = "a") {
+function peek({ time, store }: Fixture, atMs: number, key = "a") {
   time.nowUs = START_US + 1_000 * atMs;
   return store.do(({ memory }: SimulatedStoreState) => memory.decide(bucket, key, 0, false));
 }
@@ -68,7 +68,7 @@ test("the promoted replica has all writes up to an instant, and none after it", 
   }
   failOver(failing, 3_000);
   for (const key of ["a", "b", "c"]) {
-    assert.deepEqual(look(failing, 3_001, key), look(whole, 3_001, key));
+    assert.deepEqual(peek(failing, 3_001, key), peek(whole, 3_001, key));
   }
   assert.deepEqual(
     [...failing.store.lostUnits],
@@ -85,12 +85,12 @@ test("several failovers lose the right writes, even after the store lost all its
   for (const atMs of [100, 900, 1_000, 1_700, 1_900]) take(failing, atMs);
   failOver(failing, 2_000);
   for (const atMs of [100, 900, 1_000, 1_700]) take(whole, atMs);
-  assert.deepEqual(look(failing, 2_000), look(whole, 2_000));
+  assert.deepEqual(peek(failing, 2_000), peek(whole, 2_000));
   take(failing, 2_050);
   failOver(failing, 2_100);
   const first = storeOf([]);
   for (const atMs of [100, 900, 1_000]) take(first, atMs);
-  assert.deepEqual(look(failing, 2_100), look(first, 2_100));
+  assert.deepEqual(peek(failing, 2_100), peek(first, 2_100));
   take(failing, 2_150);
   failing.store.leave("store-refuses");
   failing.store.comeBack("empty");
@@ -98,10 +98,10 @@ test("several failovers lose the right writes, even after the store lost all its
   failOver(failing, 2_300);
   const empty = storeOf([]);
   take(empty, 2_200);
-  assert.deepEqual(look(failing, 2_300), look(empty, 2_300));
+  assert.deepEqual(peek(failing, 2_300), peek(empty, 2_300));
   take(failing, 2_350);
   failOver(failing, 2_400);
-  assert.equal(look(failing, 2_400).remaining, 1_000);
+  assert.equal(peek(failing, 2_400).remaining, 1_000);
 });
 
 test("registrations of nodes are lost in a failover too", () => {

@@ -22,13 +22,13 @@ const MAX_ABSENT = 16;
  * Converts the states of the limits `before` to the limits `after`. A limit gets its own count back, if the key has
  * one. If the limit that it continues has more units in use, it takes over the difference. The other counts of `before`
  * become absent.
- * @param isLook whether `key` must stay as it is. Otherwise, do not use it afterwards.
+ * @param isPeek whether `key` must stay as it is. Otherwise, do not use it afterwards.
  */
 export function carryOver(
   before: readonly CompiledLimit[],
   key: State,
   after: readonly CompiledLimit[],
-  isLook = false,
+  isPeek = false,
 ): State {
   const { now } = key;
   const extras = advanceExtras(extrasOf(key), now);
@@ -47,7 +47,7 @@ export function carryOver(
       state.numbers.set(copied.numbers, state.at);
       const entries = copied.entries?.[0];
       if (entries)
-        state.entries![state.index] = isLook || copied !== own ? entries.copy() : entries;
+        state.entries![state.index] = isPeek || copied !== own ? entries.copy() : entries;
     }
     if (own !== undefined && present.includes(own)) return;
     const others = [placed, named].map((count) => {

@@ -36,7 +36,7 @@ export function freshEntries(limits: readonly CompiledLimit[]): State["entries"]
   return limits.some(hasEntries) ? limits.map(createEntries) : undefined;
 }
 
-/** Returns a copy of a key's state for a look: `peek` may advance it, and the key stays as it is. */
+/** Returns a copy of a key's state for a peek: `peek` may advance it, and the key stays as it is. */
 export function viewOf(limits: readonly CompiledLimit[], key: State): State {
   const width = widthOf(limits);
   const entries =

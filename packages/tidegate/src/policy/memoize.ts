@@ -1,6 +1,6 @@
 /**
  * Caches the result of `compute` for each object, such as a policy. `extra` must not change the result. The cache is
- * weak, except for the last object: that is compared first, which is cheaper than a look-up.
+ * weak, except for the last object: that is compared first, which is cheaper than a lookup.
  */
 export function memoize<Key extends object, Value, Extra = void>(
   compute: (key: Key, extra: Extra) => Value,

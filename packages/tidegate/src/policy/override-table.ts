@@ -1,5 +1,5 @@
 // The overrides of one policy, by exact key, IP range or pattern. The most specific one applies, until it ends.
-// A look-up and a change each cost the same, however many overrides there are.
+// A lookup and a change each cost the same, however many overrides there are.
 
 import { canonicalKey } from "../options/address-ranges.ts";
 import { optionError } from "../options/options.ts";

@@ -73,9 +73,9 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
           }
           assert.equal(checked.allowed, true);
           assert.equal(checked.delayMs, peeked.delayMs);
-          const looked = key.peek(0);
+          const peeked = key.peek(0);
           assert.deepEqual(
-            { ...looked, delayMs: checked.delayMs },
+            { ...peeked, delayMs: checked.delayMs },
             checked,
             "the state after the check",
           );

@@ -65,17 +65,17 @@ interface Event {
 /**
  * Runs a history on a clock that sometimes steps. Returns the events in true time. Checks that a store makes the same
  * decisions.
- * @param look called with the key before and after each step, and after each request.
+ * @param peek called with the key before and after each step, and after each request.
  */
 function happenings(
   limit: Limit,
   traffic: readonly Burst[],
   steps: readonly Step[],
-  look?: (key: ReturnType<typeof createOpenKey>, now: number, step: number) => void,
+  peeked?: (key: ReturnType<typeof createOpenKey>, now: number, step: number) => void,
 ): Event[] {
   const key = createOpenKey(limit);
   const stored = createTestKey([limit]);
-  // The open key moves its state with every call. In a store a look does not, but a denial does.
+  // The open key moves its state with every call. In a store a peek does not, but a denial does.
   const advanceStored = (to: number) => {
     stored.clock.setUs(to);
     stored.check(numbersOf(limit).limit + 1);
@@ -86,12 +86,12 @@ function happenings(
   traffic.forEach((burst, index) => {
     const then = instantOf(burst, limit, now);
     trueUs += then - now;
-    if (look !== undefined) advanceStored(then);
-    look?.(key, then, 0);
+    if (peeked !== undefined) advanceStored(then);
+    peeked?.(key, then, 0);
     const step = stepUs(steps[index]!, limit);
     now = then + step;
     if (step !== 0) events.push({ trueUs, cost: 0, step });
-    look?.(key, now, step);
+    peeked?.(key, now, step);
     const cost = costOf(burst, limit);
     advanceStored(now);
     for (let time = 0; time < burst.times; time += 1) {
@@ -99,7 +99,7 @@ function happenings(
       const retryAfterMs = wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000);
       assert.equal(stored.check(cost).retryAfterMs, retryAfterMs);
       if (key.take(now, cost, `p${index}.${time}`)) events.push({ trueUs, cost, step: 0 });
-      look?.(key, now, 0);
+      peeked?.(key, now, 0);
     }
   });
   return events;

@@ -30,10 +30,10 @@ test("under gossip, used units end with their own period", async () => {
   const leftAfter = async (node: number, ms: number) => {
     assert.equal(await cluster.ask(node, "api", "k", 1), 1);
     await cluster.pass(ms);
-    const looks = cluster.nodes.map((one) =>
+    const peeks = cluster.nodes.map((one) =>
       one!.limiter.peek({ policy: "api", key: "k", cost: 0 }),
     );
-    return (await Promise.all(looks)).map(({ remaining }) => remaining);
+    return (await Promise.all(peeks)).map(({ remaining }) => remaining);
   };
   await cluster.pass(1_000);
   assert.deepEqual(await leftAfter(0, 1_000), [8, 8]);

@@ -136,7 +136,7 @@ function createHolders(limit: Limit) {
         id: `p${id}`,
       });
     },
-    look: (cost: number): Decision => store.decide(policy, "k", cost, false),
+    peek: (cost: number): Decision => store.decide(policy, "k", cost, false),
   };
 }
 
@@ -166,7 +166,7 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
   fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
       const limit = concurrency(rule);
-      const { clock, acquire, change, look } = createHolders(limit);
+      const { clock, acquire, change, peek } = createHolders(limit);
       const held = new Map<number, Held>();
       for (const { thousandths, us, act, id, cost } of steps) {
         clock.setUs(
@@ -200,7 +200,7 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
             seen.extended += 1;
           }
         }
-        const { remaining, resetAfterMs } = look(0);
+        const { remaining, resetAfterMs } = peek(0);
         assert.equal(remaining, rule.limit - unitsOf(held));
         const last = Math.max(now, ...[...held.values()].map((one) => one.endsUs));
         assert.equal(resetAfterMs, Math.ceil((last - now) / 1_000));
@@ -218,7 +218,7 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
   fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, forward) => {
       const limit = concurrency(rule);
-      const { clock, acquire, change, look } = createHolders(limit);
+      const { clock, acquire, change, peek } = createHolders(limit);
       const held = new Map<number, Held>();
       let trueUs = 0;
       let lastId = 0;
@@ -226,7 +226,7 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
         const passedUs = Math.floor((thousandths * numbersOf(limit).windowUs) / 1_000) + us;
         trueUs += passedUs;
         clock.setUs(clock.now() + passedUs);
-        // A denial, unlike a look, brings the state to now.
+        // A denial, unlike a peek, brings the state to now.
         const before = acquire(0, rule.limit + 1).decision.remaining;
         const stepUs = Math.floor((stepped * numbersOf(limit).windowUs) / 1_000);
         if (stepUs < 0 || forward) clock.setUs(clock.now() + stepUs);
@@ -245,18 +245,18 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
         }
         // A step forward ends ttls early, since they are counted on that clock. A step back never does.
         if (!forward) {
-          assert.ok(look(0).remaining <= rule.limit - unitsOf(held));
+          assert.ok(peek(0).remaining <= rule.limit - unitsOf(held));
           seen.kept += held.size;
         }
         for (let units = 1; units <= rule.limit; units += 1) {
-          const { retryAfterMs } = look(units);
+          const { retryAfterMs } = peek(units);
           assert.ok(retryAfterMs !== null && retryAfterMs <= rule.ttl, `${retryAfterMs} ms`);
           if (retryAfterMs > 0) seen.waited += 1;
         }
-        assert.ok(look(0).resetAfterMs <= rule.ttl);
+        assert.ok(peek(0).resetAfterMs <= rule.ttl);
       }
       clock.advanceMs(rule.ttl);
-      assert.equal(look(rule.limit).allowed, true, "all of them are back after a ttl");
+      assert.equal(peek(rule.limit).allowed, true, "all of them are back after a ttl");
     }),
     { numRuns: 400 },
   );
@@ -266,15 +266,15 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
 
 test("concurrency: lost permits return after exactly one ttl, also after a step back of an hour", () => {
   for (const stepMs of [0, -10, -3_600_000]) {
-    const { clock, acquire, look } = createHolders(concurrency({ limit: 5, ttl: "30s" }));
+    const { clock, acquire, peek } = createHolders(concurrency({ limit: 5, ttl: "30s" }));
     for (let id = 0; id < 5; id += 1) assert.ok(acquire(id, 1).done);
     assert.equal(acquire(5, 1).done, false);
     clock.advanceMs(stepMs);
-    assert.equal(look(1).retryAfterMs, 30_000);
+    assert.equal(peek(1).retryAfterMs, 30_000);
     assert.equal(acquire(5, 1).decision.retryAfterMs, 30_000);
     clock.advanceMs(29_999);
-    assert.equal(look(1).allowed, false);
+    assert.equal(peek(1).allowed, false);
     clock.advanceMs(1);
-    assert.equal(look(5).allowed, true);
+    assert.equal(peek(5).allowed, true);
   }
 });

@@ -36,7 +36,7 @@ test("a soft limit flags the excess, and never denies", async () => {
       const seen = [decision.allowed, decision.soft, decision.remaining, decision.retryAfterMs];
       assert.deepEqual(seen, [true, flagged, remaining, 0], `${limit.algorithm}, ${cost}`);
     }
-    assert.equal((await limiter.peek(a)).soft, true, "a look flags too");
+    assert.equal((await limiter.peek(a)).soft, true, "a peek flags too");
   }
 });
 

@@ -130,8 +130,8 @@ test("the same keys in another order are the same request, until all policies ha
   const parts = [a, { policy: "api", key: "b", cost: 2 }, { policy: "web", key: "a" }];
   const [first, second, third] = parts as [typeof a, typeof a, typeof a];
   const remaining = async () => {
-    const looks = parts.map(({ policy, key }) => limiter.peek({ policy, key, cost: 0 }));
-    return (await Promise.all(looks)).map((look) => look.remaining);
+    const peeks = parts.map(({ policy, key }) => limiter.peek({ policy, key, cost: 0 }));
+    return (await Promise.all(peeks)).map((peeked) => peeked.remaining);
   };
   for (const order of [parts, [third, second, first], [second, third, first]]) {
     assert.equal((await limiter.check(order, { id: "every" })).remaining, 8);

@@ -71,7 +71,7 @@ test("a block that a node has cached for one unit denies a plan without it", asy
   assert.partialDeepStrictEqual(await limiter.check({ ...ann, plan: "flat" }), blocked);
 });
 
-test("hybrid: a look under a smaller plan does not add a lease of a larger one", async () => {
+test("hybrid: a peek under a smaller plan does not add a lease of a larger one", async () => {
   const clock = createManualClock();
   const plans = { large: [{ ...requests, limit: 1_000 }] };
   const ai = { limits: [requests], plans, coordination: "hybrid" } as const;
@@ -97,7 +97,7 @@ test("a request that waits in schedule starts no block", async () => {
   assert.equal(once.limitName, "blocked");
 });
 
-test("a look finds a plan that shares no unit with the policy's limits", async () => {
+test("a peek finds a plan that shares no unit with the policy's limits", async () => {
   const { limiter } = create({ limits: [requests], plans: { metered: [tokens] } });
   await limiter.check({ ...ann, plan: "metered", cost: { tokens: 30 } });
   assert.partialDeepStrictEqual(await limiter.peek(ann), { plan: "metered", remaining: 70 });

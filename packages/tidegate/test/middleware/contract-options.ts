@@ -26,8 +26,10 @@ export function describeOptions(serve: Serve): void {
     assert.deepEqual([login.policy, login.key, login.remaining], ["login", "user:ada", 1]);
     const api = (await (await get(server, { "x-user": "ada", "x-cost": "2" })).json()) as Decision;
     assert.deepEqual([api.policy, api.key, api.remaining], ["api", "user:ada", 1]);
-    const look = (await (await get(server, { "x-user": "ada", "x-cost": "0" })).json()) as Decision;
-    assert.deepEqual([look.allowed, look.remaining], [true, 1]);
+    const peeked = (await (
+      await get(server, { "x-user": "ada", "x-cost": "0" })
+    ).json()) as Decision;
+    assert.deepEqual([peeked.allowed, peeked.remaining], [true, 1]);
   });
 
   it("if a function returns an unknown policy, the default policy decides", async () => {

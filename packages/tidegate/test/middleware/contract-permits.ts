@@ -177,8 +177,8 @@ export function describePermits(serve: Serve): void {
     const looking = await serve({ guards: [{ ...guard, cost: 0 }] });
     const both = get(server);
     await gate.untilBegun(1);
-    const look = await get(looking);
-    assert.deepEqual([look.status, look.headers.get("ratelimit")], [200, '"exports";r=0']);
+    const peeked = await get(looking);
+    assert.deepEqual([peeked.status, peeked.headers.get("ratelimit")], [200, '"exports";r=0']);
     assert.equal(store.count("take"), 1);
     gate.open(0);
     await (await both).text();

@@ -1,4 +1,4 @@
-// Blocks, looks and changed limits through the stores around a shared store: guarded, leasing, and the fallback.
+// Blocks, peeks and changed limits through the stores around a shared store: guarded, leasing, and the fallback.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -64,12 +64,12 @@ async function askInSteps(
   const isCheck = ({ kind, noUnits }: DescriptorCall) => kind === "check" && !noUnits;
   await askEach(
     open.filter((one) => !isCheck(one)),
-    lookOrCharge,
+    peekOrCharge,
   );
   let checks = open.filter(isCheck);
   if (questions.some(({ isDenied }) => isDenied)) {
     // They take nothing, but one of them may have a longer wait.
-    await askEach(checks, look);
+    await askEach(checks, peek);
     checks = [];
   } else if (checks.length > 0) await check(limiter, checks);
   report(
@@ -81,9 +81,9 @@ async function askInSteps(
 type Ask = (limiter: Limiter, question: DescriptorCall) => NowOrLater<Decision>;
 
 const refund: Ask = (limiter, { request }) => limiter.refund(request);
-const look: Ask = (limiter, { request, noUnits }) => noUnits ?? peekBeforeCharge(limiter, request);
-const lookOrCharge: Ask = (limiter, one) =>
-  one.kind === "charge" ? chargeAfterwards(limiter, one.request) : look(limiter, one);
+const peek: Ask = (limiter, { request, noUnits }) => noUnits ?? peekBeforeCharge(limiter, request);
+const peekOrCharge: Ask = (limiter, one) =>
+  one.kind === "charge" ? chargeAfterwards(limiter, one.request) : peek(limiter, one);
 
 function check(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
@@ -100,7 +100,7 @@ async function findExhausted(
   limiter: Limiter,
   alternatives: readonly DescriptorCall[],
 ): Promise<void> {
-  const decisions = await Promise.all(alternatives.map((one) => look(limiter, one)));
+  const decisions = await Promise.all(alternatives.map((one) => peek(limiter, one)));
   if (!decisions.some(({ allowed }) => allowed)) return;
   for (const [index, question] of alternatives.entries()) {
     if (decisions[index]!.allowed) continue;

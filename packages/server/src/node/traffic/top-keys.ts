@@ -1,6 +1,6 @@
 // Finds the most frequent keys in constant memory. Source: Metwally et al., "Efficient computation of frequent
 // and top-k elements in data streams" (Space-Saving), 2005. Each key competes within one small set, as in a processor's
-// cache, so that a decision needs no look-up in a Map.
+// cache, so that a decision needs no lookup in a Map.
 
 import { type KeyDenials, vote } from "./tally.ts";
 

@@ -66,7 +66,7 @@ test("the decision names its limit", async (context) => {
 test("GetStatus returns the same decision as CheckLimit and takes nothing", async (context) => {
   const { grpc } = await startTestService(context);
   await grpc.call("CheckLimit", { policy: "login", key: "a" });
-  for (let look = 0; look < 3; look += 1) {
+  for (let peeked = 0; peeked < 3; peeked += 1) {
     const answer = withDefaults(await grpc.call("GetStatus", { policy: "login", key: "a" }));
     assert.equal(answer.allowed, true);
     assert.equal(answer.remaining, 1);

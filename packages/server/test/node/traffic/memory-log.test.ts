@@ -9,14 +9,14 @@ test("full memory is logged once, and once when there is room again", () => {
   const policy = { ...facts, onStoreFailure: "allow" } as const;
   const telemetry = new ServiceTelemetry({ api: policy, login: policy });
   const log = createLogLines();
-  const look = createMemoryLog(log, telemetry);
-  look();
+  const peek = createMemoryLog(log, telemetry);
+  peek();
   for (let turn = 0; turn < 3; turn += 1) {
     telemetry.count("memory_overflow", "login");
-    look();
+    peek();
   }
-  look();
-  look();
+  peek();
+  peek();
   assert.deepEqual(log.lines, [
     {
       level: "warn",

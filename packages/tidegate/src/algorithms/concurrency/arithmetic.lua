@@ -22,7 +22,7 @@ local function settleEnds(limit, s, at)
     return
   end
   local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
-  -- A look does not shorten the permits in Redis.
+  -- A peek does not shorten the permits in Redis.
   local latest = limit.skip and now + s[at + 3] or NEVER
   s[at + 1], s[at + 2] = min(tonumber(first), latest), min(tonumber(last), latest)
 end

@@ -31,7 +31,7 @@ export function advanceConcurrency(state: State): void {
   settleEnds(state);
 }
 
-/** Returns the permits for a look: a copy, if advanceConcurrency() would change them. */
+/** Returns the permits for a peek: a copy, if advanceConcurrency() would change them. */
 export function viewOfPermits(state: State): Permits {
   const { numbers, at, now } = state;
   const isCurrent = now < numbers[at + 1]! && numbers[at + 2]! - now <= numbers[at + 3]!;

@@ -83,7 +83,7 @@ local function slidingLog()
           free, missing = instant, missing - units
           return missing <= 0
         end)
-        -- In a look, the newest units may have no entry.
+        -- In a peek, the newest units may have no entry.
         if missing > 0 then free = s[at + 1] end
       end
       return free + limit.window - now

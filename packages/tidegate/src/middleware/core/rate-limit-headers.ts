@@ -135,7 +135,7 @@ function itemStartOf(name: string): string {
   return `${structuredString(name)};r=`;
 }
 
-/** Preformatted `;t=0` to `;t=60`. A look-up is faster than formatting. */
+/** Preformatted `;t=0` to `;t=60`. A lookup is faster than formatting. */
 const TIMES = /* @__PURE__ */ Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
 
 function limitItem(start: string, remaining: number, seconds: number | undefined): string {

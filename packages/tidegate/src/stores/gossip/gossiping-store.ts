@@ -218,11 +218,11 @@ export class GossipingStore implements StoreProtocol {
   /** Decides a request that takes nothing. */
   #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const found = this.#keys.find(policy.name, key);
-    // A look must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
+    // A peek must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
     if (found?.policy !== policy || (found.active === undefined && this.#keys.isFull))
       return this.#store.decide(policy, key, cost, consume);
     const counted = this.#keys.activate(policy.name, key);
-    // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
+    // This also gives back units that were charged for a node that is reachable again, so it comes before the peek.
     const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
     if (isCovered || !decision.allowed || cost === 0 || decision.shadow) return decision;

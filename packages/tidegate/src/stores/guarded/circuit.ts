@@ -308,7 +308,7 @@ export class Circuits {
   readonly #options: CircuitOptions;
   #all: Circuit[] = [];
   #byNode = new Map<string, Circuit[]>();
-  /** The circuit of the last look-up. */
+  /** The circuit of the last lookup. */
   #last: Circuit | undefined;
   #stopped = false;
 

@@ -94,7 +94,7 @@ export class DenialCache {
     const { askedAt, until, decision } = denial;
     // A smaller cost may be allowed, unless the key is blocked. The limit of a blocked key is reported as 0.
     if (cost < denial.cost && decision.limit > 0) return undefined;
-    // A look changes no answer: the limits may have a longer wait than the block that it found.
+    // A peek changes no answer: the limits may have a longer wait than the block that it found.
     if (denial.cost === 0 && cost > 0 && !down) return undefined;
     // `now` is before `askedAt` if the clock was stepped back.
     if (now < askedAt || now >= until) return undefined;

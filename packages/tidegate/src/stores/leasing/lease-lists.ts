@@ -41,7 +41,7 @@ export function areLeasable(parts: readonly Part[]): boolean {
   return parts.every((part) => {
     const { policy, cost } = part;
     if (!policy.leasable || isNever(policy, cost)) return false;
-    // A request of cost 0 is a look, which only the store can answer. A unit of cost 0 needs no answer.
+    // A request of cost 0 is a peek, which only the store can answer. A unit of cost 0 needs no answer.
     return cost > 0 || parts.some((one) => one.cost > 0 && nameOfKey(one) === nameOfKey(part));
   });
 }
@@ -96,13 +96,13 @@ export class LeaseLists {
     };
     if (denials.some(Boolean)) {
       // The other parts show their numbers, if their leases have any.
-      const look = (part: Part, index: number) => {
+      const peek = (part: Part, index: number) => {
         return leases[index]!.held.unitsAt(now) >= part.cost
           ? decide(leases[index]!, 0, now, 0)
           : undefined;
       };
       return uncountedOutcome(
-        parts.map((part, index) => (denials[index] ? own : look)(part, index)),
+        parts.map((part, index) => (denials[index] ? own : peek)(part, index)),
         now,
       );
     }

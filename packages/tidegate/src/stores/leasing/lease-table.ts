@@ -10,7 +10,7 @@ const WATCH_US = 1_000_000;
 
 export class LeaseTable {
   readonly #byPolicy = new Map<string, Map<string, Lease>>();
-  /** The policy of the last look-up, and its leases. With them, a check takes 6 % fewer instructions. */
+  /** The policy of the last lookup, and its leases. With them, a check takes 6 % fewer instructions. */
   #lastName: string | undefined;
   #last = new Map<string, Lease>();
   readonly #watched: Lease[] = [];

@@ -160,7 +160,7 @@ export class KeySpace {
    * Returns a copy of a key's state under the policy's limits, and changes nothing. For a missing key, this is an empty
    * state, or the shared one if there is no room.
    */
-  look(policy: Policy, key: string, now: number): State {
+  read(policy: Policy, key: string, now: number): State {
     const location =
       this.findAnywhere(policy, key) ??
       (this.hasRoom(policy, now) ? undefined : this.findAnywhere(policy, this.sharedName(key)));

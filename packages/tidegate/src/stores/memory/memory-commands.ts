@@ -54,7 +54,7 @@ export class MemoryCommands {
     const parts = [weighed(part)];
     const { policy, cost } = parts[0]!;
     if (consume && cost > 0) return this.#take({ kind: "take", parts }, now).decision;
-    const answer = this.keys.look(parts[0]!, cost, now);
+    const answer = this.keys.peek(parts[0]!, cost, now);
     const { decision } = outcomeOf(parts, [answer], now, "local");
     const { state } = answer;
     return consume ? decision : withLimits(decision, policy, state, cost);
@@ -98,7 +98,7 @@ export class MemoryCommands {
     const { policy, key } = part;
     if (this.#space.hasShared(policy, key) && !this.#space.findAnywhere(policy, key))
       throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
-    const answer = this.keys.look(part, 0, now);
+    const answer = this.keys.peek(part, 0, now);
     const { state } = answer;
     const limits = usageOf(policy, state, this.keys.holdsOf(part, now));
     const chosen = policy.choice === "" ? extrasOf(state).choice : "";
@@ -140,7 +140,7 @@ export class MemoryCommands {
         this.keys.charge(part, part.cost, now, true);
     if (allowed) return outcome;
     const after = parts.map((part, index) => {
-      const answer = this.keys.look(part, part.cost, now);
+      const answer = this.keys.peek(part, part.cost, now);
       return { ...answer, wait: answer.wait || (command.deniedUs?.[index] ?? 0) };
     });
     return outcomeOf(parts, after, now, "local");
@@ -160,7 +160,7 @@ export class MemoryCommands {
       return { ...this.#repeat(known, parts, undefined, now), done, receipts: [] };
     }
     const done = this.keys.give(part, { units: part.cost, takenAt, receipt }, now);
-    const answers = [this.keys.look(part, 0, now)];
+    const answers = [this.keys.peek(part, 0, now)];
     if (record !== undefined) {
       const recorded = new Recorded(record.id, { asked, parts, ttlUs: record.ttlUs }, answers, now);
       if (!done) recorded.status = "denied";
@@ -191,7 +191,7 @@ export class MemoryCommands {
     }
     const done = !isOver && known.status !== "denied";
     const answers = parts.map((part): PartAnswer => {
-      const answer = this.keys.look(part, part.cost, now);
+      const answer = this.keys.peek(part, part.cost, now);
       // A denial stays a denial until its record ends, even if there is room by now.
       return { ...answer, wait: done ? 0 : Math.max(answer.wait, known.expiresAt - now) };
     });
@@ -300,7 +300,7 @@ export class MemoryCommands {
 
   /** Returns the state of keys, as a peek at a cost of 0 does. */
   #standing(parts: readonly Part[], done: boolean, now: number): Outcome {
-    const answers = parts.map((part) => this.keys.look(part, 0, now));
+    const answers = parts.map((part) => this.keys.peek(part, 0, now));
     return standingOf(parts, answers, { done, at: now, source: "local" });
   }
 }

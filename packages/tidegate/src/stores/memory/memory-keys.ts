@@ -102,7 +102,7 @@ export class MemoryKeys {
   levelsOf(part: Part, now: number): KeyLevels {
     if (part.policy.thresholds === undefined) return [];
     const reserved = this.holdsOf(part, now).filter(({ node }) => node === "");
-    return mapLimits(part.policy.limits, this.look(part, 0, now).state, (limit, state) => {
+    return mapLimits(part.policy.limits, this.peek(part, 0, now).state, (limit, state) => {
       return Math.max(consumed(limit, state) - heldOf(reserved, now, startOf(limit, state)), 0);
     });
   }
@@ -153,9 +153,9 @@ export class MemoryKeys {
   }
 
   /** Answers for a cost, and changes nothing. */
-  look(part: Part, cost: number, now: number): PartAnswer {
+  peek(part: Part, cost: number, now: number): PartAnswer {
     const { policy, key } = part;
-    const state = this.space.look(policy, key, now);
+    const state = this.space.read(policy, key, now);
     if (policy.fairShare) this.commons.join(policy, state);
     const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
@@ -208,7 +208,7 @@ export class MemoryKeys {
     const isSame =
       location === undefined || sameRules(location.table.limitsOf(location.slot), policy.limits);
     // Under other limits, the permit must outlast the conversion.
-    const state = isSame ? location && stateAt(location, now) : this.space.look(policy, key, now);
+    const state = isSame ? location && stateAt(location, now) : this.space.read(policy, key, now);
     const hasPermit = (one: unknown) =>
       one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =

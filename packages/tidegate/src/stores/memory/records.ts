@@ -68,9 +68,9 @@ export class Records<Value extends Remembered<Value>> {
 
   /** Drops the oldest records while there is no room for `bytes` more, and a few that have expired. */
   #sweep(bytes: number, now: number): void {
-    for (let looked = 0; this.#list.first !== undefined; looked += 1) {
+    for (let visited = 0; this.#list.first !== undefined; visited += 1) {
       const full = this.#bytes + bytes > this.#maxBytes;
-      const isKept = !this.#sweeps || looked >= SWEEP || now < this.#list.first.expiresAt;
+      const isKept = !this.#sweeps || visited >= SWEEP || now < this.#list.first.expiresAt;
       if (!full && isKept) return;
       this.#values.delete(this.#list.first.name);
       this.#unlink(this.#list.first);

@@ -69,9 +69,9 @@ export function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
       signal,
     });
   const inUse = async (key = "ada") => {
-    const look = await limiter.peek({ ...USER, key, cost: 0 });
+    const peeked = await limiter.peek({ ...USER, key, cost: 0 });
     return Object.fromEntries(
-      look.limits.map(({ name, limit, remaining }) => [name, limit - remaining]),
+      peeked.limits.map(({ name, limit, remaining }) => [name, limit - remaining]),
     );
   };
   return { limiter, timer, budget, reports, call, inUse };

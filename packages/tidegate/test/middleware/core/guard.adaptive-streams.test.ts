@@ -15,12 +15,12 @@ async function endLate(
   { limiter, clock, store }: ReturnType<typeof createSetup>,
   end: () => Promise<unknown>,
 ) {
-  const look = () => limiter.peek({ policy: "load", key: "backend" });
-  assert.equal((await look()).remaining, 7, "the stream holds its permit");
+  const peek = () => limiter.peek({ policy: "load", key: "backend" });
+  assert.equal((await peek()).remaining, 7, "the stream holds its permit");
   clock.advanceMs(300_000);
   await end();
   await store.untilAsked("settle", 1);
-  assert.equal((await look()).limit, 9);
+  assert.equal((await peek()).limit, 9);
 }
 
 test("a long stream of Node is a fast success", async (t) => {

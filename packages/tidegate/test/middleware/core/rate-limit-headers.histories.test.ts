@@ -117,7 +117,7 @@ class History {
   /** Runs a step. Returns its decision and cost. */
   async step({ call, cost, key }: Step): Promise<[Decision, number]> {
     const request = { policy: "api", key };
-    if (call === "peek") return [await this.look(key, cost), cost];
+    if (call === "peek") return [await this.peek(key, cost), cost];
     if (!this.#holds) {
       if (call !== "settle") return [await this.limiter.check({ ...request, cost }), cost];
       const reservation = await this.limiter.reserve({ ...request, cost: 1 });
@@ -130,22 +130,22 @@ class History {
     return [permit, Math.max(cost, 1)];
   }
 
-  look(key: string, cost: number): Promise<Decision> {
+  peek(key: string, cost: number): Promise<Decision> {
     return this.limiter.peek({ policy: "api", key, cost });
   }
 
   /** Peeks at each of these times in order, and leaves the clock there, since states cannot go back. */
-  async lookAhead(looks: readonly Look[], key: string): Promise<void> {
+  async lookAhead(peeks: readonly Peek[], key: string): Promise<void> {
     const start = this.nowUs;
-    for (const { afterUs, cost, verify } of looks.toSorted((a, b) => a.afterUs - b.afterUs)) {
+    for (const { afterUs, cost, verify } of peeks.toSorted((a, b) => a.afterUs - b.afterUs)) {
       this.nowUs = start + afterUs;
-      verify(await this.look(key, cost));
+      verify(await this.peek(key, cost));
     }
   }
 }
 
 /** The expected result of a peek at `cost` after a while. */
-interface Look {
+interface Peek {
   readonly afterUs: number;
   readonly cost: number;
   readonly verify: (then: Decision) => void;
@@ -175,8 +175,8 @@ for (const [name, one] of everyKind) {
           const [decision, cost] = await history.step(step);
           const headers = rateLimitHeaders(decision, description);
           if (Object.keys(headers).length > 0) told += 1;
-          const looks = check(description, decision, cost, headers);
-          if (step.probe) await history.lookAhead(looks, step.key);
+          const peeks = check(description, decision, cost, headers);
+          if (step.probe) await history.lookAhead(peeks, step.key);
         }
         await history.limiter.close();
       }),
@@ -194,7 +194,7 @@ function check(
   decision: Decision,
   cost: number,
   headers: Headers,
-): Look[] {
+): Peek[] {
   const isBlocked = decision.limitName === "blocked";
   const isTold = !description.shadow && (description.limits.length > 0 || isBlocked);
   assert.equal("RateLimit" in headers, isTold);
@@ -213,22 +213,22 @@ function check(
     assert.ok(Number(t ?? 0) <= most);
     return [];
   }
-  const looks = t === undefined ? [] : checkMore(description, decision, cost, t);
+  const peeks = t === undefined ? [] : checkMore(description, decision, cost, t);
   const retryAfter = headers["Retry-After"];
-  if (retryAfter === undefined) return looks;
+  if (retryAfter === undefined) return peeks;
   assert.match(retryAfter, /^[1-9]\d{0,14}$/);
   assert.ok(t === undefined || Number(retryAfter) >= Number(t), "Retry-After is never before t");
   const bound = description.limits.find((limit) => limit.name === name);
   // The wait of a denied permit is a hint. That of a peek is the end of a ttl.
   if (bound?.algorithm === "concurrency" && "ttlMs" in decision) {
     assert.equal(retryAfter, "1");
-    return looks;
+    return peeks;
   }
   const verify = (then: Decision) => {
     // When a block ends, the policy's own limits apply, and may deny as well.
     assert.ok(then.allowed || (isBlocked && then.limitName !== "blocked"), "at Retry-After");
   };
-  return [...looks, { afterUs: Number(retryAfter) * 1_000_000, cost, verify }];
+  return [...peeks, { afterUs: Number(retryAfter) * 1_000_000, cost, verify }];
 }
 
 type Parsed = [string, Map<string, unknown>];
@@ -271,30 +271,30 @@ function checkMore(
   decision: Decision,
   cost: number,
   t: unknown,
-): Look[] {
+): Peek[] {
   validateSeconds(t);
   const { limitName, remaining, resetAfterMs } = decision;
   assert.ok(Number(t) <= Math.ceil(resetAfterMs / 1_000));
   const bound = description.limits.find((limit) => limit.name === limitName);
   if (bound === undefined) return [];
-  const looks: Look[] = [];
-  const look = (afterUs: number, verify: (remaining: number) => void) => {
+  const peeks: Peek[] = [];
+  const peek = (afterUs: number, verify: (remaining: number) => void) => {
     const verifySame = (then: Decision) => {
       if (then.limitName === limitName) verify(then.remaining);
     };
-    if (afterUs > 0) looks.push({ afterUs, cost: 0, verify: verifySame });
+    if (afterUs > 0) peeks.push({ afterUs, cost: 0, verify: verifySame });
   };
   if (!mayBeInHiddenDebt(bound, decision, cost)) {
-    look(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
+    peek(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
       assert.ok(then > remaining, "more at t");
     });
   }
   if (EXACT.has(bound.algorithm)) {
-    look((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
+    peek((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
       assert.ok(then <= remaining, "no more before t");
     });
   }
-  return looks;
+  return peeks;
 }
 
 const EXACT: ReadonlySet<string> = new Set([

@@ -223,9 +223,9 @@ test("several keys together: either all are charged on all nodes, or none", asyn
 test("a peek takes nothing, and returns the same decision as a check", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const { limiter } = cluster.nodes[0]!;
-  const look = await limiter.peek({ policy: "api", key: "k", cost: 10 });
-  assert.equal(look.allowed, true);
-  assert.equal(cluster.nodes[0]!.status().keys, 0, "a key that was only looked at is not counted");
+  const peeked = await limiter.peek({ policy: "api", key: "k", cost: 10 });
+  assert.equal(peeked.allowed, true);
+  assert.equal(cluster.nodes[0]!.status().keys, 0, "a key that was only peeked at is not counted");
   assert.equal((await limiter.peek({ policy: "api", key: "k", cost: 11 })).retryAfterMs, null);
   await take(cluster, 0, 10);
   await cluster.pass(600);
@@ -245,10 +245,10 @@ test("a peek that this node's allowance denies shows no more units in any limit"
     await cluster.pass(100);
   }
   await cluster.ask(0, "api", "k", 100);
-  const look = await cluster.nodes[0]!.limiter.peek({ policy: "api", key: "k" });
-  assert.deepEqual([look.allowed, look.remaining], [false, 0]);
+  const peeked = await cluster.nodes[0]!.limiter.peek({ policy: "api", key: "k" });
+  assert.deepEqual([peeked.allowed, peeked.remaining], [false, 0]);
   assert.deepEqual(
-    look.limits.map((limit) => limit.remaining),
+    peeked.limits.map((limit) => limit.remaining),
     [0, 0],
   );
   assert.ok((await remainingAt(cluster, 0, "api")) > 0, "other nodes may still spend units");

@@ -157,7 +157,7 @@ test("in a Cluster, the work for a waiting list grows with its keys, not with th
   } finally {
     Map.prototype.get = get;
   }
-  assert.ok(lookUps > 0 && lookUps < 20 * 256, `${lookUps} look-ups`);
+  assert.ok(lookUps > 0 && lookUps < 20 * 256, `${lookUps} lookups`);
 });
 
 test("blocks and cached denials answer at once while calls wait", async () => {

@@ -46,9 +46,9 @@ for (const policy of ANSWERS) {
     const { limiter, store } = createGuardedLimiter();
     await settled();
     store.set("down");
-    const looked = policy === "local" ? [true, 5, 0, "fallback"] : EXPECTED[policy];
+    const peeked = policy === "local" ? [true, 5, 0, "fallback"] : EXPECTED[policy];
     const status = await limiter.peek(request);
-    assert.deepEqual(brief(status), looked);
+    assert.deepEqual(brief(status), peeked);
     assert.deepEqual(status.limits, []);
     await assert.rejects(limiter.usage(request), { code: "STORE_UNAVAILABLE" });
     assert.deepEqual(brief(await limiter.check(request)), EXPECTED[policy]);

@@ -223,8 +223,8 @@ test("a cost above the leased units takes all of them and requests the rest", as
 test("a cost of 0 peeks at the leased units", async () => {
   const { check, limiter, store, close } = createHybridNodes([HOUR]);
   await check("k", 10);
-  const look = await check("k", 0);
-  assert.deepEqual([look.allowed, look.remaining, look.limits], [true, 90, undefined]);
+  const peeked = await check("k", 0);
+  assert.deepEqual([peeked.allowed, peeked.remaining, peeked.limits], [true, 90, undefined]);
   const peek = await limiter.peek({ policy: "api", key: "k", cost: 90 });
   assert.deepEqual([peek.allowed, peek.remaining, peek.source], [true, 90, "store"]);
   assert.deepEqual(

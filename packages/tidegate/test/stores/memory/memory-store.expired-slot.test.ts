@@ -6,7 +6,7 @@ import { createLimiter, fixedWindow, memoryStore } from "tidegate";
 
 it("an expired key is counted correctly, whichever check sweeps its slot", async () => {
   // The sweep runs at every eighth check of a known key, so one of these many offsets meets it.
-  for (let looks = 0; looks < 32; looks += 1) {
+  for (let peeks = 0; peeks < 32; peeks += 1) {
     let nowUs = 1_700_000_000_000_000;
     const limiter = createLimiter({
       policies: { api: { limits: [fixedWindow({ limit: 1, window: "1s" })] } },
@@ -14,9 +14,9 @@ it("an expired key is counted correctly, whichever check sweeps its slot", async
     });
     const request = { policy: "api", key: "k" };
     await limiter.check(request);
-    for (let look = 0; look < looks; look += 1) await limiter.peek(request);
+    for (let peeked = 0; peeked < peeks; peeked += 1) await limiter.peek(request);
     nowUs += 2_000_000;
     assert.equal((await limiter.check(request)).allowed, true);
-    assert.equal((await limiter.check(request)).allowed, false, `after ${looks} looks`);
+    assert.equal((await limiter.check(request)).allowed, false, `after ${peeks} peeks`);
   }
 });

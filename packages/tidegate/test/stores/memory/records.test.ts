@@ -59,9 +59,9 @@ test("keeps the same records as a simple list, for random histories", () => {
       for (const [now, [key, lasts, bytes]] of history.entries()) {
         const name = `r${key}`;
         list = list.filter((one) => one.name !== name);
-        for (let looked = 0; lasts > 0 && list.length > 0; looked += 1) {
+        for (let peeked = 0; lasts > 0 && list.length > 0; peeked += 1) {
           const sum = list.reduce((total, one) => total + one.bytes, bytes);
-          if (sum <= 8 && (looked >= 2 || now < list[0]!.ends)) break;
+          if (sum <= 8 && (peeked >= 2 || now < list[0]!.ends)) break;
           list.shift();
           dropped += 1;
         }

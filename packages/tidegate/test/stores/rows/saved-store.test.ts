@@ -28,7 +28,7 @@ import {
   historyArbitrary,
 } from "../../../../../test/support/histories.ts";
 import { Side } from "../../../../../test/support/history-side.ts";
-import { answerOf, asksOf, looksAfter, START_US } from "../../../../../test/support/hold-equal.ts";
+import { answerOf, asksOf, peeksAfter, START_US } from "../../../../../test/support/hold-equal.ts";
 import { withLists } from "../../../../../test/support/list-histories.ts";
 import { chance, createSeededRandom } from "../../../../../test/support/seeded-random.ts";
 import { sized } from "../../../../../test/support/size.ts";
@@ -73,7 +73,7 @@ async function compare(history: History): Promise<void> {
   for (const [index, drawn] of history.steps.entries()) {
     const step = edges.goTo(drawn);
     if (step.act === "restart") continue;
-    for (const ask of [...asksOf(step, index), ...looksAfter(step)]) {
+    for (const ask of [...asksOf(step, index), ...peeksAfter(step)]) {
       const actual = await answerOf(ask, restarted);
       assert.deepEqual(actual, await answerOf(ask, steady), `step ${index}, ${step.act}`);
     }
@@ -198,7 +198,7 @@ test("long logs and many permits are saved in short pages, and only as a whole",
   const { restarting, limiter } = open({ clock }, limits);
   const request = { policy: "api", key: "a" };
   const reserve = () => limiter.reserve(request).then(() => clock.advanceMs(1));
-  const look = () => limiter.peek({ ...request, cost: 4_500 });
+  const peek = () => limiter.peek({ ...request, cost: 4_500 });
   for (let count = 0; count < 2_500; count += 1) await reserve();
   const { saved, pages } = restarting;
   Array.from(saved.changes());
@@ -211,9 +211,9 @@ test("long logs and many permits are saved in short pages, and only as a whole",
   }
   assert.ok(pages.every((page) => page.length < 100_000));
   clock.advanceMs(3_700);
-  const expected = await look();
+  const expected = await peek();
   restarting.restart();
-  assert.deepEqual(await look(), expected);
+  assert.deepEqual(await peek(), expected);
   restarting.pages = [...restarting.saved.snapshot()].toSpliced(1, 1);
   restarting.restart();
   assert.equal(restarting.saved.size, 0);

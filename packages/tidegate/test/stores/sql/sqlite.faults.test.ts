@@ -92,7 +92,7 @@ test("the file closes with its last limiter, and a later limiter finds the count
   }
 });
 
-test("a busy file blocks neither the event loop nor a look, and a killed writer leaves nothing", async (context) => {
+test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
   const file = createFile();
   const [limiter, looker] = [1, 2].map(() => open(context, sqliteStore({ file })));
   await limiter!.check(request);

@@ -21,29 +21,29 @@ export function createQuotaKeys(
     // Only overrides need the time.
     return buckets.get(compiled)!(key, compiled.overrides.size > 0 ? nowUs() : 0);
   };
-  let looks = 0;
+  let peeks = 0;
   let secondEndsMs = 0;
   return (policy, key) => {
     const options = policies.byName.get(policy)?.definition;
     const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
     const scope = isLocal ? nodeName : options?.regions && region;
     const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
-    let lookAtMs = 0;
+    let peekAtMs = 0;
     let blockedUntilMs = 0;
-    const look = async () => {
+    const peek = async () => {
       const nowMs = timers.now();
       if (nowMs >= secondEndsMs) {
-        looks = 0;
+        peeks = 0;
         secondEndsMs = nowMs + 1_000;
       }
-      // Each earlier look in this second postpones the next by a millisecond, so that many keys do not flood the store.
-      lookAtMs = nowMs + looks++;
+      // Each earlier peek in this second postpones the next by a millisecond, so that many keys do not flood the store.
+      peekAtMs = nowMs + peeks++;
       // Only a blocked key is denied a cost of 0.
       const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
       blockedUntilMs = status?.allowed === false ? timers.now() + (status.retryAfterMs ?? 0) : 0;
     };
     const limit = () => {
-      if (timers.now() >= lookAtMs) void look();
+      if (timers.now() >= peekAtMs) void peek();
       return timers.now() < blockedUntilMs ? BLOCKED : limitOf(policy, key);
     };
     return { id, limit };

@@ -32,7 +32,7 @@ export async function watchDns(options: DnsMembersOptions): Promise<DnsMembers> 
   let isFailing = false;
   let isClosed = false;
   let cancel = (): void => undefined;
-  const look = async () => {
+  const lookUp = async () => {
     let error: Error | undefined;
     try {
       const hosts = await resolve(name.host);
@@ -43,12 +43,12 @@ export async function watchDns(options: DnsMembersOptions): Promise<DnsMembers> 
       error = thrown as Error;
     }
     if (isClosed) return;
-    cancel = timer.after(LOOKUP_INTERVAL_MS, () => void look());
+    cancel = timer.after(LOOKUP_INTERVAL_MS, () => void lookUp());
     if (isFailing === (error !== undefined)) return;
     isFailing = !isFailing;
     resolved(error, members);
   };
-  await waitAtMost(FIRST_ANSWER_MS, timer, look());
+  await waitAtMost(FIRST_ANSWER_MS, timer, lookUp());
   return {
     members: () => members,
     close() {

@@ -1,6 +1,6 @@
 -- The answers of commands that take nothing: the state of keys, a recorded answer, a permit that is held already.
 
-local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, lookAt, HAS_PERMIT, peek, onPermit, append,
+local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, peekState, HAS_PERMIT, peek, onPermit, append,
   readRecord, readPart, unpackNumbers, values = ...
 
 -- A part takes three slots in the list: for the part at index i, list[i] is the position of its key in KEYS, and
@@ -15,7 +15,7 @@ end
 local function answerStanding(status, first, last, hasCosts)
   if status then push(status) end
   for i = first, last, 3 do
-    local state = states[list[i]] or lookAt(list[i])
+    local state = states[list[i]] or peekState(list[i])
     append(state, 0, peek(state, hasCosts and list[i + 1] or 0))
   end
 end

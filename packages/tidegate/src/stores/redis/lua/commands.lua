@@ -3,7 +3,7 @@
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
   FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, ledgerOf, states,
-  stateOf, writeState, lookAt, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
+  stateOf, writeState, peekState, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
   settle, extend, addLevels, pushLevels, values = ...
 
@@ -20,7 +20,7 @@ end
 -- Like checkKey(), for a key with a block, another choice or other limits.
 local function checkAny(position, costs)
   for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-    local state = (cost > 0 and stateOf or lookAt)(position)
+    local state = (cost > 0 and stateOf or peekState)(position)
     local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and addLevels(nil, position)
     local isTaken = peek(state, cost) == 0 and cost >= 0
     pushReplyPrefix(state, not isTaken and state.ledger and heldOf(state) or 0)
@@ -98,16 +98,16 @@ local function blockKey(i, _, us)
   answerStanding(1, i, i)
 end
 
-local function look(i)
+local function peekKey(i)
   answerStanding(0, i, i, true)
 end
 
 local function readUsage(i)
-  pushReplyPrefix(lookAt(list[i]), 0, true)
+  pushReplyPrefix(peekState(list[i]), 0, true)
   answerStanding(1, i, i)
   push(0)
   local count = filled
-  heldOf(lookAt(list[i]), function(at, held)
+  heldOf(peekState(list[i]), function(at, held)
     push(at)
     push(held)
   end)
@@ -135,7 +135,7 @@ local function runCommands()
     local run = commons and letter == 't' and at == first + 3 and takeShare
       or (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
       or letter == 'e' and extend or letter == 'g' and give or letter == 'l' and leaseListed or letter == 'z' and reset
-      or letter == 'b' and blockKey or letter == 'u' and readUsage or look
+      or letter == 'b' and blockKey or letter == 'u' and readUsage or peekKey
     local levels
     for i = first, isWatched and last or 0, 3 do levels = addLevels(levels, list[i]) end
     run(first, last, unpack(list, last + 3, at - 1))

@@ -1,5 +1,5 @@
 -- For algorithms with more state than a few numbers: a log or permits, in a Redis key of their own. limit.renewed is
--- true if that key may be new, and so without an expiry. In a look, limit.skip is set: the key is then not written,
+-- true if that key may be new, and so without an expiry. In a peek, limit.skip is set: the key is then not written,
 -- and its first `skip` entries count as removed.
 
 local call = ...

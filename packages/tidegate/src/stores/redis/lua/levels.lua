@@ -1,11 +1,11 @@
 -- The levels of keys whose policies have thresholds. Twin of levelsOf() in memory/memory-keys.ts.
 
-local max, policyOf, lookAt, peek, heldOf, NO_NODE, push = ...
+local max, policyOf, peekState, peek, heldOf, NO_NODE, push = ...
 
 -- Appends the levels of a key to a list, or to a new one, and returns it; nil if there are none so far.
 local function addLevels(levels, position)
   if not policyOf[position].isWatched then return levels end
-  local state = lookAt(position)
+  local state = peekState(position)
   peek(state, 0)
   levels = levels or {}
   for i, limit in ipairs(state.limits) do

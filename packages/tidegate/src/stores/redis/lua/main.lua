@@ -29,7 +29,7 @@
 --         T  like "t", for plain limits and costs above 0 only: without arguments, or those of a reservation whose
 --            units may be given back for its ttl, without a permit or a waiter
 --         c                                                                 takes units, or charges them if denied
---         p                                                                                                  looks
+--         p                                                                                                  peeks
 --         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, position of a record
 --            that answers a denial from then on, for how many us, the instant and ttl of its hold, record   gives back
 --         s  permit id; the cost is the true one, or false                                                 settles

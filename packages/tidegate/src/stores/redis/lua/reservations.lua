@@ -1,8 +1,8 @@
 -- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
 
-local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, stateOf, lookAt, TAKEN, HAS_PERMIT, charge,
-  giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, HAS_HOLD, changeHold,
-  unpackNumbers, values = ...
+local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, stateOf, peekState, TAKEN, HAS_PERMIT,
+  charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, HAS_HOLD,
+  changeHold, unpackNumbers, values = ...
 
 -- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
 -- for the parts that an open record took. Their holds end, or with `isExtended` move to the new end of the record.
@@ -78,7 +78,7 @@ end
 
 -- Releases a permit. Returns false, and changes nothing, if the key does not hold it.
 local function release(position, permit)
-  local state = lookAt(position)
+  local state = peekState(position)
   if not state.policy.hasPermits and state.extras.isShared then return false end
   if state.policy.hasPermits and isCurrent(state) then
     -- Without the search before it, a permit and its release take a fifth less time.
@@ -109,7 +109,7 @@ end
 local function extend(first, last, permit, hasOnlyPermits)
   local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
   for i = first, last, 3 do
-    held[i] = onAnyPermit(lookAt(list[i]), 'find', permit) and onPermit(stateOf(list[i]), 'extend', permit) or nil
+    held[i] = onAnyPermit(peekState(list[i]), 'find', permit) and onPermit(stateOf(list[i]), 'extend', permit) or nil
     if not held[i] and list[i + 1] > 0 then isWhole = false end
   end
   local function extendPart(i, _, _, ttlUs, _, _, flags)

@@ -5,8 +5,8 @@
 local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, headOf, carryOver,
   HOLD_SIZE, loadLedger, refundsText, reply = ...
 
--- By position in KEYS: the state of each key once a command may have changed it, and its state for looks.
-local states, looks = { nil }, {}
+-- By position in KEYS: the state of each key once a command may have changed it, and its state for peeks.
+local states, peeked = { nil }, {}
 
 -- Returns the instant from which the numbers of a key are as if never used; 0 if no limit has one.
 local function unusedFrom(policy, s)
@@ -34,14 +34,14 @@ local function readUnusual(state)
 end
 
 -- Reads the state of a key. A missing or foreign value counts as never used.
-local function readState(position, isLook)
+local function readState(position, isPeek)
   local policy, key, value = policyOf[position], KEYS[position], values[position]
   local limits = policy.hasEntries and { unpack(policy.limits) } or policy.limits
   for i = 1, policy.hasEntries and #limits or 0 do
     -- A log and permits get the name of their Redis key. The limit is the metatable for its other fields.
     local limit = limits[i]
     if limit.suffix then
-      limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isLook and 0, renewed = false }, limit)
+      limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isPeek and 0, renewed = false }, limit)
     end
   end
   local isUsual = value and #value >= policy.length and find(value, policy.header, 1, true) == 1
@@ -59,7 +59,7 @@ local function readState(position, isLook)
   if value then reply.hasSkipped = true end
   state.s, state.extras = {}, NO_EXTRAS
   for i = 1, policy.width do state.s[i] = 0 end
-  for i = 1, policy.hasEntries and not isLook and #limits or 0 do
+  for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
     if limits[i].entries then drop(limits[i].entries) end
   end
   return state
@@ -72,12 +72,12 @@ local function stateOf(position)
   return state
 end
 
--- Returns the state of a key for a look. It may be advanced: either it is never written, or an earlier command has
+-- Returns the state of a key for a peek. It may be advanced: either it is never written, or an earlier command has
 -- changed it at this instant.
-local function lookAt(position)
-  local state = states[position] or looks[position] or readState(position, true)
+local function peekState(position)
+  local state = states[position] or peeked[position] or readState(position, true)
   -- A log or permits would skip their ended entries twice.
-  if not state.policy.hasEntries then looks[position] = state end
+  if not state.policy.hasEntries then peeked[position] = state end
   return state
 end
 
@@ -109,4 +109,4 @@ local function writeState(state)
   end
 end
 
-return states, looks, stateOf, lookAt, writeState
+return states, peeked, stateOf, peekState, writeState

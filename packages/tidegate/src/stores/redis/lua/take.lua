@@ -1,7 +1,7 @@
 -- Takes the costs of several parts, all or nothing. Twin of memory/memory-take.ts.
 
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
-  policyOf, states, looks, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
+  policyOf, states, peeked, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
   partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, recordWaiter, HAS_HOLD, changeHold,
   latestStart = ...
 
@@ -106,7 +106,7 @@ local function takeShare(i)
   local position, cost = list[i], list[i + 1]
   local policy, value = policyOf[position], values[position]
   local header, s = policy.header, nil
-  local isRead = states[position] or looks[position]
+  local isRead = states[position] or peeked[position]
   if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
     local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
     s = isUsual and readNumbers(10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }

@@ -1,4 +1,4 @@
-// A look writes nothing to a real Redis, and the expiry of a key covers its absent limits and its block.
+// A peek writes nothing to a real Redis, and the expiry of a key covers its absent limits and its block.
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -20,7 +20,7 @@ const POLICIES = [
   { ...jobs, name: "jobs" },
 ].map((limit) => policyOf([limit]));
 
-describe("looks in Redis", { skip: withoutRedis }, () => {
+describe("peeks in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
   before(async () => {
     server = await startRedis();
@@ -31,7 +31,7 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
     return /rdb_changes_since_last_save:(\d+)/.exec(await server.client.info("persistence"))![1];
   };
 
-  async function lookUnderAll(store: StoreProtocol): Promise<void> {
+  async function peekUnderAll(store: StoreProtocol): Promise<void> {
     for (const policy of POLICIES) {
       await Promise.all([
         store.decide(policy, "k", 3, false),
@@ -43,9 +43,9 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
     }
   }
 
-  test("no look writes, under any limits and at any time", async () => {
+  test("no peek writes, under any limits and at any time", async () => {
     const clock = createServerClock();
-    const store = openManualRedis(server, clock, "looks");
+    const store = openManualRedis(server, clock, "peeks");
     const passMs = (ms: number) => {
       clock.advanceMs(ms);
       return setRedisClock(server, clock.now());
@@ -59,7 +59,7 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
       for (const ms of [0, 30_000, HOUR_MS, -50 * HOUR_MS]) {
         await passMs(ms);
         const writes = await countWrites();
-        await lookUnderAll(store);
+        await peekUnderAll(store);
         assert.equal(await countWrites(), writes, `${policy.rules} after ${ms} ms`);
       }
     }
