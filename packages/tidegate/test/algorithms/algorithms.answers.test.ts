@@ -73,9 +73,9 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
           }
           assert.equal(checked.allowed, true);
           assert.equal(checked.delayMs, peeked.delayMs);
-          const peeked = key.peek(0);
+          const afterwards = key.peek(0);
           assert.deepEqual(
-            { ...peeked, delayMs: checked.delayMs },
+            { ...afterwards, delayMs: checked.delayMs },
             checked,
             "the state after the check",
           );
