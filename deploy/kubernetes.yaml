@@ -199,7 +199,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
-            # Within this time clients stop using the pod. Without it they would be rejected while the pod stops.
+            # Within this time clients stop using the pod. Without it they would be refused while the pod stops.
             preStop:
               sleep: { seconds: 5 }
           resources:

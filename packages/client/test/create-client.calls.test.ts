@@ -224,7 +224,7 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
     { expectedClients: 0 },
     { fetch, url: "unix:/a" },
     { initialPolicies: null },
-    { timeout: 1 },
+    { deadline: 1 },
   ];
   for (const options of wrong) {
     const expected = {

@@ -55,7 +55,7 @@ test("accepts the spellings of YAML that the service accepts", () => {
     limit("calendar-window, limit: 1, per: month, startsOn: 15"),
     option("overrides: [{ key: 42, blocked: true }], nearLimit: 90%"),
     option("overrides: null"),
-    "redis:\nmaxMemory: 64MiB\ngates: { web: { policy: api, key: path } }",
+    "redis:\nmaxMemory: 64MiB\nforwardAuth: { web: { policy: api, key: path } }",
     "envoy: { domains: { edge: { headers: off, descriptors: [{ key: a, value: 1 }] } } }",
   ]) {
     assert.ok(isValid(text) && validate(parse(text)), text);
@@ -84,7 +84,7 @@ test("rejects typical mistakes, as the service does", () => {
     limit("calendar-window, limit: 1, per: moth"),
     option("onStoreFailure: alow"),
     option("overrides: [{ blocked: true }]"),
-    "forwardAuth: { web: { policy: api, key: ip } }",
+    "forwardAuth: { web: { policy: api, key: address } }",
     "access: { callers: { shop: { tokenHash: hunter2, permissions: [check] } } }",
     "envoy: { domains: { edge: { descriptors: [{ key: a, descriptors: [{ kye: b }] }] } } }",
   ]) {

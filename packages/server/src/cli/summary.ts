@@ -110,9 +110,9 @@ function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
   return words.length === 0 ? "" : ` (${words.join(", ")})`;
 }
 
-/** Formats labelled lines in two columns. A label with several lines appears once. */
+/** Formats labelled lines in two columns. A label appears once, and not at all if it has no lines. */
 export function writeTable(rows: readonly TableRow[]): string {
-  const width = Math.max(...rows.map(([label]) => label.length));
+  const width = Math.max(...rows.map(([label, lines]) => (lines.length > 0 ? label.length : 0)));
   return rows
     .flatMap(([label, lines]) => {
       return lines.map((line, index) => `  ${(index === 0 ? label : "").padEnd(width)}  ${line}\n`);
