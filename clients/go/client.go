@@ -34,7 +34,7 @@ type Options struct {
 func (o Options) validate() error {
 	switch {
 	case len(o.URLs) == 0 || slices.ContainsFunc(o.URLs, func(url string) bool { return !validURL.MatchString(url) }):
-		return mistake(`URLs must be HTTP URLs such as "http://127.0.0.1:8080", without a user or a query`)
+		return mistake(`URLs must look like "http://127.0.0.1:8080", without a user or a query`)
 	case !validToken.MatchString(o.Token):
 		return mistake("Token must be printable ASCII without spaces; remove a line break at its end")
 	case o.Timeout < time.Millisecond || o.Timeout > time.Minute:

@@ -1,4 +1,4 @@
-// A Worker that allows three requests from an address, and then one a minute, over all its isolates.
+// A Worker that allows three requests from an IP address, and then one a minute, over all its isolates.
 
 import { env, waitUntil } from "cloudflare:workers";
 import { createLimiter, tokenBucket } from "tidegate";

@@ -27,7 +27,7 @@ store: memory
 #   gossip    each node decides in its memory and sends its counts to the other nodes; needs no Redis
 coordination: local
 
-# A policy has a name and one or more limits. A request is allowed if all of them allow it.
+# A policy has a name and one or more limits. A request must pass all of them.
 policies:
   api:
     limits:

@@ -38,7 +38,7 @@ spec:
     - { name: metrics, port: 8082, targetPort: metrics }
 {{- if .Values.counts.gossipSecret }}
 ---
-# Pods that exchange counts find each other here, before they are ready too: they reject a pod that it does not have.
+# Pods that exchange counts find each other here, before they are ready too: they reject a pod that is not listed.
 apiVersion: v1
 kind: Service
 metadata:

@@ -20,7 +20,7 @@ import { BLOCKED, type Policy } from "./policy/policy.ts";
  * - "lease": this node's memory, with units leased from the store.
  *
  * If the store did not answer:
- * - "fail-open": the policy allows.
+ * - "fail-open": the policy allows the request.
  * - "fail-closed": the policy denies.
  * - "fallback": this node's memory, by its share of the limits.
  *
@@ -50,7 +50,7 @@ export interface Decision {
   readonly policy: string;
   /** The key as it is counted. If it has more than 200 characters: `sha256:` and its hash. */
   readonly key: string;
-  /** Name of that limit: the one with the longest wait or, if all limits allowed, the fewest remaining units. */
+  /** Name of that limit: the one with the longest wait or, if none denied, the fewest remaining units. */
   readonly limitName: string;
   /** Its capacity, count or permits, in units. For an adaptive limit: the requests that it now allows in flight. */
   readonly limit: number;

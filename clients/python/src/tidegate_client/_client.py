@@ -101,7 +101,7 @@ class Client:
     def reserve(
         self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractContextManager[Decision]:
-        """Takes an estimate and permits, if it is allowed, and keeps them while the block runs. Its end settles."""
+        """Takes an estimate and permits if the request is allowed, and settles them when the block ends."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))
         return self._holding(lambda: self._decide("reserve", body))
 

@@ -27,7 +27,7 @@ export function readVariable({ variable, schema }: Setting, text: string) {
   return { value, messages };
 }
 
-/** Converts a string to the type that a file has. Other text stays, so that the error message can show it. */
+/** Converts a string to the type that a file has. An invalid one stays, so that the error message can show it. */
 function dataOf(text: string, type: unknown): unknown {
   if (type === "integer" && /^\d{1,15}$/.test(text)) return Number(text);
   if (type === "boolean" && /^(true|false)$/.test(text)) return text === "true";

@@ -1,5 +1,4 @@
-// The keys that forward auth and Envoy rules join from several parts. Their forms tell whether an override can ever
-// match.
+// The keys that forward auth and Envoy rules join from several parts. Their forms show if an override can ever match.
 
 import { posix } from "node:path";
 import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
@@ -37,7 +36,7 @@ export function joinedForm(source: string, policy: string, parts: readonly KeyPa
     description: `${source}, whose keys are ${names.join("|")}, as in "${example}"${remedy}`,
     fits(key, isOverride) {
       if (key.startsWith("sha256:")) return true;
-      // Forward auth replaces a missing header by "|" and the address.
+      // Forward auth replaces a missing header by "|" and the IP address.
       const texts = key.replace(/(?<=^|\|)\|(?=[\da-fu:*])/g, "").split("|");
       const star = isOverride ? texts.findIndex((text) => text.includes("*")) : -1;
       const spare = parts.length - texts.length;

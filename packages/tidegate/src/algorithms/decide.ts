@@ -22,9 +22,9 @@ export function isPlain(limit: CompiledLimit): boolean {
 }
 
 /**
- * Decides `cost` units of plain limits. Takes the cost if every limit allows and `consume` is true. A denied
+ * Decides `cost` units of plain limits. Takes the cost if every limit allows it and `consume` is true. A denied
  * request takes nothing from any limit.
- * @returns microseconds until all of them allow: 0 if allowed, Infinity for never.
+ * @returns microseconds until all of them allow the cost: 0 for now, Infinity for never.
  */
 export function decide(
   limits: readonly CompiledLimit[],
@@ -62,7 +62,7 @@ function decideEvery(
 
 /**
  * Advances the states of any limits, and returns the longest wait of the hard ones for `cost` units.
- * @param waits receives, by limit, the microseconds until it allows: 0 for now, Infinity for never.
+ * @param waits receives, by limit, the microseconds until it allows the cost: 0 for now, Infinity for never.
  */
 export function peek(
   limits: readonly CompiledLimit[],

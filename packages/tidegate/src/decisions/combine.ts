@@ -2,7 +2,7 @@
 
 import { type Decision, isCounted, type Source } from "../decision.ts";
 
-/** Of parts that all allow, the one with the lowest rank is the most restrictive. */
+/** If all parts are allowed, the one with the lowest rank is the most restrictive. */
 type Rank = (decision: Decision, index: number) => number;
 
 /** Like combineKnown(). If one part is degraded, the whole is. @param rank default: the remaining units. */

@@ -4,7 +4,7 @@ import { freshState } from "../algorithms/key-state.ts";
 import { createDecision, type Decision } from "../decision.ts";
 import { isNever, type Policy } from "../policy/policy.ts";
 
-/** Creates the decision of a policy that allows while the store is unavailable, with the numbers of an unused key. */
+/** Creates the decision of a policy that fails open, with the numbers of an unused key. */
 export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {
   // A cost above the limit is denied in any case.
   const wait = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
@@ -13,7 +13,7 @@ export function createFailOpen(policy: Policy, key: string, cost: number, now: n
 }
 
 /**
- * Creates the decision of a policy that denies while the store is unavailable. A cost of 0 and shadow mode still allow.
+ * Creates the decision of a policy that fails closed. A request with a cost of 0 or in shadow mode is still allowed.
  * @param retryMs milliseconds until the store may answer again.
  */
 export function createFailClosed(

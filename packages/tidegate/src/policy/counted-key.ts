@@ -27,11 +27,11 @@ export function isHash(counted: string): boolean {
   return counted.startsWith(HASH);
 }
 
-/** V8 stores shorter parts of a string as strings of their own. */
+/** V8 copies substrings that are shorter than this. */
 const SHORTEST_PART = 13;
 
 /**
- * Returns a copy of a key, to store it for long. V8 stores a part of a string, such as one cookie of a header, as a
+ * Returns a copy of a key, to store it for long. V8 stores a substring, such as one cookie of a header, as a
  * reference to the whole text. join() makes one flat text, which is 32 bytes smaller than a part of a copy.
  */
 export function ownCopy(key: string): string {

@@ -139,7 +139,7 @@ function joinedHash(before: number, after: number): number {
   return Math.imul(hashesBefore[before]!, HASH_PRIME) ^ hashesAfter[after]!;
 }
 
-/** @throws TidegateError INVALID_OPTION naming `field`, if the text is no key, IP range or pattern. */
+/** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */
 export function validatePattern(field: FieldName, pattern: unknown): void {
   if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_LENGTH) {
     throw optionError(field, `a key or pattern of 1 to ${MAX_LENGTH} characters`, pattern);

@@ -1,4 +1,4 @@
-// Adds to Envoy's frontend the behaviour of envoyproxy/ratelimit: its errors, metadata and metrics, /json and
+// Makes the Envoy frontend behave like envoyproxy/ratelimit: its errors, metadata and metrics, /json and
 // /healthcheck.
 
 import { ProblemError } from "../../base/problem.ts";
@@ -60,7 +60,7 @@ async function servePrometheus(
   { path = "/metrics", ...address }: NonNullable<RatelimitOptions["prometheus"]>,
 ): Promise<OpenFrontend> {
   const { metrics, timers, readiness } = context;
-  /** Scrapes at the same time share one string. */
+  /** Concurrent scrapes share one response body. */
   const write = withoutOverlap(() => metrics.write(timers, rules.read()));
   const page = get(async (_, response) => {
     sendBody(response, readiness, 200, await write(), { "Content-Type": METRICS_TYPE });

@@ -41,5 +41,5 @@ export function policyNames({ node, caller }: AdminCall): string[] {
   return [...node.control.policies.byName.keys()].filter((name) => caller.may("read", name));
 }
 
-/** Returns the time by which changes end. */
+/** Returns the time on the shared clock, by which changes expire. */
 export const nowOf = ({ node }: AdminCall) => node.sharedClock.nowMs();

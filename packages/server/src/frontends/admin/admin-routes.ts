@@ -1,4 +1,4 @@
-// The routes under /admin/v1. A caller sees the policies of its permission `read`, and changes those of `admin`.
+// The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
 
 import { countedKey, requestError, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";

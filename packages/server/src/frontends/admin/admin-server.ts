@@ -106,7 +106,7 @@ function createMetricsPage({ metrics, timers }: FrontendContext) {
     readProcess ??= watchProcess(readVersion());
     yield* await readProcess();
   });
-  // Requests at the same time share one string, so many of them cost no more.
+  // Concurrent requests share one response body, so many of them cost no more.
   return withoutOverlap(async () => {
     return { status: 200, type: METRICS_TYPE, body: await metrics.write(timers) };
   });

@@ -1,4 +1,4 @@
-// The frontend of Envoy: its rate limit service and its quota service, on the gRPC port.
+// The Envoy frontend: its rate limit service and its quota service, on the gRPC port.
 
 import { sayFirst } from "../../base/words.ts";
 import type { KeyForm } from "../../node/control/policy-rules.ts";

@@ -43,7 +43,7 @@ const batchBody = resource("BatchRequest", {
   ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
   timeoutMs: optionalOf(
     v.number("a number"),
-    `The caller's timeout. From ${PATIENT_MS} on, allow waits up to 50 ms for a permit`,
+    `The caller's timeout. From ${PATIENT_MS} on, guard waits up to 50 ms for a permit`,
   ),
 });
 

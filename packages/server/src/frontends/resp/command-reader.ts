@@ -6,7 +6,7 @@ import { isAscii, isUtf8 } from "node:buffer";
 /** The largest command, as for the header of an HTTP request. */
 export const MAX_COMMAND_BYTES = 16_384;
 const MAX_ARGUMENTS = 256;
-/** V8 stores a longer part of a string as a reference to the whole, so a stored key would keep its whole packet. */
+/** V8 stores a longer substring as a reference to the whole, so a stored key would keep its whole packet. */
 const MAX_SLICE = 12;
 
 const ARRAY = 0x2a;

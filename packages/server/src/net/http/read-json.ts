@@ -59,7 +59,7 @@ function wrong(path: FieldPath, expected: string | undefined, value: unknown): E
   return new ProblemError("invalid-request", `The body must be ${expected}, got ${got}`);
 }
 
-/** Returns the value of a string in JSON. If it is none, returns the text, which readJson then rejects. */
+/** Parses JSON. Returns invalid JSON as it is, which readJson then rejects. */
 export function jsonOrText(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -41,7 +41,7 @@ export type Method = {
   readonly isPublic?: true;
   /** Receives the reason if a call is rejected for its credentials before its message is read. */
   readonly rejected?: (reason: string) => void;
-  /** Returns the answer to a unary message that is too large, for a proxy that would allow after an error. */
+  /** Returns the answer to a unary message that is too large, for a proxy that fails open after an error. */
   readonly fallback?: (reason: string) => Buffer;
 } & (
   | {

@@ -72,7 +72,7 @@ export class PolicyBuild {
     // A new file must work alone, even if a change replaces its policy for now.
     const ofNewFile = isNewFile && file ? yield* this.#prepare(file.definition, rules) : undefined;
     this.policy = (yield* this.#prepareChanged()) ?? ofNewFile;
-    // An older file has passed the frontends before.
+    // The frontends have already checked an older file.
     if (file !== undefined)
       this.policy ??= yield* compile(name, file.definition).addOverridesOf(file);
     // Overrides of the file may have ended.

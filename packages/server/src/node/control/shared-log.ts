@@ -137,7 +137,7 @@ export class SharedLog implements LogReplica {
           .catch(reject("Nothing was changed"));
         const seen = this.#head();
         const changes = await this.#run(changesOf(this.log));
-        // An update without changes takes a time too, so that later changes follow it whatever their node's clock
+        // An update without changes gets a timestamp too, so that later changes follow it whatever their node's clock
         // shows.
         const lastAt = changes[0]?.at ?? this.log.nextTime(this.#options.sharedClock.nowMs());
         const head = { ...seen, lastAt };

@@ -70,7 +70,7 @@ const schema = {
   store: optional(checked(validateStore, { type: "string", pattern: "^memory$|:" }), {
     default: "memory",
     description:
-      "the place of the counts: [`memory` or a Redis](redis.md#urls-tls-cluster-and-sentinel)",
+      "where the counts are stored: [`memory` or a Redis](redis.md#urls-tls-cluster-and-sentinel)",
   }),
   redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
   coordination: optional(word(COORDINATIONS), {
@@ -93,7 +93,7 @@ const schema = {
 
 /**
  * After the load, `redis.tls` has the contents of its files. The store does not follow them, so a reload must report
- * other strings as a changed setting.
+ * new contents as a changed setting.
  */
 export type StoreSettings = SectionOf<typeof schema>;
 type WithPolicies = StoreSettings & { readonly policies: Readonly<Record<string, PolicyOptions>> };

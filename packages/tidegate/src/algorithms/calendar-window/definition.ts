@@ -130,7 +130,7 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
 
 /**
  * Creates a calendar window: at most `limit` units per day, week, month or year, in the local time of a time zone.
- * Bursts on both sides of a boundary can allow 2 × limit within one window's length.
+ * Bursts on both sides of a boundary can take 2 × limit within one window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function calendarWindow(

@@ -38,7 +38,7 @@ export function viewOfPermits(state: State): Permits {
   return isCurrent ? permitsOf(state) : permitsOf(state).copy();
 }
 
-/** Keeps the rest of all ttls after the wall clock was changed by `us`. */
+/** Preserves the remaining ttls after the wall clock was changed by `us`. */
 export function followClockConcurrency(state: State, us: number): void {
   const permits = permitsOf(state);
   permits.followClock(us);

@@ -129,7 +129,7 @@ export function waitFairShare(
   return Math.min(wait, untilFull, Math.max(untilCovered(limit, amounts, amount), untilFree));
 }
 
-/** Takes `cost` units, which must be allowed. Returns whether the guarantee paid. */
+/** Takes `cost` units, which must be available. Returns whether the guarantee paid. */
 export function takeFairShare(limit: FairShareLimit, state: State, cost: number): boolean {
   const { numbers, at } = state;
   const amounts = read(limit, state);

@@ -27,7 +27,7 @@ export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
 
 /**
  * Creates a fixed window: at most `limit` units per window. Windows are aligned to the epoch, so "1w" starts on
- * Thursdays; calendarWindow() has weeks and months. Bursts on both sides of a boundary can allow 2 × limit within one
+ * Thursdays; calendarWindow() has weeks and months. Bursts on both sides of a boundary can take 2 × limit within one
  * window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */

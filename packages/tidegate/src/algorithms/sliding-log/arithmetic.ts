@@ -78,7 +78,7 @@ export function takeSlidingLog(state: State, cost: number, from = state.now): vo
 /**
  * Takes `units` even if they are not available. In a full log, they share one extra entry, whose time moves on with
  * every charge. The entries of allowed requests stay, because refunds find them by time. A full soft log goes on
- * allowing, so it moves no entry: the units of each step share one at its end.
+ * allowing requests, so it moves no entry: the units of each step share one at its end.
  */
 export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
   const { numbers, at, now } = state;

@@ -209,7 +209,7 @@ function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
   });
 }
 
-/** Lowers all units in proportion until they fit a limit. None falls to 0, which a used-up limit would allow. */
+/** Lowers all units in proportion until they fit a limit. None falls to 0, which even a used-up limit would allow. */
 function lower(cost: CallCost, { unit = "", limit, soft }: LimitDescription): CallCost {
   const part = !soft && limit > 0 && cost[unit]! > limit ? limit / cost[unit]! : 1;
   return mapUnits(cost, (amount) => amount && Math.max(Math.round(amount * part), 1));

@@ -39,7 +39,7 @@ const MAX_TIMEOUT_ROUNDS = 2;
 /** Follow-up requests to one node in a round, if its counts do not fit one message. */
 const MAX_FOLLOW_UPS = 16;
 
-/** Nodes that are unreachable and that a joining node asks in each round. */
+/** Unreachable nodes that a joining node asks in each round. */
 const MAX_PROBES = 16;
 
 /** Longest wait for a confirmation when the node leaves. */
@@ -138,7 +138,7 @@ export class Gossiper {
     peers.refresh(now);
     this.#followUps.clear();
     if (this.#isOpen) {
-      // Also ask nodes that are unreachable, and own addresses that may belong to another node by now.
+      // Also ask unreachable nodes, and own addresses that may belong to another node by now.
       const unreachable = this.#chooseRandom(
         peers.unreachable(),
         cluster.hasJoined ? 1 : MAX_PROBES,
@@ -312,7 +312,7 @@ export class Gossiper {
   /**
    * Returns when this node wrote the message with a given timestamp; -Infinity if it wrote none. The answer to it was
    * written later, so the ages in the answer are counted from this time. Counted from its arrival, slow messages would
-   * look too recent, and a node that has stopped would never be unreachable.
+   * look too recent, and a node that has stopped would never count as unreachable.
    */
   #timeOf(timestamp: number): number {
     const time = this.#timestampZero + timestamp;

@@ -1,5 +1,5 @@
 // Keeps a store from getting more calls than it can answer in time: it would then seem to be down, and its limits would
-// be off. Further calls wait, those of quiet keys first. A call that finds no turn within its timeout is shed.
+// be off. Further calls wait, those of quiet keys first. A call that gets no turn within its timeout is shed.
 
 import { OVERLOADED } from "../../errors.ts";
 import type { Thenable } from "../../ports/eventual.ts";

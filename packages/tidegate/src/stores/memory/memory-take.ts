@@ -35,7 +35,7 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
   return located;
 }
 
-/** Writes the wait of each part into `located`. Returns whether all parts allow. */
+/** Writes the wait of each part into `located`. Returns whether all parts are allowed. */
 function findWaits(
   keys: MemoryKeys,
   { parts, deniedUs, waiter }: Take,

@@ -301,7 +301,7 @@ export class InRedis implements StoreProtocol {
     await connected;
   }
 
-  /** Pings all shards before a timeout runs: each needs the script, and ioredis connects with the first call. */
+  /** Pings all shards before a timeout begins: each needs the script, and ioredis connects with the first call. */
   async #connectToNodes(): Promise<void> {
     const { prefix } = this.#options;
     if (this.nodeOf === undefined)

@@ -55,7 +55,7 @@ export function recordKey(name: string, id: string): string {
   return `${name}:id:${nameOf(id)}`;
 }
 
-/** Returns a short text for use in a name. Different strings get different results. */
+/** Returns a short string for use in a name. Different strings get different results. */
 function nameOf(text: string): string {
   return escapeText(countedKey(text));
 }

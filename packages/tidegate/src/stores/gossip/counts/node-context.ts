@@ -32,7 +32,7 @@ export interface NodeContext {
 export interface GroupView {
   /** Number of reachable nodes, including this one. */
   reachable: number;
-  /** Number of all nodes, including this one and those that are unreachable. */
+  /** Number of all nodes, including this one and the unreachable ones. */
   nodes: number;
   /** Number of nodes with recent counts, including this one. */
   fresh: number;

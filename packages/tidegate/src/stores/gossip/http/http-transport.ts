@@ -95,7 +95,7 @@ export interface HttpTransport extends Transport {
    */
   setTls(tls: Omit<PeerTls, "name">): void;
   readonly port: number;
-  /** Returns why nothing comes from a peer that is unreachable; undefined if nothing was sent to it yet. */
+  /** Returns why nothing comes from an unreachable peer; undefined if nothing was sent to it yet. */
   whyUnreachable(address: string): string | undefined;
   /**
    * Sends a request of the application to the `serve` handler of a peer, and returns the response; 16 MiB each at most.

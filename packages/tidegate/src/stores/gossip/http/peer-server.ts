@@ -18,7 +18,7 @@ export const UNLISTED = 403;
 /** Size of the largest request of the application, and of the largest response. */
 export const MAX_REQUEST_BYTES = 16_777_216;
 
-/** Answers a request of the application on another node. If it rejects, the request is rejected. */
+/** Answers a request of the application on another node. If the promise rejects, the request fails. */
 export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
 const INVALID = "the peer rejects the messages of this node: does it have the same secret?";
@@ -136,7 +136,7 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
     };
     return use(identity);
   } catch (error) {
-    // The message does not show the strings: one is the key.
+    // The message does not show the values: one is the private key.
     const expected = `cert, key and ca in PEM: ${messageOf(error)}`;
     throw invalid({ path: ["tls"], expected }, "INVALID_OPTION", error);
   }

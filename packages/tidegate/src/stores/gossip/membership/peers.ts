@@ -142,7 +142,7 @@ export class Peers {
     return regions;
   }
 
-  /** Addresses of the nodes that are unreachable. */
+  /** Addresses of the unreachable nodes. */
   unreachable(): string[] {
     const unreachable = [...this.#peers.values()].filter((peer) => !isReachable(peer));
     return unreachable.map(({ address }) => address);
@@ -169,7 +169,7 @@ export class Peers {
     return region === replica.own.region ? unreachableAfterUs : farUnreachableAfterUs;
   }
 
-  /** Whether there is a node that calls itself by this address, reachable or unreachable. */
+  /** Whether there is a node that calls itself by this address, reachable or not. */
   #wasSeen(address: string): boolean {
     return (this.#peers.get(address)?.instance ?? "") !== "";
   }

@@ -15,7 +15,7 @@
 //   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
 //   register: version less the one before; id less the one before (signed);
 //     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
-//     if the version is the id: policy (0 and a string, or the number of an earlier text), key, later writes in
+//     if the version is the id: policy (0 and a string, or the number of an earlier string), key, later writes in
 //     versions, life (byte); age in ms; units (signed), demand (byte), levels (bytes);
 //     if long: resets, number of windows; for each its age in ms, and 0 if all units belong to it, or else its
 //     units + 1 and those of the window before

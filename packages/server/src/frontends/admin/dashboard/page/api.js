@@ -49,7 +49,8 @@ export async function call(path, { method = "GET", body, read = "json" } = {}) {
 export const isAccessProblem = (problem) => problem?.status === 401 || problem?.status === 403;
 
 /**
- * Polls a resource while the tab is visible, until access is rejected. Keeps the last data if a request fails.
+ * Polls a resource while the tab is visible, until the service rejects the caller. Keeps the last data if a request
+ * fails.
  * @template T
  * @param {string} path
  * @param {unknown} version a new value causes a request at once

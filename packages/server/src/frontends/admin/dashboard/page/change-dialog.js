@@ -1,4 +1,4 @@
-// The dialog around every form: asks for the reason, sends the change, and shows a rejection.
+// The dialog around every form: asks for the reason, sends the change, and shows why it was rejected.
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { call } from "./api.js";

@@ -1,4 +1,4 @@
-// Asks for a token after the service has rejected access.
+// Asks for a token after the service has rejected the caller.
 
 import { hasToken, setToken } from "./api.js";
 import { PageHead, ProblemNotice, withFields } from "./components.js";
