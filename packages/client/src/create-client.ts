@@ -38,7 +38,7 @@ export function createClient<Name extends string = string>(options: ClientOption
   };
   const clock = createSystemClock();
   const waiting: Turns = new Turns(calls, { timer, clock }, createQueuePositions());
-  return {
+  const client: Limiter = {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
     usage: readingAll(createTiming().scheduler, (request) => {
@@ -76,6 +76,7 @@ export function createClient<Name extends string = string>(options: ClientOption
       return closed;
     },
   };
+  return client as Limiter<Name>;
 }
 
 /** Repeats a change for the fallback, which rejects it if it has no counts of that policy. */

@@ -107,11 +107,11 @@ export function compileWith<Options extends OptionRules, Compiled extends LimitB
 }
 
 /** Options of all limits. */
-export interface NamedOptions {
+export interface NamedOptions<Unit extends string = string> {
   /** Name in decisions and headers; derived from the policy's name by default. */
   readonly name?: string | undefined;
   /** The unit that it counts, such as "tokens", if a request has a cost for each unit. By default it counts 1 then. */
-  readonly unit?: string | undefined;
+  readonly unit?: Unit | undefined;
 }
 
 /** The rule of `name` and `unit`. */
@@ -122,7 +122,7 @@ export const NAME: OptionRule<string | undefined> = {
 };
 
 /** Options of limits that can be soft. */
-export interface SoftOptions extends NamedOptions {
+export interface SoftOptions<Unit extends string = string> extends NamedOptions<Unit> {
   /**
    * Never denies. Requests beyond the limit are allowed with `decision.soft`. A window or a log counts them in full; a
    * bucket only gives the units that it has left.

@@ -52,7 +52,7 @@ export const DURATION: OptionRule<number> = {
 export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };
 
 /** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */
-export interface WindowOptions extends SoftOptions {
+export interface WindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
   /** Units per window. */
   readonly limit: number;
   /** A duration such as "60s" or "15m". A number means milliseconds. */

@@ -6,7 +6,7 @@ import { DURATION, RATE } from "../number-options.ts";
 import { type TokenBucketOptions, tokenBucket } from "../token-bucket/definition.ts";
 
 /** `rate` in the long run, and bursts at `upTo` for the time `for`: `{ rate: "100/s", upTo: "150/s", for: "5s" }`. */
-export interface BurstOptions extends NamedOptions {
+export interface BurstOptions<Unit extends string = string> extends NamedOptions<Unit> {
   /** Rate in the long run, such as "100/s". */
   readonly rate: string;
   /** Rate during a burst, such as "150/s". */
@@ -42,10 +42,11 @@ export const BURST_WORDS = {
  * holds one second of it, here 150 units.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function burst(
-  options: BurstOptions,
-): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
-  const { rate, upTo, for: forUs, name, unit } = readOptions("burst", BURST.options, options);
+export function burst<Unit extends string = never>(
+  options: BurstOptions<Unit>,
+): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions<NoInfer<Unit>>)[] {
+  const { rate, upTo, for: forUs, name } = readOptions("burst", BURST.options, options);
+  const { unit } = options;
   const ratePerUs = rate.units / rate.periodUs;
   const upToPerUs = upTo.units / upTo.periodUs;
   if (upToPerUs <= ratePerUs) {

@@ -22,7 +22,7 @@ import {
 } from "./calendar.ts";
 
 /** At most `limit` units per day, week, month or year. */
-export interface CalendarWindowOptions extends SoftOptions {
+export interface CalendarWindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
   /** Units per window. */
   readonly limit: number;
   /** Length of a window. */
@@ -133,9 +133,9 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
  * Bursts on both sides of a boundary can take 2 × limit within one window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function calendarWindow(
-  options: CalendarWindowOptions,
-): { readonly algorithm: "calendar-window" } & CalendarWindowOptions {
+export function calendarWindow<Unit extends string = never>(
+  options: CalendarWindowOptions<Unit>,
+): { readonly algorithm: "calendar-window" } & CalendarWindowOptions<NoInfer<Unit>> {
   compileWith(CALENDAR_WINDOW, "calendarWindow", options);
   return { algorithm: "calendar-window", ...options };
 }

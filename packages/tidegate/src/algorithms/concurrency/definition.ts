@@ -11,7 +11,7 @@ import { DURATION, MAX_ENTRIES, unitsOption } from "../number-options.ts";
 import type { ConcurrencyLimit } from "./arithmetic.ts";
 
 /** At most `limit` units held at once. A permit expires after `ttl`, e.g. "30s", unless it is extended. */
-export interface ConcurrencyOptions extends NamedOptions {
+export interface ConcurrencyOptions<Unit extends string = string> extends NamedOptions<Unit> {
   /** Units that may be held at once, up to 1,000,000. */
   readonly limit: number;
   /** Time until a permit expires unless it is extended, such as "30s". A number means milliseconds. */
@@ -47,9 +47,9 @@ export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {
  * permit that is neither settled nor extended expires after its `ttl`.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function concurrency(
-  options: ConcurrencyOptions,
-): { readonly algorithm: "concurrency" } & ConcurrencyOptions {
+export function concurrency<Unit extends string = never>(
+  options: ConcurrencyOptions<Unit>,
+): { readonly algorithm: "concurrency" } & ConcurrencyOptions<NoInfer<Unit>> {
   compileWith(CONCURRENCY, "concurrency", options);
   return { algorithm: "concurrency", ...options };
 }

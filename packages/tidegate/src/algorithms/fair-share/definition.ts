@@ -14,7 +14,7 @@ import { MAX_FILL_US } from "../token-bucket/arithmetic.ts";
 import type { FairShareLimit } from "./arithmetic.ts";
 
 /** One bucket for all keys of a policy. A plan or an override sets only `weight` and `guaranteed`. */
-export interface FairShareOptions extends NamedOptions {
+export interface FairShareOptions<Unit extends string = string> extends NamedOptions<Unit> {
   /** Units in the common bucket, up to 1,000,000,000. Required in the policy's own `limits`. */
   readonly capacity?: number | undefined;
   /** The rate that all keys share, such as "1000/s". Required in the policy's own `limits`. */
@@ -91,9 +91,9 @@ export const FAIR_SHARE_WORDS: AlgorithmWords<typeof FAIR_SHARE> = {
  * share it by their weights. Keys must be authenticated, because each new key gets a share.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function fairShare(
-  options: FairShareOptions,
-): { readonly algorithm: "fair-share" } & FairShareOptions {
+export function fairShare<Unit extends string = never>(
+  options: FairShareOptions<Unit>,
+): { readonly algorithm: "fair-share" } & FairShareOptions<NoInfer<Unit>> {
   compileWith(FAIR_SHARE, "fairShare", options);
   return { algorithm: "fair-share", ...options };
 }

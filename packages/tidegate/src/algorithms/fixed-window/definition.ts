@@ -31,9 +31,9 @@ export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
  * window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function fixedWindow(
-  options: WindowOptions,
-): { readonly algorithm: "fixed-window" } & WindowOptions {
+export function fixedWindow<Unit extends string = never>(
+  options: WindowOptions<Unit>,
+): { readonly algorithm: "fixed-window" } & WindowOptions<NoInfer<Unit>> {
   compileWith(FIXED_WINDOW, "fixedWindow", options);
   return { algorithm: "fixed-window", ...options };
 }

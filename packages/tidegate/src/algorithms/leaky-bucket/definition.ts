@@ -14,7 +14,7 @@ import { validateBucket } from "../token-bucket/definition.ts";
 import type { LeakyBucketLimit } from "./arithmetic.ts";
 
 /** Lets units pass at `rate`, e.g. "10/s", while up to `queue` units wait. */
-export interface LeakyBucketOptions extends NamedOptions {
+export interface LeakyBucketOptions<Unit extends string = string> extends NamedOptions<Unit> {
   /** Steady rate at which units pass, such as "10/s". */
   readonly rate: string;
   /** Units that may wait for their turn. Further requests are denied. */
@@ -57,9 +57,9 @@ export const LEAKY_BUCKET_WORDS: AlgorithmWords<typeof LEAKY_BUCKET> = {
  * the time to wait in `decision.delayMs`; if `queue` units are waiting already, it is denied.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function leakyBucket(
-  options: LeakyBucketOptions,
-): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions {
+export function leakyBucket<Unit extends string = never>(
+  options: LeakyBucketOptions<Unit>,
+): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions<NoInfer<Unit>> {
   compileWith(LEAKY_BUCKET, "leakyBucket", options);
   return { algorithm: "leaky-bucket", ...options };
 }

@@ -34,9 +34,9 @@ export const SLIDING_LOG_WORDS: AlgorithmWords<typeof SLIDING_LOG> = {
  * for each instant at which units were taken, so a key needs memory for up to `limit` entries.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function slidingLog(
-  options: WindowOptions,
-): { readonly algorithm: "sliding-log" } & WindowOptions {
+export function slidingLog<Unit extends string = never>(
+  options: WindowOptions<Unit>,
+): { readonly algorithm: "sliding-log" } & WindowOptions<NoInfer<Unit>> {
   compileWith(SLIDING_LOG, "slidingLog", options);
   return { algorithm: "sliding-log", ...options };
 }

@@ -24,9 +24,9 @@ export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
  * than 2 × limit.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function slidingWindow(
-  options: WindowOptions,
-): { readonly algorithm: "sliding-window" } & WindowOptions {
+export function slidingWindow<Unit extends string = never>(
+  options: WindowOptions<Unit>,
+): { readonly algorithm: "sliding-window" } & WindowOptions<NoInfer<Unit>> {
   compileWith(SLIDING_WINDOW, "slidingWindow", options);
   return { algorithm: "sliding-window", ...options };
 }

@@ -14,7 +14,7 @@ import { RATE, unitsOption } from "../number-options.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US, type TokenBucketLimit } from "./arithmetic.ts";
 
 /** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
-export interface TokenBucketOptions extends SoftOptions {
+export interface TokenBucketOptions<Unit extends string = string> extends SoftOptions<Unit> {
   /** The largest burst, in units. A new key starts with all of them. */
   readonly capacity: number;
   /** Rate at which units come back, such as "10/s" or "100/15m". */
@@ -50,9 +50,9 @@ export const TOKEN_BUCKET_WORDS: AlgorithmWords<typeof TOKEN_BUCKET> = {
  * length t it allows at most capacity + rate × t.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function tokenBucket(
-  options: TokenBucketOptions,
-): { readonly algorithm: "token-bucket" } & TokenBucketOptions {
+export function tokenBucket<Unit extends string = never>(
+  options: TokenBucketOptions<Unit>,
+): { readonly algorithm: "token-bucket" } & TokenBucketOptions<NoInfer<Unit>> {
   compileWith(TOKEN_BUCKET, "tokenBucket", options);
   return { algorithm: "token-bucket", ...options };
 }

@@ -1,0 +1,84 @@
+// Types by which the compiler checks the policy, the plan and the units of a request.
+//
+// One rule holds throughout: a literal must be a known name, and a value of the type `string` is checked at run time.
+// To tell the two apart, each call infers the types of its request. `string extends Given` is true only for `string`.
+
+import type { Limit } from "../algorithms/algorithms.ts";
+import type { CheckRequest, Cost } from "./request.ts";
+
+/** One policy, as the compiler knows it: `{ policy: "chat"; plan: "pro"; cost: number | { tokens?: number } }`. */
+export interface KnownNames<Name extends string = string> {
+  readonly policy: Name;
+  readonly plan: string;
+  readonly cost: Cost;
+}
+
+/** Reads the type of the option `policies`. The result is a union, with the KnownNames of each policy. */
+export type NamesOf<Policies> = Extract<
+  {
+    [Name in keyof Policies & string]: {
+      policy: Name;
+      plan: Keys<Field<Policies[Name], "plans">>;
+      cost: CostIn<Field<Item<LimitLists<Policies[Name]>>, "unit"> & string>;
+    };
+  }[keyof Policies & string],
+  KnownNames
+>;
+
+type LimitLists<Policy> =
+  | Field<Policy, "limits">
+  | Values<Field<Policy, "plans">>
+  | Field<Item<Field<Policy, "overrides">>, "limits">;
+
+// These apply to each member of a union, and give `never` if there is nothing to read.
+type Field<T, Name> = T extends object ? T[Name & keyof T] : never;
+type Keys<T> = T extends object ? `${keyof T & (string | number)}` : never;
+type Values<T> = T extends object ? T[keyof T] : never;
+type Item<T> = T extends readonly (infer Element)[] ? Element : never;
+
+/** The known names if `Given` is a literal; otherwise any string. */
+export type OneOf<Known extends string, Given> = string extends Given ? Given : Known;
+
+/** The plans and units of a policy; of all policies if its name is a `string`, or is left out. */
+export type NamesIn<Names extends KnownNames, Policy extends string> = [Policy] extends [never]
+  ? Names
+  : Names & { readonly policy: Policy };
+
+/** A cost in these units. Without any, a literal must be a number. */
+export type CostIn<Unit extends string> = string extends Unit
+  ? Cost
+  : number | { readonly [Name in [Unit] extends [never] ? "(no unit)" : Unit]?: number };
+
+/**
+ * A {@link KeyRequest} with known names. `Policy` and `Plan` are inferred from the request. It needs a `policy` if the
+ * limiter has no `Default`.
+ */
+export type KnownKey<
+  Names extends KnownNames,
+  Default,
+  Policy extends string,
+  Plan extends string,
+> = {
+  readonly policy?: Names["policy"] | OneOf<never, Policy> | undefined;
+  readonly key: string;
+  readonly plan?: OneOf<NamesIn<Names, Policy>["plan"], Plan> | undefined;
+  readonly limits?: readonly Limit[] | undefined;
+} & ([Default | OneOf<never, Policy>] extends [never] ? { readonly policy: unknown } : unknown);
+
+/** A {@link CheckRequest} with known names. If it has `Limits` of its own, its cost may have any unit. */
+export type KnownRequest<
+  Names extends KnownNames,
+  Default,
+  Policy extends string,
+  Plan extends string,
+  Limits,
+> = KnownKey<Names, Default, Policy, Plan> & {
+  readonly limits?: Inferred<Limits> | undefined;
+  readonly cost?: ([Limits] extends [never] ? NamesIn<Names, Policy>["cost"] : Cost) | undefined;
+  readonly priority?: CheckRequest["priority"];
+};
+
+export type OneOrMany<T> = T | readonly T[];
+
+/** Lets the compiler infer `T` from a value, but adds no member to its type. So a misspelt option stays an error. */
+export type Inferred<T> = [T] extends [never] ? T : NonNullable<unknown>;
