@@ -68,7 +68,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
     "tidegate",
     "tidegate/gossip",
     "tidegate/internal",
-    "tidegate/internal/saved-store",
+    "tidegate/internal/service",
     "tidegate/internal/redis",
     "tidegate-quota",
     "tidegate/redis",

@@ -153,7 +153,11 @@ export const LAYERS: readonly Layer[] = [
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   { files: ["opentelemetry/"], may: [...DOWN, "runtime/"], packages: [] },
-  { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/", "runtime/"], packages: [] },
+  {
+    files: ["internal.ts", "internal-service.ts"],
+    may: [...DOWN, "calls/", "stores/", "runtime/"],
+    packages: [],
+  },
   {
     files: ["index.ts"],
     may: [

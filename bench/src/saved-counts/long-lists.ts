@@ -2,7 +2,7 @@
 
 import { concurrency, createLimiter, manualClock, slidingLog } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { SavedStore } from "tidegate/internal/saved-store";
+import { SavedStore } from "tidegate/internal/service";
 import { threadMs } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";

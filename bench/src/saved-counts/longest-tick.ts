@@ -3,7 +3,7 @@
 
 import { createServer } from "node:http";
 import { isMainThread } from "node:worker_threads";
-import { SavedStore } from "tidegate/internal/saved-store";
+import { SavedStore } from "tidegate/internal/service";
 import { threadMs } from "../process/cpu-time.ts";
 
 /** In milliseconds: between two timers, and from the first page of a write to the return to the event loop. */

@@ -11,7 +11,7 @@ import type {
   Requests,
   Reservation,
 } from "tidegate";
-import { awaitPermit } from "tidegate/internal";
+import { awaitPermit } from "tidegate/internal/service";
 import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";

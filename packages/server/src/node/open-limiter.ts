@@ -6,14 +6,10 @@ import {
   createLimiter,
   fixedWindow,
   type Limiter,
+  memoryStore,
 } from "tidegate";
-import {
-  InMemory,
-  type StoreProtocol,
-  type Timer,
-  unwrapStore,
-  wrapStore,
-} from "tidegate/internal";
+import type { StoreProtocol, Timer } from "tidegate/internal";
+import { unwrapStore, wrapStore } from "tidegate/internal/service";
 import { reasonOf, redactRedisUrl } from "tidegate/validation";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
@@ -143,7 +139,7 @@ async function openStore(
 ): Promise<{ store: StoreProtocol; name: string }> {
   if (url === "memory")
     return {
-      store: saved ?? new InMemory({ maxBytes: maxMemory, ...(clock && { clock }) }),
+      store: saved ?? unwrapStore(memoryStore({ maxBytes: maxMemory, ...(clock && { clock }) })),
       name: url,
     };
   const { redisStore } = await import("tidegate/redis");

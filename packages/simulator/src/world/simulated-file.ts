@@ -2,7 +2,7 @@
 
 import type { Gossip } from "tidegate/gossip";
 import { type GossipProtocol, unwrapGossip, wrapGossip } from "tidegate/internal";
-import type { SavedLines } from "tidegate/internal/saved-store";
+import type { SavedLines } from "tidegate/internal/service";
 
 export const SAVE_EVERY_MS = 500;
 /** A service begins a new file when the old one has grown. Here, that happens after this many saves. */

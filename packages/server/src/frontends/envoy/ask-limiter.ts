@@ -2,7 +2,7 @@
 // one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
-import { chargeAfterwards, peekBeforeCharge } from "tidegate/internal";
+import { chargeAfterwards, peekBeforeCharge } from "tidegate/internal/service";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
 /** One descriptor that has a policy, and later its answer. */

@@ -3,7 +3,7 @@
 
 import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
-import { type SavedLines, SavedStore } from "tidegate/internal/saved-store";
+import { type SavedLines, SavedStore } from "tidegate/internal/service";
 import { messageOf } from "tidegate/validation";
 import { createPause, nextTick, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";

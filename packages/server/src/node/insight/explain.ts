@@ -9,7 +9,7 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
-import { rememberedChoice } from "tidegate/internal";
+import { rememberedChoice } from "tidegate/internal/service";
 import { describeLimit, hasTrait, writtenLimits } from "tidegate/validation";
 import { toIso } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";

@@ -9,7 +9,7 @@ import {
   type PeerTls,
 } from "tidegate/gossip";
 import type { GossipStatus, Peer, PeerChange } from "tidegate/internal";
-import { unwrapGossip, wrapGossip } from "tidegate/internal";
+import { unwrapGossip, wrapGossip } from "tidegate/internal/service";
 import { formatPeerAddress } from "tidegate/validation";
 import { readPemFiles } from "../../config/pem-files.ts";
 import { RANK } from "../../net/account.ts";

@@ -16,7 +16,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { InMemory, type InMemoryOptions, wrapStore } from "tidegate/internal";
-import { SavedStore } from "tidegate/internal/saved-store";
+import { SavedStore } from "tidegate/internal/service";
 import { EdgeFinder, withSomeEdges } from "../../../../../test/support/edges.ts";
 import { FAIR_SHARES } from "../../../../../test/support/fair-share-histories.ts";
 import { fc } from "../../../../../test/support/fast-check.ts";

@@ -1,0 +1,9 @@
+// The entry point "tidegate/internal/service": the parts of the library that each service needs. Unlike
+// "tidegate/internal", it loads no code of shared stores, so that a service in memory starts sooner. No public API.
+
+export { chargeAfterwards, peekBeforeCharge } from "./calls/pay-later.ts";
+export { awaitPermit } from "./calls/permit-wait.ts";
+export { rememberedChoice } from "./calls/usage.ts";
+export type { SavedLines } from "./ports/gossip-context.ts";
+export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "./ports/handles.ts";
+export { SavedStore } from "./stores/rows/saved-store.ts";
