@@ -37,7 +37,7 @@ export function createChecks(remote: Remote) {
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
           Promise.all(
-            requests.map(({ id, ...one }, index) => checkAlone(one, id, [denials[index]])),
+            requests.map(({ id, ...request }, index) => checkAlone(request, id, [denials[index]])),
           );
         const decisions = await remote.call(
           { method: "checkEach", body: { requests } },

@@ -149,9 +149,9 @@ export class Mirror {
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
     const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
-    const entries = Object.entries(policies).map(([name, one]) => [
+    const entries = Object.entries(policies).map(([name, policy]) => [
       name,
-      { ...one, onStoreFailure: onServiceFailure ?? one.onStoreFailure },
+      { ...policy, onStoreFailure: onServiceFailure ?? policy.onStoreFailure },
     ]);
     if (entries.length === 0) return;
     const options = { policies: Object.fromEntries(entries), defaultPolicy, region };

@@ -128,12 +128,14 @@ export class Remote {
         throw new TidegateError("INVALID_REQUEST", message, { field: "token" });
       }
       this.#hasFallenBack = true;
-      return fallback(await Promise.all(requests.map((one) => this.#findDenial(one, error))));
+      return fallback(
+        await Promise.all(requests.map((request) => this.#findDenial(request, error))),
+      );
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
     if (this.telemetry.onThreshold !== undefined)
-      for (const one of [answer.result].flat()) reportCrossed(this.telemetry, Object(one));
+      for (const result of [answer.result].flat()) reportCrossed(this.telemetry, Object(result));
     if (answer.url && call.method === "reserve") this.#origins.set(answer.result!, answer.url);
     const { parts } = Object(answer.result) as { parts?: (Decision | null | undefined)[] };
     // JSON has null for undefined.
@@ -171,7 +173,9 @@ export class Remote {
     denials: RequestDenials,
     local: (known: Requests) => Promise<Result>,
   ): Promise<Result | Decision> {
-    const parts = listIn(body).map((one, index) => denials[index] ?? this.mirror.decide(one));
+    const parts = listIn(body).map(
+      (request, index) => denials[index] ?? this.mirror.decide(request),
+    );
     if (!("requests" in body)) return parts[0] ?? local(body);
     const known = body.requests.filter((_, index) => parts[index] === undefined);
     const fixed = parts.filter((part) => part !== undefined);
@@ -179,8 +183,11 @@ export class Remote {
     if (denial !== undefined) return { ...denial, parts };
     if (known.length === 0) return { ...combineDecisions(fixed), parts };
     const decision = await local(known);
-    const own = [...decision.parts!];
-    return { ...withDegraded(decision, fixed), parts: parts.map((part) => part ?? own.shift()) };
+    const decisions = [...decision.parts!];
+    return {
+      ...withDegraded(decision, fixed),
+      parts: parts.map((part) => part ?? decisions.shift()),
+    };
   }
 
   /** A call whose answer was lost is not sent again. A peek charges nothing, and still finds a key that is denied. */

@@ -100,23 +100,23 @@ export class DividedLimit {
 
   /** Returns this node's claim: its shares, and as much room for their targets as the other nodes leave. */
   claim(others: Claim): Claim {
-    const own = this.#sum();
-    let wanted = own.share;
-    for (const [{ counted }, target] of this.#targets(own, others))
+    const ownClaim = this.#sum();
+    let wanted = ownClaim.share;
+    for (const [{ counted }, target] of this.#targets(ownClaim, others))
       wanted += Math.max(0, target - counted);
-    return { ...own, share: Math.max(own.share, Math.min(wanted, WHOLE - others.share)) };
+    return { ...ownClaim, share: Math.max(ownClaim.share, Math.min(wanted, WHOLE - others.share)) };
   }
 
   /** Moves the members towards their targets, within the share `granted`. */
   *assign(others: Claim, granted: number, nowMs: number): QuotaJob {
-    const own = this.#sum();
+    const ownClaim = this.#sum();
     const need = {
-      isAwaited: own.waiting + others.waiting > 0,
-      isOverdrawn: own.share + others.share > WHOLE,
+      isAwaited: ownClaim.waiting + others.waiting > 0,
+      isOverdrawn: ownClaim.share + others.share > WHOLE,
     };
-    let counted = own.share;
+    let counted = ownClaim.share;
     this.#isPostponed = false;
-    for (const [member, target] of this.#targets(own, others)) {
+    for (const [member, target] of this.#targets(ownClaim, others)) {
       yield;
       const room = member.state === "returned" ? 0 : Math.max(0, granted - counted);
       let share = Math.min(target, member.counted + room);
@@ -150,9 +150,10 @@ export class DividedLimit {
    * A target is a member's demand, scaled down if all demands exceed the rate, plus an equal part of the rest. An
    * unknown demand counts as the average.
    */
-  #targets(own: Claim, others: Claim): [Member, number][] {
-    const envoys = own.envoys + others.envoys;
-    const average = (own.demand + others.demand) / Math.max(1, own.measured + others.measured);
+  #targets(ownClaim: Claim, others: Claim): [Member, number][] {
+    const envoys = ownClaim.envoys + others.envoys;
+    const average =
+      (ownClaim.demand + others.demand) / Math.max(1, ownClaim.measured + others.measured);
     const scale = Math.max((average * envoys) / (1 - EQUAL_PART), this.limit.perSecond) || 1;
     const present = [...this.members].filter(({ state }) => state !== "left");
     return present.map((member) => {

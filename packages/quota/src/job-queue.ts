@@ -27,19 +27,19 @@ export class JobQueue {
 
   #continue(): void {
     const startMs = this.#timer.now() - this.#usedMs;
-    for (const one of this.#jobs) {
+    for (const job of this.#jobs) {
       try {
         do {
           if (this.#timer.now() - startMs < SLICE_MS) continue;
           this.#usedMs = 0;
           this.#timer.after(0, () => this.#continue());
           return;
-        } while (!one.job.next().done);
-        one.resolve();
+        } while (!job.job.next().done);
+        job.resolve();
       } catch (error) {
-        one.reject(error);
+        job.reject(error);
       }
-      this.#jobs.delete(one);
+      this.#jobs.delete(job);
     }
     this.#usedMs = this.#timer.now() - startMs;
   }

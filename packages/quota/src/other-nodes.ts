@@ -60,8 +60,8 @@ export class OtherNodes {
     changed: (id: string) => void,
     jobs: JobQueue,
   ): Promise<void> {
-    const rows = Array.from(claims, ([id, one]): ClaimRow => {
-      return [id, one.share, one.envoys, one.measured, one.demand, one.waiting];
+    const rows = Array.from(claims, ([id, claim]): ClaimRow => {
+      return [id, claim.share, claim.envoys, claim.measured, claim.demand, claim.waiting];
     });
     this.#sequence += 1;
     const message: ClaimMessage = [this.#name, this.#sequence, rows];

@@ -164,7 +164,9 @@ export function list<T>(
         report({ path: [], expected, got });
         return undefined;
       }
-      const output = Array.from(items, (one, index) => parsePart(item, one, report, [index]));
+      const output = Array.from(items, (element, index) =>
+        parsePart(item, element, report, [index]),
+      );
       return output.includes(undefined) ? undefined : (output as T[]);
     },
   );
@@ -175,8 +177,8 @@ export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Sche
   const many = list(item, "one value, or a list of at least one", { least: mayBeEmpty ? 0 : 1 });
   return withRun(v.union([item, many]), (input, report) => {
     if (Array.isArray(input)) return parsePart(many, input, report);
-    const one = parsePart(item, input, report);
-    return one === undefined ? undefined : [one];
+    const parsed = parsePart(item, input, report);
+    return parsed === undefined ? undefined : [parsed];
   });
 }
 

@@ -59,7 +59,9 @@ export function below(path: Path, problem: SchemaProblem): SchemaProblem {
 
 /** Returns a test of whether the value at a path is invalid, or is inside an invalid one, or contains one. */
 export function wrongPaths(problems: readonly SchemaProblem[]): (path: Path) => boolean {
-  const paths = problems.flatMap((one) => (one.unknown || one.isValidInCode ? [] : [one.path]));
+  const paths = problems.flatMap((problem) =>
+    problem.unknown || problem.isValidInCode ? [] : [problem.path],
+  );
   const startsOf = (path: Path) => ["", ...path.map((_, at) => path.slice(0, at + 1).join("\0"))];
   const ends = new Set(paths.map((path) => path.join("\0")));
   const starts = new Set(paths.flatMap(startsOf));

@@ -196,16 +196,17 @@ export function policyWith(entries: typeof policyEntries): Schema<PolicyOptions>
   return refine(
     section(entries, `{ limits: [${LIMIT_EXAMPLE}] }`),
     ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
-      const read = (own: OverrideOptions[], start?: readonly [string, number]) =>
+      const read = (list: OverrideOptions[], start?: readonly [string, number]) =>
         attempt(
-          () => readPolicy("p", { limits, plans, overrides: own }, ""),
+          () => readPolicy("p", { limits, plans, overrides: list }, ""),
           without(start ? 4 : 2, report, start),
         );
       if (read([]) === undefined || isWrong(["plans"])) return;
       const valid = new Set<string>();
-      for (const [index, one] of overrides.entries()) {
-        const effect = effectText(one);
-        if (effect && !valid.has(effect) && read([one], ["overrides", index])) valid.add(effect);
+      for (const [index, override] of overrides.entries()) {
+        const effect = effectText(override);
+        if (effect && !valid.has(effect) && read([override], ["overrides", index]))
+          valid.add(effect);
       }
     },
   );

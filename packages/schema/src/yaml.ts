@@ -114,9 +114,12 @@ export class YamlFile {
     }
     this.#link();
     const [document] = this.#events;
-    for (const one of document?.type === EVENT_ID.DOCUMENT ? document.directives : [])
-      if (one.kind === "yaml" && one.version !== "1.2")
-        this.#addAt(0, `the file must be YAML 1.2, got %YAML ${one.version}: leave the line out`);
+    for (const directive of document?.type === EVENT_ID.DOCUMENT ? document.directives : [])
+      if (directive.kind === "yaml" && directive.version !== "1.2")
+        this.#addAt(
+          0,
+          `the file must be YAML 1.2, got %YAML ${directive.version}: leave the line out`,
+        );
     if (this.#next[0]! < this.#events.length) {
       const second = this.#text.lastIndexOf(
         "\n---",
@@ -191,19 +194,19 @@ export class YamlFile {
 
   /** Returns the entries of a map, with those that its merge key adds. */
   #entriesOf(map: NodeId, path: Path): ReadonlyMap<string | number, Nodes> {
-    const own = this.#ownEntries(map, (key, name, first) => {
+    const ownEntries = this.#ownEntries(map, (key, name, first) => {
       if (name === undefined)
         return this.#add(key, "a key must be a string, and not a map, a list or an alias");
       const wrong = `is written twice, first in line ${this.#positionAt(this.#offsetOf(first)).line}`;
       this.#add(key, describeProblem({ path: [...path, name], wrong }));
     });
-    if (!this.#spend(map, path.length, own.size)) return new Map();
-    const merge = own.get("<<");
-    own.delete("<<");
+    if (!this.#spend(map, path.length, ownEntries.size)) return new Map();
+    const merge = ownEntries.get("<<");
+    ownEntries.delete("<<");
     if (this.#options.isLenient?.(path) !== true) {
       if (merge)
         this.#add(merge.key, "<< is a merge key, which YAML 1.2 does not have: write the keys out");
-      return own;
+      return ownEntries;
     }
     const isList = merge && this.#events[merge.value]!.type === EVENT_ID.SEQUENCE;
     const bases = isList
@@ -217,7 +220,7 @@ export class YamlFile {
       this.#convert(value, [...path, "<<"]);
       return [...(this.#entries.get(value) ?? [])];
     });
-    const all = [...new Map([...inherited, ...own])];
+    const all = [...new Map([...inherited, ...ownEntries])];
     this.#entries.set(map, new Map(all.filter(([, { value }]) => this.#scalarOf(value) !== null)));
     return this.#entries.get(map)!;
   }
@@ -229,21 +232,22 @@ export class YamlFile {
     node: NodeId,
     skipped?: (key: NodeId, name?: string, first?: NodeId) => void,
   ): Map<string | number, Nodes> {
-    const own = new Map<string | number, Nodes>();
+    const ownEntries = new Map<string | number, Nodes>();
     const isMap = this.#events[node]!.type === EVENT_ID.MAPPING;
     for (let key = node + 1; key < this.#next[node]! - 1; ) {
       const value = isMap ? this.#next[key]! : key;
       const event = this.#events[key]!;
       const name = !isMap
-        ? own.size
+        ? ownEntries.size
         : event.type === EVENT_ID.SCALAR
           ? getScalarValue(this.#text, event)
           : undefined;
-      if (name === undefined || own.has(name)) skipped?.(key, name as string, own.get(name!)?.key);
-      else own.set(name, { key, value: this.#targets.get(value) ?? value });
+      if (name === undefined || ownEntries.has(name))
+        skipped?.(key, name as string, ownEntries.get(name!)?.key);
+      else ownEntries.set(name, { key, value: this.#targets.get(value) ?? value });
       key = this.#next[value]!;
     }
-    return own;
+    return ownEntries;
   }
 
   /** Counts values. Returns false if the file has too many, or is too deep. */

@@ -56,7 +56,7 @@ export function createReloads(
   const reject = (messages: readonly string[]) => {
     problems.set(
       "file",
-      messages.map((one) => `the file is not applied: ${one}`),
+      messages.map((message) => `the file is not applied: ${message}`),
     );
     accepted = undefined;
     return undefined;
@@ -174,8 +174,8 @@ function* findLost(
   found: string[],
 ): Steps {
   const byKey = new Map<string, OverrideOptions>();
-  for (const one of after) {
-    byKey.set(one.key, one);
+  for (const override of after) {
+    byKey.set(override.key, override);
     yield;
   }
   for (const old of before) {

@@ -75,7 +75,7 @@ export const SETTINGS = settingsOf(configurationSchema);
 export const VARIABLES = [
   CONFIG_VARIABLE,
   ADMIN_TOKEN_VARIABLE,
-  ...SETTINGS.map((one) => one.variable),
+  ...SETTINGS.map((setting) => setting.variable),
 ];
 
 const portsDiffer: Feature<Configuration> = {
@@ -195,5 +195,8 @@ export async function createConfiguration(settings: object): Promise<Configurati
   });
   await load.run(FEATURES);
   if (load.problems.length === 0) return load.settings;
-  throw new TidegateError("INVALID_OPTION", load.problems.map((one) => one.message).join("\n"));
+  throw new TidegateError(
+    "INVALID_OPTION",
+    load.problems.map((problem) => problem.message).join("\n"),
+  );
 }

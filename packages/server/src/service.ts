@@ -198,6 +198,8 @@ async function openTracing({ tracing }: Configuration, timers: Timers, logger: L
 }
 
 function addressesOf(listeners: [string, { readonly address?: Address } | undefined][]) {
-  const named = listeners.flatMap(([name, one]) => (one?.address ? [[name, one.address]] : []));
+  const named = listeners.flatMap(([name, listener]) =>
+    listener?.address ? [[name, listener.address]] : [],
+  );
   return Object.fromEntries(named) as Service["addresses"];
 }

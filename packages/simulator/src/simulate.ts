@@ -113,7 +113,7 @@ class Run {
       index,
       nodes,
       region,
-      sharing: isRegional ? regions.filter((one) => one === region).length : nodes,
+      sharing: isRegional ? regions.filter((other) => other === region).length : nodes,
       configuration: this.#configuration,
       store,
       backend: this.#backend,

@@ -166,10 +166,10 @@ export function createHinted(
     return createDecision(policy, key, state, verdict);
   let wait = Math.max(HELD_RETRY_US, verdict.blockedUs ?? 0);
   let isShortened = false;
-  const waits = mapLimits(policy.limits, state, (limit, own) => {
-    const exact = verdict.waits?.[own.index] ?? waitFor(limit, own, verdict.cost);
+  const waits = mapLimits(policy.limits, state, (limit, limitState) => {
+    const exact = verdict.waits?.[limitState.index] ?? waitFor(limit, limitState, verdict.cost);
     if (limit.soft || exact <= HELD_RETRY_US) return exact;
-    const spent = Math.max(consumed(limit, own) - held, 0);
+    const spent = Math.max(consumed(limit, limitState) - held, 0);
     const fits = takesBack(limit) && Number.isFinite(exact) && spent + verdict.cost <= limit.limit;
     if (fits) isShortened = true;
     else wait = Math.max(wait, exact);
@@ -190,9 +190,10 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
   let nearLimit = blockedUs > 0;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    const own = stateOfLimit(limits, state, index);
-    const left = remainingOf(limit, own, cost);
-    if (left <= nearRemaining[index]! * (sizeOf(limit, own, cost) / limit.limit)) nearLimit = true;
+    const limitState = stateOfLimit(limits, state, index);
+    const left = remainingOf(limit, limitState, cost);
+    if (left <= nearRemaining[index]! * (sizeOf(limit, limitState, cost) / limit.limit))
+      nearLimit = true;
     if (left < remaining) {
       remaining = left;
       bound = index;
@@ -209,17 +210,17 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
     remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound), cost);
   }
   const limit = limits[bound]!;
-  const own = stateOfLimit(limits, state, bound);
+  const boundState = stateOfLimit(limits, state, bound);
   const allowed = wait === 0 || policy.shadow;
   return {
     allowed,
     policy: policy.name,
     key,
     limitName: policy.limitNames[bound]!,
-    limit: sizeOf(limit, own, cost),
+    limit: sizeOf(limit, boundState, cost),
     remaining,
     retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
-    resetAfterMs: Math.ceil(resetAfterUs(limit, own) / 1_000),
+    resetAfterMs: Math.ceil(resetAfterUs(limit, boundState) / 1_000),
     delayMs:
       wait > 0 || policy.leasable || policy.shadow ? 0 : delayOf(policy, taken ? cost : 0, state),
     soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
@@ -322,8 +323,8 @@ export function denialTtlUs(retryAfterMs: number | null): number {
 
 /** Returns the index of the hard limit with the longest wait; the first one if several are equal; -1 if none has it. */
 function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: KeyWaits): number {
-  const own = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
-  return limits.findIndex(({ soft }, index) => !soft && own[index] === wait);
+  const limitWaits = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
+  return limits.findIndex(({ soft }, index) => !soft && limitWaits[index] === wait);
 }
 
 function isBeyondSoft(policy: Policy, waits: ArrayLike<number>): boolean {

@@ -131,11 +131,11 @@ export const accessFeature = {
     }
     if (loading.isSet("envoy.xds")) return;
     const names = Object.keys(policies);
-    for (const [name, own] of Object.entries({
+    for (const [name, settings] of Object.entries({
       ...access?.callers,
       anonymous: access?.anonymous,
     })) {
-      for (const pattern of own?.policies ?? []) {
+      for (const pattern of settings?.policies ?? []) {
         const { may } = createCaller(name, [{ permissions: ["check"], policies: [pattern] }]);
         if (names.some((policy) => may("check", policy))) continue;
         const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
@@ -150,15 +150,15 @@ export const accessFeature = {
 /** Adds the hashes of the tokens in variables. Reports a credential that two callers have. */
 function readTokens(callers: Callers, loading: Loading): Callers {
   const owners = new Map<string, string>();
-  const read = Object.entries(callers).map(([name, one]) => {
+  const read = Object.entries(callers).map(([name, settings]) => {
     const path = ["access", "callers", name];
-    const hashes = (one.tokenVariable ?? []).flatMap((variable) => {
+    const hashes = (settings.tokenVariable ?? []).flatMap((variable) => {
       const { hash, wrong } = readToken(loading.sources.environment[variable]);
       if (wrong)
         loading.report([...path, "tokenVariable"], { wrong: `names ${variable}, which ${wrong}` });
       return hash ?? [];
     });
-    const { tokenHash = [], certificate = [] } = one;
+    const { tokenHash = [], certificate = [] } = settings;
     for (const [key, all] of Object.entries({ tokenHash, tokenVariable: hashes, certificate })) {
       for (const credential of all) {
         const owner = owners.get(credential) ?? formatPath(path);
@@ -169,7 +169,7 @@ function readTokens(callers: Callers, loading: Loading): Callers {
           });
       }
     }
-    return [name, { ...one, tokenHash: [...tokenHash, ...hashes] }];
+    return [name, { ...settings, tokenHash: [...tokenHash, ...hashes] }];
   });
   return Object.fromEntries(read);
 }

@@ -235,8 +235,8 @@ export class Access {
 
 function indexCallers(access = OPEN) {
   const common = access.anonymous === undefined ? [] : [access.anonymous];
-  const all = Object.entries(access.callers).map(([name, own]) => {
-    return { ...own, caller: createCaller(name, [own, ...common]) };
+  const all = Object.entries(access.callers).map(([name, settings]) => {
+    return { ...settings, caller: createCaller(name, [settings, ...common]) };
   });
   return {
     isOpen: all.length === 0 && !hasOwnAccess({ access }),

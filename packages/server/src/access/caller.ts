@@ -45,7 +45,9 @@ export function createCaller(name: string, grants: readonly Grant[]): Caller {
     const patterns = grants.flatMap(({ permissions, policies = ["*"] }) => {
       return includesPermission(permissions, permission) ? policies : [];
     });
-    const prefixes = patterns.filter((one) => one.endsWith("*")).map((one) => one.slice(0, -1));
+    const prefixes = patterns
+      .filter((pattern) => pattern.endsWith("*"))
+      .map((pattern) => pattern.slice(0, -1));
     return { isAll: patterns.includes("*"), names: new Set(patterns), prefixes };
   };
   const scopes = Object.fromEntries(

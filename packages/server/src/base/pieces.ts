@@ -16,10 +16,10 @@ export function sendPieces(port: MessagePort, container: object, path: string[] 
   let count = 0;
   for (const key of Object.keys(container)) {
     const value = (container as Container)[key];
-    const own = countValues(value);
-    const isLarge = own > VALUES_PER_PIECE;
+    const valueCount = countValues(value);
+    const isLarge = valueCount > VALUES_PER_PIECE;
     entries.push([key, isLarge ? (Array.isArray(value) ? [] : {}) : value]);
-    count += own;
+    count += valueCount;
     if (count <= VALUES_PER_PIECE) continue;
     port.postMessage([path, entries] satisfies Piece);
     entries = [];

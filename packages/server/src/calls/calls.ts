@@ -79,7 +79,7 @@ export const CALLS = {
     limiter.settle(
       heldOf(input),
       // A list in JSON has null for undefined.
-      Array.isArray(input.used) ? input.used.map((one) => one ?? undefined) : input.used,
+      Array.isArray(input.used) ? input.used.map((cost) => cost ?? undefined) : input.used,
       { outcome: input.outcome, latencyMs: input.latencyMs },
     ),
   ),

@@ -209,7 +209,7 @@ export const heldRequest = resource(
 
 const isUsed = (value: unknown) =>
   Array.isArray(value)
-    ? value.length <= MAX_LIST_REQUESTS && value.every((one) => one === null || isCost(one))
+    ? value.length <= MAX_LIST_REQUESTS && value.every((cost) => cost === null || isCost(cost))
     : isCost(value);
 
 const costReference = { $ref: "#/components/schemas/Cost" };

@@ -36,8 +36,8 @@ export function sayPeers(
     ...(secret === undefined ? [] : ["signed"]),
   ];
   const others = members === undefined ? `all addresses of ${dns} (DNS)` : sayFirst(members);
-  const own = formatPeerAddress({ host, port: port ?? peers.port });
-  return [["Peers", [`${own}, ${trust.join(" and ")}`, others]], ...stands];
+  const ownAddress = formatPeerAddress({ host, port: port ?? peers.port });
+  return [["Peers", [`${ownAddress}, ${trust.join(" and ")}`, others]], ...stands];
 }
 
 /** Returns table rows about TLS and the callers; none if they are not configured. */
@@ -85,8 +85,8 @@ export function sayPolicies(configuration: Configuration): string[] {
   const shown = policies.slice(0, MAX_POLICIES);
   const width = Math.max(...shown.map(([name]) => name.length));
   const lines = shown.map(([name, policy]) => {
-    const own = sayOwn(policy, name === defaultPolicy);
-    return `${name.padEnd(width)}  ${summarizeLimits(policy.limits)}${own}`;
+    const details = sayOwn(policy, name === defaultPolicy);
+    return `${name.padEnd(width)}  ${summarizeLimits(policy.limits)}${details}`;
   });
   const more = policies.length - shown.length;
   return more === 0 ? lines : [...lines, `and ${more} more`];

@@ -175,7 +175,7 @@ export class Loading<Settings = unknown> {
 
   /** Warns that the variables of a section have no effect. They are no mistake: services may share an environment. */
   ignoreVariables(section: string, reason: string): void {
-    for (const name of this.setIn(section).filter((one) => this.variables.has(one))) {
+    for (const name of this.setIn(section).filter((setting) => this.variables.has(setting))) {
       this.warnings.push(`${this.variables.get(name)} has no effect, because ${reason}`);
       this.variables.delete(name);
     }

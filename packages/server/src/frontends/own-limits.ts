@@ -10,11 +10,12 @@ export function usesOwnLimit(
   limiter: Limiter,
   request: CheckRequest & { readonly policy: string },
 ): boolean {
-  const own = limiter.describe(request.policy, undefined, request);
-  const { algorithm, limit, windowMs } = own.limits[0]!;
+  const description = limiter.describe(request.policy, undefined, request);
+  const { algorithm, limit, windowMs } = description.limits[0]!;
   return limiter
     .describe(request.policy, request.key, request)
     .limits.some(
-      (one) => one.algorithm === algorithm && one.limit === limit && one.windowMs === windowMs,
+      (other) =>
+        other.algorithm === algorithm && other.limit === limit && other.windowMs === windowMs,
     );
 }

@@ -38,7 +38,7 @@ export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySetting
         "a new service would get requests before its limits; let Envoy balance the ports",
       );
     const paths = log?.denials?.file === "stdout" ? OWN_PATHS : [...OWN_PATHS, "log.denials.file"];
-    for (const path of paths.filter((one) => loading.isSet(one) && !loading.variables.has(one)))
+    for (const path of paths.filter((path) => loading.isSet(path) && !loading.variables.has(path)))
       reject(path, "each service needs a path of its own; set it by its environment variable");
   },
 };

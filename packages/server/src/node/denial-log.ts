@@ -71,7 +71,7 @@ export class DenialLog {
   /** Gives the last line of a key that has no id the denial and the id that a client receives. */
   identified(denial: DeniedRequest, id: string): void {
     const lines = this.#byKey.get(`${denial.policy} ${denial.key}`);
-    const line = lines?.findLast((one) => one.id === undefined && !("count" in one.denial));
+    const line = lines?.findLast((line) => line.id === undefined && !("count" in line.denial));
     if (line !== undefined) Object.assign(line, { denial, id });
   }
 

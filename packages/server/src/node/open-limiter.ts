@@ -157,13 +157,15 @@ async function createOrClose(
 ): Promise<Limiter> {
   const { coordination, defaultPolicy, expectedNodes, region } = configuration;
   // The overrides follow before a frontend opens, and are compiled only then. But peers may send counts at once.
-  const policies = Object.entries(configuration.policies).map(([name, one]) => [
+  const policies = Object.entries(configuration.policies).map(([name, policy]) => [
     name,
     {
-      ...one,
-      overrides: parts.gossip ? one.overrides : [],
+      ...policy,
+      overrides: parts.gossip ? policy.overrides : [],
       // Without a store, it is only for the clients.
-      onStoreFailure: needsStore(one.coordination ?? coordination) ? one.onStoreFailure : undefined,
+      onStoreFailure: needsStore(policy.coordination ?? coordination)
+        ? policy.onStoreFailure
+        : undefined,
     },
   ]);
   // A limiter needs a policy at its start, and those of xDS come later.

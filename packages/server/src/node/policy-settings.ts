@@ -106,8 +106,8 @@ export const policyFeature = {
   async complete(settings, loading) {
     const policies = { ...settings.policies };
     const sources = { ...settings.sources };
-    for (const [name, one] of Object.entries(policies)) {
-      const { overridesFile, ...options } = one as PolicyOptions & { overridesFile?: string };
+    for (const [name, policy] of Object.entries(policies)) {
+      const { overridesFile, ...options } = policy as PolicyOptions & { overridesFile?: string };
       if (overridesFile === undefined) continue;
       const { withRowsOf } = await import("./overrides-files.ts");
       policies[name] = { ...options, overrides: withRowsOf(overridesFile, name, options, loading) };
@@ -140,7 +140,8 @@ export const policyFeature = {
       warnAboutPolicy(name, options, coordination, loading);
     }
     const hasRegions =
-      all.some(([, one]) => one.regions) || coordinationsOf(settings, loading).includes("gossip");
+      all.some(([, policy]) => policy.regions) ||
+      coordinationsOf(settings, loading).includes("gossip");
     if (settings.region !== undefined && !hasRegions)
       loading.unused.push("region has no effect, because no policy has regions or uses gossip");
   },

@@ -40,13 +40,13 @@ const GRPC_NAMES = new Map<number, string>(
 );
 
 export function openTracing(url: string, timers: Timers, logger: Logger): Tracing {
-  const own = resourceFromAttributes({
+  const defaults = resourceFromAttributes({
     "service.name": "tidegate",
     "service.version": readVersion(),
   });
   const exporter = withFailureLog(new OTLPTraceExporter({ url }), logger);
   const provider = new TracerProvider({
-    resource: own.merge(detectResources({ detectors: [envDetector] })),
+    resource: defaults.merge(detectResources({ detectors: [envDetector] })),
     spanProcessors: [
       new BatchSpanProcessor({ exporter, maxQueueSize: 2_048, scheduledDelayMillis: 1_000 }),
     ],

@@ -29,7 +29,7 @@ export function watchCrashes(
   const crashes: Crash[] = [];
   const record = (node: number, keepsFiles = false) => {
     const { instance } = nodes[node]!.gossip()!;
-    const peers = nodes.flatMap((one) => (one.isDown ? [] : one.gossip()!.peers));
+    const peers = nodes.flatMap((node) => (node.isDown ? [] : node.gossip()!.peers));
     const lagsMs = peers.flatMap((peer) => (peer.instance === instance ? (peer.lagMs ?? []) : []));
     if (keepsFiles) lagsMs.push(SAVE_EVERY_MS);
     const lostMs = Math.min(...lagsMs) + LONGEST_ROUND * configuration.gossip!.intervalMs;
@@ -58,14 +58,15 @@ export function checkCounts(
       : windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, clockUs);
   if (!nodes.every(isKept)) return;
   const isSafe = ({ node, trueUs }: Allowed) =>
-    crashes.every((one) => one.node !== node || trueUs < one.keptUs || trueUs > one.atUs);
-  const leftAfter = (own: Allowed[]) => Math.max(limit.limit - sum(own.map(({ cost }) => cost)), 0);
-  for (const [key, own] of Map.groupBy(allowed, ({ key }) => key)) {
-    const least = leftAfter(own);
-    const most = leftAfter(own.filter(isSafe));
+    crashes.every((crash) => crash.node !== node || trueUs < crash.keptUs || trueUs > crash.atUs);
+  const leftAfter = (requests: Allowed[]) =>
+    Math.max(limit.limit - sum(requests.map(({ cost }) => cost)), 0);
+  for (const [key, allowedOfKey] of Map.groupBy(allowed, ({ key }) => key)) {
+    const least = leftAfter(allowedOfKey);
+    const most = leftAfter(allowedOfKey.filter(isSafe));
     const left = nodes.map((node) => node.remaining(key));
     const detail = `"${key}" has ${left.join(", ")} units left on the nodes, not ${least} to ${most}`;
-    if (left.some((one) => one !== left[0] || one < least || one > most))
+    if (left.some((units) => units !== left[0] || units < least || units > most))
       return { check: "counts", held: false, detail };
   }
   return { check: "counts", held: true, detail: "all nodes have the exact counts" };

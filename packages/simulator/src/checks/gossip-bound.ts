@@ -80,7 +80,7 @@ export class GossipBound {
       const limit = weights
         ? partOfLimit(whole, weights[side.region]!, sum(Object.values(weights)))
         : whole;
-      const counted = requests.filter((one) => isCounted(limit, side, one));
+      const counted = requests.filter((request) => isCounted(limit, side, request));
       const beyond =
         isShared && limit.algorithm === "token-bucket" ? LEVELLED * limit.limit + 1 : 0;
       const excess = excessOf(limit, withLag(side, counted), { beyond, most: 2 * limit.limit });
@@ -92,11 +92,13 @@ export class GossipBound {
 
 /** Whether a side counts an allowed request. For a window, both clocks must put it into the same one. */
 function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: Traced): boolean {
-  const { instance, isWaiting, side: own } = origin!;
+  const { instance, isWaiting, side: originSide } = origin!;
   if (isWaiting || trueUs < side.steppedUs || !side.instances.has(instance)) return false;
   if (limit.algorithm === "token-bucket") return true;
-  const isNear = Math.abs(own.skewUs - side.skewUs) < limit.windowUs / 2;
-  return isNear && windowOf(limit, trueUs + own.skewUs) === windowOf(limit, trueUs + side.skewUs);
+  const isNear = Math.abs(originSide.skewUs - side.skewUs) < limit.windowUs / 2;
+  return (
+    isNear && windowOf(limit, trueUs + originSide.skewUs) === windowOf(limit, trueUs + side.skewUs)
+  );
 }
 
 /** Grants each request of a side the units that other nodes allowed within the lag. Those of others only count. */

@@ -45,20 +45,20 @@ export class HandoverCheck {
     const asked = this.#asked.sort((one, other) => one.askedUs - other.askedUs);
     let late = lateReturn(asked, returns, isDefault ? RETURNED_US : leaseUs(policy));
     if (isDefault && keepsUnits(this.#subject))
-      for (const own of Map.groupBy(asked, nameOfPart).values())
-        late ??= lateDenial(this.#subject, own);
+      for (const asks of Map.groupBy(asked, nameOfPart).values())
+        late ??= lateDenial(this.#subject, asks);
     return { check: "handover", held: !late, detail: late ?? "unused units came back in time" };
   }
 }
 
 /** Describes a return of units that a node has kept through a pause of more than `mostUs` in the key's requests. */
 function lateReturn(asked: readonly AskedPart[], returns: readonly LeaseReturn[], mostUs: number) {
-  const leaseOf = (one: AskedPart | LeaseReturn) => `${one.node} ${nameOfPart(one)}`;
+  const leaseOf = (event: AskedPart | LeaseReturn) => `${event.node} ${nameOfPart(event)}`;
   const byLease = Map.groupBy(returns, leaseOf);
-  for (const [lease, own] of Map.groupBy(asked, leaseOf)) {
-    for (const [index, { askedUs, node, key }] of own.entries()) {
+  for (const [lease, asks] of Map.groupBy(asked, leaseOf)) {
+    for (const [index, { askedUs, node, key }] of asks.entries()) {
       const dueUs = askedUs + mostUs;
-      if (index + 1 < own.length && own[index + 1]!.askedUs <= dueUs) continue;
+      if (index + 1 < asks.length && asks[index + 1]!.askedUs <= dueUs) continue;
       const late = byLease
         .get(lease)
         ?.find(({ takenUs, sentUs }) => takenUs <= dueUs && dueUs < sentUs);

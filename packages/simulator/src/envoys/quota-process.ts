@@ -59,7 +59,7 @@ export class QuotaProcess {
         sent();
         toNode(() =>
           stream.report(
-            usages.map((one) => ({ ...one, key: { id: one.bucket, limit: () => limit } })),
+            usages.map((usage) => ({ ...usage, key: { id: usage.bucket, limit: () => limit } })),
           ),
         );
       },

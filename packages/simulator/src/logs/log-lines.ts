@@ -146,13 +146,13 @@ function readCaller(text: string): Record<string, string | undefined> | undefine
     isIP(first) === 0 &&
     !first.includes(",") &&
     (isIP(second) !== 0 || (/:\d+$/.test(first) && second !== "-"));
-  const own = hasHost ? words.slice(1) : words;
-  const parts = own.flatMap((word) => word.split(/[^\w.:]+/));
+  const fields = hasHost ? words.slice(1) : words;
+  const parts = fields.flatMap((word) => word.split(/[^\w.:]+/));
   const addresses = parts.filter(
     (part) => isIP(part) !== 0 || isIP(part.replace(/:\d+$/, "")) !== 0,
   );
-  if (new Set(addresses).size > 1 || own[0]!.includes(",")) return undefined;
-  const [address, identity, ...user] = own;
+  if (new Set(addresses).size > 1 || fields[0]!.includes(",")) return undefined;
+  const [address, identity, ...user] = fields;
   return { host: hasHost ? first : undefined, address, identity, user: user.join(" ") };
 }
 

@@ -15,10 +15,10 @@ export function sayUnits(units: number): string {
 
 /** See ConfigurationReport.limits. */
 export function sayLimits({ limits, plans = {}, overrides = [] }: PolicyOptions): string[] {
-  const say = (own: readonly Limit[]) => own.map(describeLimit).join("; ");
+  const say = (list: readonly Limit[]) => list.map(describeLimit).join("; ");
   return [
     `Limits: ${say(limits)}`,
-    ...Object.entries(plans).map(([plan, own]) => `Plan ${plan}: ${say(own)}`),
+    ...Object.entries(plans).map(([plan, planLimits]) => `Plan ${plan}: ${say(planLimits)}`),
     ...(overrides.length === 0 ? [] : [sayCount(overrides.length, "override")]),
   ];
 }

@@ -17,7 +17,7 @@ const ASKED_SHOWN = 1.5;
 export function highestRate({ configurations, durationMs }: Report): number {
   const lines = configurations.map(({ timeline }) => linesOfTime(timeline, durationMs));
   const answered = Math.max(...lines.flatMap(({ allowed, ideal }) => [...allowed, ...ideal]), 1);
-  const asked = Math.max(...lines.flatMap((one) => one.asked));
+  const asked = Math.max(...lines.flatMap((line) => line.asked));
   return asked <= answered * ASKED_SHOWN ? Math.max(asked, answered) : answered;
 }
 
@@ -91,7 +91,8 @@ function linesOfTime(
     asked: ratesOf(units, intervalMs, durationMs),
     allowed: ratesOf(allowedUnits, intervalMs, durationMs),
     ideal: ratesOf(idealUnits, intervalMs, durationMs),
-    streams: streams.length < 2 ? [] : streams.map((one) => ratesOf(one, intervalMs, durationMs)),
+    streams:
+      streams.length < 2 ? [] : streams.map((stream) => ratesOf(stream, intervalMs, durationMs)),
     beginMs: (at) => Math.min(at * intervalMs, durationMs),
   };
 }

@@ -31,17 +31,17 @@ const CHECKS = [
 export function createRows({ configurations, nodes, durationMs }: Report): ReportRow[] {
   const rows: ReportRow[] = [];
   /** Adds a row, unless all its values are `empty`. */
-  const add = (label: string, say: (one: ConfigurationReport) => string, empty?: string) => {
+  const add = (label: string, say: (run: ConfigurationReport) => string, empty?: string) => {
     const values = configurations.map(say);
     if (values.some((value) => value !== empty)) rows.push({ label, values });
   };
-  add("Coordination", (one) => one.coordination);
-  add("Requests", (one) => sayNumber(one.requests));
-  add("Allowed ÷ ideal", (one) => one.allowedOverIdeal?.toFixed(3) ?? "–");
-  add("Worst second over ideal", (one) => sayWorst(one.worstSecond));
-  add("Denied too early", (one) => sayShare(one.deniedEarlyUnits, one.units));
-  add("Store calls per request", (one) => sayRatio(one.storeCalls, one.requests));
-  add("Key updates per request", (one) => sayRatio(one.keyUpdates, one.requests));
+  add("Coordination", (run) => run.coordination);
+  add("Requests", (run) => sayNumber(run.requests));
+  add("Allowed ÷ ideal", (run) => run.allowedOverIdeal?.toFixed(3) ?? "–");
+  add("Worst second over ideal", (run) => sayWorst(run.worstSecond));
+  add("Denied too early", (run) => sayShare(run.deniedEarlyUnits, run.units));
+  add("Store calls per request", (run) => sayRatio(run.storeCalls, run.requests));
+  add("Key updates per request", (run) => sayRatio(run.keyUpdates, run.requests));
   if (configurations[0]!.backend !== undefined) {
     add("Backend, goodput", ({ backend }) => backend!.goodput?.toFixed(3) ?? "–", "–");
     add("Backend, p50", ({ backend }) => sayMs(backend!.latencyMs.p50));
@@ -49,12 +49,12 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
     add("Backend, timeouts", ({ backend }) => sayNumber(backend!.timeouts));
   }
   const perNode = (count: number) => sayRounded(count / nodes / (durationMs / 1_000));
-  add("Messages per node per second", (one) => perNode(one.messages.sent), "0");
-  add("Bytes per node per second", (one) => perNode(one.messages.sentBytes), "0");
-  add("Decision, p50", (one) => sayMs(one.latencyMs.p50));
-  add("Decision, p99", (one) => sayMs(one.latencyMs.p99));
-  add("Decision, p99.9", (one) => sayMs(one.latencyMs.p999));
-  add("Decision, longest", (one) => sayMs(one.latencyMs.max));
+  add("Messages per node per second", (run) => perNode(run.messages.sent), "0");
+  add("Bytes per node per second", (run) => perNode(run.messages.sentBytes), "0");
+  add("Decision, p50", (run) => sayMs(run.latencyMs.p50));
+  add("Decision, p99", (run) => sayMs(run.latencyMs.p99));
+  add("Decision, p99.9", (run) => sayMs(run.latencyMs.p999));
+  add("Decision, longest", (run) => sayMs(run.latencyMs.max));
   const used = new Set(configurations.flatMap(({ sources }) => Object.keys(sources) as Source[]));
   for (const source of [...used].sort())
     add(`Decided by ${source}`, ({ sources }) =>
@@ -63,18 +63,20 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
   const { traffic } = configurations[0]!;
   const addEach = (label: string, say: (stream: StreamReport) => string) => {
     for (const [index, { name }] of traffic.length > 1 ? traffic.entries() : [])
-      add(`${label}, ${name}`, (one) => say(one.traffic[index]!), "–");
+      add(`${label}, ${name}`, (run) => say(run.traffic[index]!), "–");
   };
-  addEach("Allowed", (one) => sayShare(one.allowedUnits, one.units));
-  addEach("Allowed ÷ ideal", (one) => sayRatio(one.allowedUnits, one.idealUnits));
-  addEach("Allowed ÷ fair share", (one) => sayRatio(one.allowedUnits, one.fairUnits ?? 0));
-  add("Messages per Envoy per second", (one) => one.messagesPerEnvoySecond?.toFixed(2) ?? "0", "0");
-  add("Lost in crashes", (one) => sayNumber(one.lostRequests), "0");
-  add("Never answered", (one) => sayNumber(one.unansweredRequests), "0");
+  addEach("Allowed", (traffic) => sayShare(traffic.allowedUnits, traffic.units));
+  addEach("Allowed ÷ ideal", (traffic) => sayRatio(traffic.allowedUnits, traffic.idealUnits));
+  addEach("Allowed ÷ fair share", (traffic) =>
+    sayRatio(traffic.allowedUnits, traffic.fairUnits ?? 0),
+  );
+  add("Messages per Envoy per second", (run) => run.messagesPerEnvoySecond?.toFixed(2) ?? "0", "0");
+  add("Lost in crashes", (run) => sayNumber(run.lostRequests), "0");
+  add("Never answered", (run) => sayNumber(run.unansweredRequests), "0");
   for (const check of CHECKS)
     add(
       `Check: ${check}`,
-      (one) => sayVerdict(one.verdicts.find((own) => own.check === check)),
+      (run) => sayVerdict(run.verdicts.find((verdict) => verdict.check === check)),
       "–",
     );
   return rows;

@@ -29,7 +29,9 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
     if (failed !== undefined) return `“${name}” failed the check “${failed.check}”`;
   }
   if (configurations[0]!.backend?.goodput != null) {
-    const each = configurations.map((one) => `${service(one)} behind “${one.name}”`);
+    const each = configurations.map(
+      (configuration) => `${service(configuration)} behind “${configuration.name}”`,
+    );
     return `the backend served ${each.join("; ")}`;
   }
   const ranked = configurations.toSorted((a, b) => distance(a) - distance(b));

@@ -15,7 +15,7 @@ const MARGIN = "  ";
 export function sayReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
   const { scenario, nodes, durationMs, seed, faults } = report;
   const about = `${sayCount(nodes, "node")}, ${durationMs / 1_000} s of traffic, seed ${seed}`;
-  const said = faults.map((one) => `  ${sayWhen(one)}: ${sayFault(one)}`);
+  const said = faults.map((fault) => `  ${sayWhen(fault)}: ${sayFault(fault)}`);
   return [
     "",
     `  ${scenario}`,

@@ -81,15 +81,15 @@ export function completeConfiguration(
   }
   const options = { ...others, coordination };
   const { regions, ...undivided } = options;
-  const compile = (own: PolicyOptions, region: string) =>
-    checkPolicy(POLICY, own, { coordination, region }, (problem) =>
+  const compile = (policyOptions: PolicyOptions, region: string) =>
+    checkPolicy(POLICY, policyOptions, { coordination, region }, (problem) =>
       report({ ...problem, path: problem.path.slice(["policies", POLICY].length) }),
     );
   const compiled = compile(undivided, "");
   if (compiled === undefined) return undefined;
-  const { limits: own, plans, overrides } = compiled;
+  const { limits: standard, plans, overrides } = compiled;
   const sets = [
-    own,
+    standard,
     ...Array.from(plans.values(), ({ chosen }) => chosen),
     ...new Set([...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? [])),
   ];
@@ -113,14 +113,14 @@ export function completeConfiguration(
     const wrong = "need a backend in the scenario, for the time that a permit is held";
     report({ path: ["limits"], wrong, remedy: "add backend: { latency: 20ms }" });
   }
-  if (envoys !== undefined) checkEnvoys(given, own, frame, report);
+  if (envoys !== undefined) checkEnvoys(given, standard, frame, report);
   return {
     name,
     coordination,
     /** Policy options for `createLimiter`. */
     options: options as PolicyOptions,
     /** The first count of the policy, for its settings. */
-    policy: own.policies[0]!,
+    policy: standard.policies[0]!,
     /** The limits of the policy, its plans and its overrides, for all regions together. */
     limits,
     /** The streams of the scenario, without the fields that this policy has no use for. */
@@ -180,20 +180,20 @@ function completeGossip(options: SectionOf<typeof gossipEntries>, report: Report
 
 function checkEnvoys(
   { envoys, limits, ...others }: ConfigurationOptions,
-  own: LimitSet,
+  standard: LimitSet,
   { traffic, hasBackend }: ScenarioFrame & { readonly traffic: readonly CheckedTraffic[] },
   report: ReportProblem,
 ): void {
   for (const name of Object.keys(others))
     report({ path: [name], expected: "left out with envoys" });
   if (
-    own.limits.some(
+    standard.limits.some(
       ({ algorithm, soft, unit }, at) => at > 0 || soft || unit || algorithm !== "token-bucket",
     )
   )
     report({ path: ["limits"], expected: "one token bucket with envoys, without soft or unit" });
   if (hasBackend) report({ path: ["envoys"], expected: "left out if the scenario has a backend" });
-  if (traffic.some(({ cost, replay }) => cost !== 1 || replay?.costs.some((one) => one !== 1))) {
+  if (traffic.some(({ cost, replay }) => cost !== 1 || replay?.costs.some((cost) => cost !== 1))) {
     const wrong = "needs traffic with a cost of 1: Envoy's quota filter counts requests";
     report({ path: ["envoys"], wrong });
   }

@@ -32,8 +32,8 @@ const EXAMPLE = "{ fault: crash, at: 5s, for: 2s }";
 const SIDES =
   "a list of at least 2 sides without common nodes, each a region or a list of nodes, such as [[1, 2], [3]]";
 
-function kind<const Name extends string, E extends Entries>(name: Name, own: E) {
-  return section({ fault: word([name]), at: instant, ...own }, EXAMPLE);
+function kind<const Name extends string, E extends Entries>(name: Name, entries: E) {
+  return section({ fault: word([name]), at: instant, ...entries }, EXAMPLE);
 }
 
 const nodes = optional(nodeList);
@@ -132,11 +132,11 @@ export function completeFaults(faults: readonly FaultOptions[], frame: ScenarioF
   const done: CheckedFault[] = [];
   for (const [index, options] of faults.entries()) {
     const report: ReportProblem = (problem) => frame.report(below(["faults", index], problem));
-    const one = completeFault(options, { ...frame, report });
-    const before = done.findIndex((other) => doOverlap(one, other));
+    const completed = completeFault(options, { ...frame, report });
+    const before = done.findIndex((other) => doOverlap(completed, other));
     if (before !== -1)
       report({ path: [], wrong: `must not overlap faults[${before}], a fault of the same kind` });
-    done.push(one);
+    done.push(completed);
   }
   return done;
 }
@@ -202,7 +202,7 @@ function divide(options: OutputOf<typeof betweenNodes>, frame: ScenarioFrame) {
   const { regions = [], report } = frame;
   const lists = sides.map((side) =>
     typeof side === "string"
-      ? regions.flatMap((one, node) => (one === side ? node + 1 : []))
+      ? regions.flatMap((region, node) => (region === side ? node + 1 : []))
       : side,
   );
   const hasEmpty = regions.length > 0 && lists.some((nodes) => nodes.length === 0);

@@ -109,7 +109,8 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
   const { churn, faults = [] } = scenario;
   if (
     churn &&
-    (faults.length > 0 || configurations.some(([, one]) => one?.coordination !== "gossip"))
+    (faults.length > 0 ||
+      configurations.some(([, configuration]) => configuration?.coordination !== "gossip"))
   )
     findings.report({ path: ["churn"], wrong: 'needs the coordination "gossip", and no faults' });
   return {

@@ -182,7 +182,8 @@ function checkCombination(
   if (weights === undefined) return;
   if (spread !== "random") reject("weights", `left out unless spread is random, not ${spread}`);
   const fitsNodes = weights.length === (regions ?? weights).length;
-  if (fitsNodes && weights.every((one) => one >= 0) && weights.some((one) => one > 0)) return;
+  if (fitsNodes && weights.every((weight) => weight >= 0) && weights.some((weight) => weight > 0))
+    return;
   const length = regions === undefined ? "" : `${regions.length} `;
   reject("weights", `a list of ${length}numbers, one for each node, not all of them 0`);
 }

@@ -182,10 +182,10 @@ export function connect(
         const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));
         if (command.kind === "lease") {
-          const back = command.ask.backs.reduce((sum, one) => sum + one.units, 0);
+          const back = command.ask.backs.reduce((sum, returned) => sum + returned.units, 0);
           addTo(undebited, nameOfPart(command.part), back - takenBy(command, outcome)[0]!.cost);
         }
-        const decisions = outcome.decisions.map((one) => fromStore(one!));
+        const decisions = outcome.decisions.map((decision) => fromStore(decision!));
         return { ...outcome, decision: fromStore(outcome.decision), decisions };
       });
     },

@@ -39,21 +39,21 @@ export function carryOver(
   const carried = freshState(after, now);
   mapLimits(after, carried, (limit, state) => {
     const { name } = limit;
-    const own = counts.find(({ id }) => id === ids[state.index]);
+    const ownCount = counts.find(({ id }) => id === ids[state.index]);
     const placed = present[continued[state.index]!];
     const named = counts.find((count) => name !== undefined && count.limit.name === name);
-    const copied = [placed, named].find((count) => isCopied(limit, count, own)) ?? own;
+    const copied = [placed, named].find((count) => isCopied(limit, count, ownCount)) ?? ownCount;
     if (copied !== undefined) {
       state.numbers.set(copied.numbers, state.at);
       const entries = copied.entries?.[0];
       if (entries)
-        state.entries![state.index] = isPeek || copied !== own ? entries.copy() : entries;
+        state.entries![state.index] = isPeek || copied !== ownCount ? entries.copy() : entries;
     }
-    if (own !== undefined && present.includes(own)) return;
+    if (ownCount !== undefined && present.includes(ownCount)) return;
     const others = [placed, named].map((count) => {
       return count === undefined || count === copied ? 0 : usedOf(count, now);
     });
-    raise(limit, state, Math.max(...others, own ? 0 : unitsOf(extras.merged, now)));
+    raise(limit, state, Math.max(...others, ownCount ? 0 : unitsOf(extras.merged, now)));
   });
   const absent = counts.filter((count) => !ids.includes(count.id) && endOf(count) > now);
   return { ...carried, extras: withAbsent(extras, absent, now) };
@@ -83,9 +83,9 @@ export function carryReceipt(
  * Whether a limit continues with a copy of another count. One that has only got or lost its name so keeps its permits,
  * and a calendar window that has only moved keeps the end of its running period.
  */
-function isCopied(limit: CompiledLimit, other?: LimitCount, own?: LimitCount): boolean {
+function isCopied(limit: CompiledLimit, other?: LimitCount, ownCount?: LimitCount): boolean {
   if (other === undefined || withoutStart(other.limit) !== withoutStart(limit)) return false;
-  return own === undefined || (isPermits(limit) && other.numbers[0]! > own.numbers[0]!);
+  return ownCount === undefined || (isPermits(limit) && other.numbers[0]! > ownCount.numbers[0]!);
 }
 
 /** Returns a rule without the time zone and the start of a calendar window. */
@@ -107,7 +107,7 @@ function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
 function withAbsent(extras: KeyExtras, absent: LimitCount[], now: number): KeyExtras {
   let { merged } = extras;
   while (absent.length > MAX_ABSENT) {
-    const ends = absent.map((one) => (isPermits(one.limit) ? 2 ** 53 : endOf(one)));
+    const ends = absent.map((count) => (isPermits(count.limit) ? 2 ** 53 : endOf(count)));
     const count = absent.splice(ends.indexOf(Math.min(...ends)), 1)[0]!;
     merged = {
       units: Math.max(unitsOf(merged, now), usedOf(count, now)),

@@ -38,10 +38,10 @@ export function changeHolds(
 ): KeyHold[] {
   const until = ends + ((ttlUs - (ends % ttlUs)) % ttlUs);
   let held = units;
-  const kept = holds.filter((one) => {
-    const isOwn = one.node === "" && one.at === at && one.until === until;
-    if (isOwn) held += one.held;
-    return !isOwn && one.until > now;
+  const kept = holds.filter((hold) => {
+    const isOwn = hold.node === "" && hold.at === at && hold.until === until;
+    if (isOwn) held += hold.held;
+    return !isOwn && hold.until > now;
   });
   if (held > 0 && kept.length < MAX_HOLDS) kept.push({ node: "", want: 0, held, at, until });
   return kept;
@@ -49,7 +49,10 @@ export function changeHolds(
 
 /** Returns the units that are held. @param since leaves out those of windows that ended before. */
 export function heldOf(holds: readonly Omit<KeyHold, "node" | "want">[], now: number, since = 0) {
-  return holds.reduce((sum, one) => sum + (one.until > now && one.at >= since ? one.held : 0), 0);
+  return holds.reduce(
+    (sum, hold) => sum + (hold.until > now && hold.at >= since ? hold.held : 0),
+    0,
+  );
 }
 
 /** Whether held units can come back to a limit. */

@@ -115,17 +115,22 @@ export function giveBack(
   mapLimits(limits, key, (limit, state) => {
     const { index, now } = state;
     // `cost` - `units` stay taken, also from a soft bucket that had fewer than `cost` units.
-    const own = receipt === undefined ? units : receipt.units[index]! - receipt.cost + units;
+    const ownUnits = receipt === undefined ? units : receipt.units[index]! - receipt.cost + units;
     const mark = receipt?.marks[index];
     advance(limit, state);
-    if (own <= 0) return;
+    if (ownUnits <= 0) return;
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     if (given === undefined) {
-      give(limit, state, own, mark === undefined ? takenAt : mark + movedOf(state));
+      give(limit, state, ownUnits, mark === undefined ? takenAt : mark + movedOf(state));
       return;
     }
     const last = positionOf(given, Math.max(markOf(limit, state), now));
-    const size = give(limit, state, own, mark === undefined ? takenAt : instantOf(given, mark));
+    const size = give(
+      limit,
+      state,
+      ownUnits,
+      mark === undefined ? takenAt : instantOf(given, mark),
+    );
     // No receipt lies behind the units taken last, so their refund moves none. Most keys then never get a refund.
     // Units that return within a microsecond can have the same mark as later ones.
     const isLast =
@@ -150,7 +155,7 @@ export function findPermit(
   id: string,
 ): PermitHeld | undefined {
   const held = mapPermits(limits, key, (_limit, state) => permitsOf(state).find(id));
-  return held.filter((one) => one !== undefined).sort((a, b) => a.expiresAt - b.expiresAt)[0];
+  return held.filter((permit) => permit !== undefined).sort((a, b) => a.expiresAt - b.expiresAt)[0];
 }
 
 /** Releases a permit, also from absent limits. Returns false if it is not held. */
@@ -165,7 +170,9 @@ export function releasePermit(limits: readonly CompiledLimit[], key: State, id: 
 
 /** Restarts the ttl of a permit. Returns false if it is not held. */
 export function extendPermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
-  return mapPermits(limits, key, (one, state) => extendConcurrency(one, state, id)).includes(true);
+  return mapPermits(limits, key, (limit, state) => extendConcurrency(limit, state, id)).includes(
+    true,
+  );
 }
 
 /** Advances and visits the concurrency limits of a key. */

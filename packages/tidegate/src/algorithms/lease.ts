@@ -13,7 +13,9 @@ export const DEMAND_US = 1_000_000;
  * more is leased than available.
  */
 export function otherHolds(holds: readonly KeyHold[], node: string, now: number) {
-  const kept = holds.filter((one) => one.node !== node && one.until > now).slice(0, MAX_HOLDS - 1);
+  const kept = holds
+    .filter((hold) => hold.node !== node && hold.until > now)
+    .slice(0, MAX_HOLDS - 1);
   const isRecent = ({ at }: KeyHold) => at <= now && now - at < DEMAND_US;
   const demand = kept.filter(isRecent).reduce((sum, { want }) => sum + want, 0);
   return { kept, demand, held: heldOf(kept, now) };
@@ -21,15 +23,15 @@ export function otherHolds(holds: readonly KeyHold[], node: string, now: number)
 
 /** Returns the units that all limits of a leasable policy have left; below 0 in debt. */
 export function leftOf(limits: readonly CompiledLimit[], key: State): number {
-  return limits.reduce((least, one, index) => {
-    return Math.min(least, one.limit - consumed(one, stateOfLimit(limits, key, index)));
+  return limits.reduce((least, limit, index) => {
+    return Math.min(least, limit.limit - consumed(limit, stateOfLimit(limits, key, index)));
   }, Number.POSITIVE_INFINITY);
 }
 
 /** Returns the microseconds until the first window of a limit ends; Infinity if none does. */
 export function windowLeft(limits: readonly CompiledLimit[], key: State): number {
-  return limits.reduce((least, one, index) => {
-    return Math.min(least, windowEnd(one, stateOfLimit(limits, key, index)) - key.now);
+  return limits.reduce((least, limit, index) => {
+    return Math.min(least, windowEnd(limit, stateOfLimit(limits, key, index)) - key.now);
   }, Number.POSITIVE_INFINITY);
 }
 

@@ -28,8 +28,8 @@ export function createAnswer(
   { ttlMs }: Pick<Held, "ttlMs">,
   { used, outcome, latencyMs }: SettleOptions & { readonly used: Used },
 ): { answer: HeldCommand["answer"]; check(): void } {
-  const own = parts.find(({ policy, cost }) => policy.isAdaptive && !policy.shadow && cost > 0);
-  let isMissing = own !== undefined && ttlMs !== 0;
+  const part = parts.find(({ policy, cost }) => policy.isAdaptive && !policy.shadow && cost > 0);
+  let isMissing = part !== undefined && ttlMs !== 0;
   return {
     answer: {
       outcome: outcome ?? (used === 0 ? "other" : "success"),
@@ -57,10 +57,10 @@ export function createAnswer(
       if (!isMissing) return;
       isMissing = false;
       const message =
-        `A settlement of policy ${withoutUnit(own!.policy.name)} found no permit of its adaptive limit on this node: ` +
+        `A settlement of policy ${withoutUnit(part!.policy.name)} found no permit of its adaptive limit on this node: ` +
         "its ttl has ended, it was settled before, or another node granted it. Send reserve, extend and settle to " +
         "the same node, not through a load balancer.";
-      warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, own!.policy.name);
+      warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, part!.policy.name);
     },
   };
 }

@@ -21,7 +21,7 @@ export function readingAll<Result>(
       if (from > 0) await new Promise<void>((resolve) => scheduler.afterTick(resolve));
       signal?.throwIfAborted();
       const reads: (() => Promise<Result>)[] = [];
-      validateRequests(requests, (one) => reads.push(prepare(one)), from, from + BATCH);
+      validateRequests(requests, (request) => reads.push(prepare(request)), from, from + BATCH);
       results.push(...(await Promise.all(reads.map((read) => read()))));
     }
     return results;

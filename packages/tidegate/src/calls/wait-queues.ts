@@ -66,7 +66,7 @@ export class WaitQueues {
 
   /** Returns the head of one of the waiter's queues, if that came earlier. */
   ahead({ names, arrival }: Waiter): Waiter | undefined {
-    return names.map((name) => this.first(name)).find((one) => one && one.arrival < arrival);
+    return names.map((name) => this.first(name)).find((head) => head && head.arrival < arrival);
   }
 
   first(name: string): Waiter | undefined {

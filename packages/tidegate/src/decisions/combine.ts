@@ -15,12 +15,12 @@ export function combineDecisions(
 
 /** Like combineDecisions(). A part may also have been shed, or have no decision. */
 export function combineShared(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
-  const known = decisions.filter((one) => one !== undefined);
+  const known = decisions.filter((decision) => decision !== undefined);
   if (!known.some(({ source }) => source === "overload"))
     return withDegraded(combineKnown(decisions, rank), known);
   // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
   known.sort((a, b) => a.limit - b.limit);
-  return combineDecisions(known, (one) => rank(one, decisions.indexOf(one)));
+  return combineDecisions(known, (decision) => rank(decision, decisions.indexOf(decision)));
 }
 
 /**
@@ -36,20 +36,20 @@ export function combineKnown(decisions: readonly (Decision | undefined)[], rank:
   let nearLimit = false;
   let shadow = false;
   for (let index = 0; index < decisions.length; index += 1) {
-    const one = decisions[index];
-    if (one === undefined) continue;
-    const own = rank(one, index);
-    const isBound = one.allowed
-      ? bound.allowed && own < least
-      : bound.allowed || waitOf(one) > waitOf(bound);
+    const decision = decisions[index];
+    if (decision === undefined) continue;
+    const ownRank = rank(decision, index);
+    const isBound = decision.allowed
+      ? bound.allowed && ownRank < least
+      : bound.allowed || waitOf(decision) > waitOf(bound);
     if (isBound) {
-      bound = one;
-      least = own;
+      bound = decision;
+      least = ownRank;
     }
-    delayMs = Math.max(delayMs, one.delayMs);
-    soft ||= one.soft;
-    nearLimit ||= one.nearLimit;
-    shadow ||= one.shadow;
+    delayMs = Math.max(delayMs, decision.delayMs);
+    soft ||= decision.soft;
+    nearLimit ||= decision.nearLimit;
+    shadow ||= decision.shadow;
   }
   return bound.allowed ? { ...bound, delayMs, soft, nearLimit, shadow } : bound;
 }

@@ -70,9 +70,9 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const wrong = Object.keys(methods ?? {}).find((path) => !/^\/[^/]+\/[^/]+$/.test(path));
   if (wrong !== undefined)
     throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
-  const guardOf = createNamedRoutes(defaults, methods, (one: MethodOptions) =>
+  const guardOf = createNamedRoutes(defaults, methods, (routeOptions: MethodOptions) =>
     createCallGuard(
-      one,
+      routeOptions,
       clientIp,
       (result) => Number.isInteger(Object(result).code),
       HEADER_OPTIONS,

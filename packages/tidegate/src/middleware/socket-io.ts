@@ -98,8 +98,8 @@ export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
-  const guardOf = createNamedRoutes(defaults, events, (one: EventOptions) =>
-    createCallGuard(one, clientIp, isAnswer),
+  const guardOf = createNamedRoutes(defaults, events, (routeOptions: EventOptions) =>
+    createCallGuard(routeOptions, clientIp, isAnswer),
   );
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.

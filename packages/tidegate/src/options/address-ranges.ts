@@ -32,11 +32,11 @@ export class AddressRanges<Entry> {
 
   /** Sets the entry of a range; undefined deletes it. */
   set(range: string, entry: Entry | undefined): void {
-    const own = parseRange(range)!;
-    const { address } = own;
+    const parsed = parseRange(range)!;
+    const { address } = parsed;
     /** Returns the node that takes the place of `old`. */
     const visit = (old: Node<Entry> | undefined): Node<Entry> | undefined => {
-      const length = sharedBits(old ?? own, own);
+      const length = sharedBits(old ?? parsed, parsed);
       const node: Node<Entry> =
         old?.length === length
           ? old
@@ -44,7 +44,7 @@ export class AddressRanges<Entry> {
       const { below } = node;
       if (old && node !== old) below[bitOf(old.address, length)] = old;
       const bit = bitOf(address, length);
-      if (length < own.length) below[bit] = visit(below[bit]);
+      if (length < parsed.length) below[bit] = visit(below[bit]);
       else node.entry = entry;
       return node.entry !== undefined || (below[0] && below[1]) ? node : (below[0] ?? below[1]);
     };

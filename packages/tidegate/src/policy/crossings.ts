@@ -55,7 +55,9 @@ export function stillReached(
   levels: KeyLevels,
 ): Crossing[] {
   const isEarlier = ({ limitName, threshold }: Crossing) =>
-    earlier.some((one) => one.limitName === limitName && one.threshold === threshold);
+    earlier.some(
+      (crossing) => crossing.limitName === limitName && crossing.threshold === threshold,
+    );
   return earlier.length === 0
     ? []
     : crossingsOf(policy, earlier[0]!.key, [], levels).filter(isEarlier);

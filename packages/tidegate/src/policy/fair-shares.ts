@@ -13,18 +13,18 @@ function isShare(limit: Limit): limit is FairShare {
 
 /**
  * Returns limits whose fair shares have the options of their bucket.
- * @param own the policy's own limits.
+ * @param ownLimits the policy's own limits.
  * @param isWhole whether no other limits stay in force. The fair shares that the list leaves out are then added.
  * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
  */
 export function completeShares(
   field: FieldName,
   limits: readonly Limit[],
-  own: readonly Limit[],
+  ownLimits: readonly Limit[],
   isWhole = true,
 ): readonly Limit[] {
   if (!Array.isArray(limits) || limits.length === 0) return limits;
-  const shares = own.filter(isShare);
+  const shares = ownLimits.filter(isShare);
   const named = limits.map((limit: Limit, index) => {
     if (!isShare(limit)) return limit;
     const common =
@@ -45,6 +45,7 @@ export function completeShares(
     const { capacity, refill, unit, name } = common;
     return { ...limit, capacity, refill, unit, name: limit.name ?? name };
   });
-  const isLeftOut = ({ unit }: Limit) => !named.some((one) => isShare(one) && one.unit === unit);
+  const isLeftOut = ({ unit }: Limit) =>
+    !named.some((limit) => isShare(limit) && limit.unit === unit);
   return isWhole ? [...named, ...shares.filter(isLeftOut)] : named;
 }

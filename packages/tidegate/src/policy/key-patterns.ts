@@ -95,7 +95,7 @@ export class KeyPatterns<Entry> {
 
   /** Returns the shape; adds it if it is new. */
   #shapeOf(before: number, after: number): Shape<Entry> {
-    const known = this.#shapes.find((one) => one.before === before && one.after === after);
+    const known = this.#shapes.find((shape) => shape.before === before && shape.after === after);
     if (known !== undefined) return known;
     const shape = { before, after, patterns: new Map<number, Pattern<Entry>[]>() };
     this.#shapes.push(shape);

@@ -20,7 +20,7 @@ export class LargeMap<Value extends object> {
 
   set(key: string, value: Value): void {
     const parts = this.#parts;
-    const part = parts.find((one) => one.has(key)) ?? parts.find(({ size }) => size < PART_SIZE);
+    const part = parts.find((part) => part.has(key)) ?? parts.find(({ size }) => size < PART_SIZE);
     if (part === undefined) parts.push(new Map([[key, value]]));
     else part.set(key, value);
   }

@@ -60,12 +60,12 @@ export class OverrideTable {
    */
   fill(overrides: readonly OverrideOptions[]): void {
     if (!Array.isArray(overrides)) throw optionError(this.#path, "a list of overrides", overrides);
-    for (const [index, one] of overrides.entries()) {
+    for (const [index, override] of overrides.entries()) {
       const field = pathOf(this.#path, index);
-      const entry = { ...this.#read(field, one, undefined), isOption: true };
-      if (this.get(one.key) !== undefined)
-        throw optionError(pathOf(field, "key"), "unique among the keys and patterns", one.key);
-      this.#replace(one.key, entry);
+      const entry = { ...this.#read(field, override, undefined), isOption: true };
+      if (this.get(override.key) !== undefined)
+        throw optionError(pathOf(field, "key"), "unique among the keys and patterns", override.key);
+      this.#replace(override.key, entry);
     }
   }
 
@@ -116,7 +116,7 @@ export class OverrideTable {
 
   /** Returns the override that applies to a key at a time; undefined if the policy's own limits apply. */
   find(key: string, nowUs: number): TableEntry | undefined {
-    const entry = this.#patterns.find(key, (one) => currentOf(one, nowUs) !== undefined);
+    const entry = this.#patterns.find(key, (pattern) => currentOf(pattern, nowUs) !== undefined);
     return currentOf(entry, nowUs);
   }
 
@@ -146,10 +146,10 @@ export class OverrideTable {
   #readAll(key: string, overrides: readonly OverrideOptions[]): TableEntry | undefined {
     const field = pathOf(this.#path, key);
     let entry: TableEntry | undefined;
-    for (const one of overrides.toReversed()) {
-      entry = this.#read(field, one, entry);
-      if (one.key !== key && canonicalKey(one.key) !== canonicalKey(key))
-        throw optionError(pathOf(field, "key"), "left out", one.key);
+    for (const override of overrides.toReversed()) {
+      entry = this.#read(field, override, entry);
+      if (override.key !== key && canonicalKey(override.key) !== canonicalKey(key))
+        throw optionError(pathOf(field, "key"), "left out", override.key);
     }
     return entry;
   }

@@ -38,16 +38,16 @@ export function writtenLimits(
 ): Limit[] {
   const read = (list: readonly Limit[], isWhole: boolean) =>
     (standard ? completeShares("limits", list, standard, isWhole) : list).flatMap(validateLimit);
-  const own = read(limits, only === true);
+  const ownLimits = read(limits, only === true);
   const all = only ? [] : read(below, true);
-  if (all.length === 0 || own.length === 0) return [...all, ...own];
+  if (all.length === 0 || ownLimits.length === 0) return [...all, ...ownLimits];
   for (const [index, position] of positionsOf(
     readLimits(policy, "limits", below, standard),
-    compileLimits(own),
+    compileLimits(ownLimits),
   ).entries()) {
     const name = all[position]?.name;
     all[position < 0 ? all.length : position] =
-      name === undefined ? own[index]! : { ...own[index]!, name };
+      name === undefined ? ownLimits[index]! : { ...ownLimits[index]!, name };
   }
   return all;
 }
@@ -98,10 +98,16 @@ export function compileOverride(
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
   if (written === undefined) return always(below);
   const path = pathOf(field, "limits");
-  const own = readLimits(standard.base.name, path, written, standard.base.settings.limits, !!only);
-  if (only) return always(createLimitSet(standard, own));
+  const ownLimits = readLimits(
+    standard.base.name,
+    path,
+    written,
+    standard.base.settings.limits,
+    !!only,
+  );
+  if (only) return always(createLimitSet(standard, ownLimits));
   const over = (set: LimitSet) => {
-    const merged = replaceLimits(set, own.limits);
+    const merged = replaceLimits(set, ownLimits.limits);
     if (merged.limits.length <= MAX_LIMITS) return createLimitSet(set, merged);
     const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
     throw optionError(
@@ -113,7 +119,7 @@ export function compileOverride(
   };
   if (plan !== undefined) return always(over(below));
   for (const { chosen } of plans.values())
-    if (chosen.limits.length + own.limits.length > MAX_LIMITS) over(chosen);
+    if (chosen.limits.length + ownLimits.limits.length > MAX_LIMITS) over(chosen);
   const limits = over(below);
   const overChoice = memoize(over);
   return { limits, over: (chosen) => (chosen.choice === "" ? limits : overChoice(chosen)) };

@@ -104,6 +104,6 @@ export function readChoice(choice: string): LimitChoice {
 }
 
 /** Returns a policy's own limits, and then those of each plan. */
-export function limitSetsOf(own: LimitSet, plans: Plans): LimitSet[] {
-  return [own, ...Array.from(plans.values(), ({ assigned }) => assigned)];
+export function limitSetsOf(standard: LimitSet, plans: Plans): LimitSet[] {
+  return [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
 }

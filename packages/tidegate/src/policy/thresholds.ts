@@ -27,14 +27,17 @@ export function isQuota({ algorithm }: CompiledLimit): boolean {
   return QUOTAS.includes(algorithm);
 }
 
-/** Returns the shares of the limit `own`, ascending. */
-export function thresholdsOf(base: PolicyBase, own: string, limit: CompiledLimit): number[] {
+/** Returns the shares of the limit `limitName`, ascending. */
+export function thresholdsOf(base: PolicyBase, limitName: string, limit: CompiledLimit): number[] {
   const { thresholds = {} } = base.settings;
-  const path = ["policies", base.name, "thresholds", own];
-  const shares = isQuota(limit) && Object.hasOwn(Object(thresholds), own) ? thresholds[own] : [];
+  const path = ["policies", base.name, "thresholds", limitName];
+  const shares =
+    isQuota(limit) && Object.hasOwn(Object(thresholds), limitName) ? thresholds[limitName] : [];
   if (!Array.isArray(shares) || shares.length > MAX_SHARES)
     throw optionError(path, `a list of up to ${MAX_SHARES} shares, such as ["80%"]`, shares);
-  return [...new Set(shares.map((one, at) => readShare([...path, at], one)))].sort((a, b) => a - b);
+  return [...new Set(shares.map((share, at) => readShare([...path, at], share)))].sort(
+    (a, b) => a - b,
+  );
 }
 
 /** @param quotas the names of all windows and logs of the policy and its plans. */
@@ -43,7 +46,11 @@ export function validateThresholds({ name, settings }: PolicyBase, quotas: strin
   const path = ["policies", name, "thresholds"];
   if (Object(thresholds) !== thresholds || Array.isArray(thresholds))
     throw optionError(path, 'shares by name of a limit, such as { month: ["80%"] }', thresholds);
-  for (const own of Object.keys(thresholds))
-    if (!quotas.includes(own))
-      throw optionError([...path, own], "the name of a window or a log in limits or plans", own);
+  for (const limitName of Object.keys(thresholds))
+    if (!quotas.includes(limitName))
+      throw optionError(
+        [...path, limitName],
+        "the name of a window or a log in limits or plans",
+        limitName,
+      );
 }

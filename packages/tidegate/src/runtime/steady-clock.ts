@@ -37,31 +37,31 @@ function withoutStepsBack(clock: Clock): SteadyClock {
   let last = clock.now();
   /** Sum of all steps back, below 0. */
   let backUs = 0;
-  const own = {
+  const steadyClock = {
     steppedUs: 0,
-    steady: () => own.now() - backUs,
+    steady: () => steadyClock.now() - backUs,
     now(): number {
       const now = clock.now();
       if (now < last) backUs += now - last;
-      if (own.steppedUs - backUs > STEP_US) own.steppedUs = backUs;
+      if (steadyClock.steppedUs - backUs > STEP_US) steadyClock.steppedUs = backUs;
       last = now;
       return now;
     },
   };
-  return own;
+  return steadyClock;
 }
 
 function withSteps(clock: Clock, steady: () => number): SteadyClock {
   const startUs = clock.now() - steady();
-  const own = {
+  const steadyClock = {
     steppedUs: 0,
     steady,
     now() {
       const now = clock.now();
       const steppedUs = now - steady() - startUs;
-      if (Math.abs(steppedUs - own.steppedUs) > STEP_US) own.steppedUs = steppedUs;
+      if (Math.abs(steppedUs - steadyClock.steppedUs) > STEP_US) steadyClock.steppedUs = steppedUs;
       return now;
     },
   };
-  return own;
+  return steadyClock;
 }

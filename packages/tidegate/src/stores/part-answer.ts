@@ -124,10 +124,10 @@ export function outcomeOf(
       EARLIEST_US.set(decision, Math.max(earliestUs, blockedUs));
     }
     receipts[index] = receipt;
-    const own = decision.retryAfterMs ?? wait;
-    if (own > longest) {
+    const partWait = decision.retryAfterMs ?? wait;
+    if (partWait > longest) {
       bound = index;
-      longest = own;
+      longest = partWait;
     }
   }
   return {

@@ -35,12 +35,18 @@ export function writeExplanation(explanation: Explanation): string {
 /** Lists the policies that deny the key, or have denied or overridden it, and names the others. */
 export function writeExplanations(all: readonly Explanation[]): string {
   if (all.length === 1) return writeExplanation(all[0]!);
-  const isUsual = (one: Explanation) => one.allowed && !one.recent && !one.override;
+  const isUsual = (explanation: Explanation) =>
+    explanation.allowed && !explanation.recent && !explanation.override;
   const rows = all
-    .filter((one) => !isUsual(one))
+    .filter((explanation) => !isUsual(explanation))
     .map(
-      (one) =>
-        [one.policy, one.recent ? sayRecent(one, one.recent).split(/\n+/) : [one.summary]] as const,
+      (explanation) =>
+        [
+          explanation.policy,
+          explanation.recent
+            ? sayRecent(explanation, explanation.recent).split(/\n+/)
+            : [explanation.summary],
+        ] as const,
     );
   const others = all.filter(isUsual).map(({ policy }) => policy);
   return [

@@ -122,7 +122,7 @@ export class AdminActions {
       const traffic = history.isOn
         ? { ...history, title }
         : lastMinute(await this.#get("/status"), policy);
-      return this.#show(traffic, (one) => writeTop(one, first));
+      return this.#show(traffic, (latest) => writeTop(latest, first));
     };
     let text = await read();
     while (isRecent && stdout.isTTY && !json) {
@@ -232,7 +232,9 @@ export class AdminActions {
   #withRange(parameters: Record<string, string | undefined>): URLSearchParams {
     const { from, to = parameters.to } = this.#options;
     const all = Object.entries({ ...parameters, from, to });
-    return new URLSearchParams(all.filter((one): one is [string, string] => one[1] !== undefined));
+    return new URLSearchParams(
+      all.filter((entry): entry is [string, string] => entry[1] !== undefined),
+    );
   }
 
   #override(policy: string, fields: object): Promise<string> {

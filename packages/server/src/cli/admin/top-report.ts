@@ -18,7 +18,9 @@ export function lastMinute(
   policy: string | undefined,
 ): TopTraffic {
   const policies = traffic.filter(
-    (one) => one.policy === (policy ?? one.policy) && one.allowed + one.denied > 0,
+    (policyTraffic) =>
+      policyTraffic.policy === (policy ?? policyTraffic.policy) &&
+      policyTraffic.allowed + policyTraffic.denied > 0,
   );
   return { title: "The last minute", policies, events: [], gaps: degraded };
 }
@@ -31,7 +33,7 @@ export function writeTop({ title, policies, events, gaps }: TopTraffic, first: n
   );
   return [
     [title, ...gaps, ...(policies.length === 0 ? ["No requests."] : []), ""].join("\n"),
-    ...sorted.map((one) => writePolicy(one, first)),
+    ...sorted.map((policyTraffic) => writePolicy(policyTraffic, first)),
     ...(lines.length === 0 ? [] : [`Events\n${writeTable(lines.slice(-2 * first))}`]),
   ].join("\n");
 }
@@ -41,9 +43,9 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
   const ranking = (
     keys: readonly RankedKey[],
     total = 0,
-    say = (one: RankedKey) => quote(one.key),
+    say = (ranked: RankedKey) => quote(ranked.key),
   ) => {
-    const rows = keys.slice(0, first).map((one) => [one.count, say(one)] as const);
+    const rows = keys.slice(0, first).map((ranked) => [ranked.count, say(ranked)] as const);
     const rest = rows.reduce((left, [listed]) => left - listed, total);
     return align(
       rest > 0 ? [...rows, [rest, "more, of keys that are not listed or were not kept"]] : rows,
@@ -61,7 +63,7 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
   if (limits.length === 1 && limits[0]![0] === policy) limits.pop();
   return `${policy}: ${figures.join(", ")}\n${writeTable([
     ["Denied by", align(limits.map(([name, count]) => [count, DENIAL_WORDS.get(name) ?? name]))],
-    ["Most denied", ranking(traffic.mostDenied, denied, (one) => sayDenied(one, policy))],
+    ["Most denied", ranking(traffic.mostDenied, denied, (ranked) => sayDenied(ranked, policy))],
     ["Shadow would deny", ranking(traffic.mostShadowDenied, shadowDenied)],
     ["Most units", ranking(traffic.mostUsed)],
   ])}`;

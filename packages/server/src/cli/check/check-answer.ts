@@ -21,7 +21,7 @@ export function isDecision(body: unknown): body is Decision {
 /** Returns a sentence, and a line for each limit if there are several. */
 export function sayDecision(decision: Decision, cost: Cost = 1): string {
   const { allowed, limits = [] } = decision;
-  const lines = limits.map((one) => `\n  ${one.name}: ${sayLeft(one)}${sayReset(one)}`);
+  const lines = limits.map((limit) => `\n  ${limit.name}: ${sayLeft(limit)}${sayReset(limit)}`);
   const sentence = allowed ? sayAllowed(decision) : sayDenied(decision, cost);
   return sentence + (lines.length > 1 ? lines.join("") : "");
 }
@@ -36,7 +36,9 @@ function sayAllowed(decision: Decision): string {
     SOURCES[source],
     isUnlimited(decision) ? "no limit" : sayLeft(decision),
     nearLimit && !shadow && "near the limit",
-    ...crossed.map((one) => `reached ${sayPercent(one.threshold)} of ${one.limitName}`),
+    ...crossed.map(
+      (crossing) => `reached ${sayPercent(crossing.threshold)} of ${crossing.limitName}`,
+    ),
   ];
   return `${parts.filter(Boolean).join(", ")}${sayReset(decision)} (${sayWhose(decision)})`;
 }

@@ -18,7 +18,9 @@ export function importConfig(paths: readonly string[], context: Context): number
   }
   reportWarnings(warnings, context.stderr);
   const document = new Document({
-    policies: new Map(Array.from(policies, ([name, one]) => [name, defineWithOverrides(one)])),
+    policies: new Map(
+      Array.from(policies, ([name, policy]) => [name, defineWithOverrides(policy)]),
+    ),
     envoy: { domains },
   });
   document.commentBefore =

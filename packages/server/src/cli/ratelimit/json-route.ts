@@ -49,7 +49,7 @@ const schema = section(
 /** The JSON of protobuf allows the names of the proto file, numbers in quotes, and null for a field that is not set. */
 function normalize(json: unknown, depth = 0): unknown {
   if (typeof json !== "object" || json === null || depth > 4) return json;
-  if (Array.isArray(json)) return json.map((one) => normalize(one, depth + 1));
+  if (Array.isArray(json)) return json.map((element) => normalize(element, depth + 1));
   const entries = Object.entries(json).flatMap(([key, value]) => {
     const name = key.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
     const isNumber = /^(hitsAddend|requestsPerUnit)$/.test(name) && typeof value === "string";

@@ -33,10 +33,11 @@ export function metadataWriter(message: Buffer) {
   }));
   return (response: Buffer, { request, domain, questions }: AnsweredRequest): Buffer => {
     let metadata: unknown;
-    for (const [index, one] of questions.entries()) {
-      if (!one || one.isDenied || one.alternative === "exhausted") continue;
+    for (const [index, question] of questions.entries()) {
+      if (!question || question.isDenied || question.alternative === "exhausted") continue;
       const { rule } = findRule(domain.tree, request.descriptors[index]!.entries) ?? {};
-      if (rule?.policy === one.request.policy) metadata = merge(metadata, rule.original?.metadata);
+      if (rule?.policy === question.request.policy)
+        metadata = merge(metadata, rule.original?.metadata);
     }
     const hitsAddend = sent.hitsAddend || undefined;
     const dynamicMetadata = toStruct({ domain: sent.domain, descriptors, hitsAddend, metadata });

@@ -26,7 +26,7 @@ export async function openRatelimit(
   { health, prometheus, sendsMetadata }: RatelimitOptions,
 ): Promise<OpenFrontend | undefined> {
   const { grpcServices, httpRoutes, readiness, node } = context;
-  const service = grpcServices.find((one) => one instanceof RateLimitService)!;
+  const service = grpcServices.find((grpcService) => grpcService instanceof RateLimitService)!;
   const metrics = prometheus && new RuleMetrics(envoy?.fileDefaults?.nearLimit);
   service.extension = (message) => {
     const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
@@ -34,8 +34,8 @@ export async function openRatelimit(
       const { questions } = answered;
       // A denial stands, also one for overload: after an error, Envoy may allow the request.
       const hasFailed =
-        questions.some((one) => one?.decision?.source === "fail-open") &&
-        !questions.some((one) => one?.isDenied);
+        questions.some((question) => question?.decision?.source === "fail-open") &&
+        !questions.some((question) => question?.isDenied);
       metrics?.count(answered, hasFailed);
       if (hasFailed) throw NO_REDIS;
       return addMetadata?.(response, answered) ?? response;

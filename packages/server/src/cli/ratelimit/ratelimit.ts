@@ -31,7 +31,7 @@ function frontendsOf(options: RatelimitOptions): FrontendList {
     if (name !== "grpc") return undefined;
     return settings.tls.clientCa ? demandCertificate(secure!, tls.name) : secure;
   };
-  const own: FrontendList[number] = [
+  const prometheus: FrontendList[number] = [
     "prometheus",
     { open: (context, settings) => openRatelimit(context, settings, options) },
   ];
@@ -41,7 +41,7 @@ function frontendsOf(options: RatelimitOptions): FrontendList {
         { ...context, secure: secureOf(name, context, settings) },
         { ...settings, host: hosts?.[name] ?? settings.host },
       );
-    return name === "envoy" ? [[name, { open }], own] : [[name, { open }]];
+    return name === "envoy" ? [[name, { open }], prometheus] : [[name, { open }]];
   });
 }
 

@@ -61,8 +61,8 @@ export class RuleMetrics {
 
   *read(): Generator<Metric> {
     for (const [name, help] of Object.entries(COUNTERS) as [keyof typeof COUNTERS, string][]) {
-      const used = [...this.#series.values()].filter((one) => one[name] > 0);
-      const samples = used.map((one) => ({ labels: one.labels, value: one[name] }));
+      const used = [...this.#series.values()].filter((series) => series[name] > 0);
+      const samples = used.map((series) => ({ labels: series.labels, value: series[name] }));
       yield { name: `ratelimit_service_rate_limit_${name}`, help, type: "counter", samples };
     }
   }

@@ -55,7 +55,7 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
         : { limit: units, window };
     return { algorithm, ...options } as Limit;
   });
-  const chosen = ladder.findLast((one) => 100 * one.deniedCallers <= flags.deny * callers.size);
+  const chosen = ladder.findLast((rung) => 100 * rung.deniedCallers <= flags.deny * callers.size);
   return {
     requests: log.requests.length,
     callers: callers.size,
@@ -77,8 +77,8 @@ function writeLadder(result: Recommendation, { algorithm, window, deny }: Recomm
   const rows = [
     [`  per ${window}`, "callers denied", "requests denied", "hit first at this limit"],
     ...ladder.flatMap(({ units, deniedCallers, deniedRequests, hitFirst }) => {
-      const [first = "", ...others] = hitFirst.slice(0, 3).map((one) => {
-        return `${quote(one.key)}: ${sayNumber(one.denied)} of ${sayNumber(one.requests)}`;
+      const [first = "", ...others] = hitFirst.slice(0, 3).map((caller) => {
+        return `${quote(caller.key)}: ${sayNumber(caller.denied)} of ${sayNumber(caller.requests)}`;
       });
       const label = `${units === recommended ? ">" : " "} ${sayNumber(units)}`;
       return [

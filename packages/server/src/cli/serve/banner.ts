@@ -71,7 +71,7 @@ export function writeBanner(facts: BannerFacts): string {
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
 function flagsOf({ access, tls }: Configuration, policy: string): string {
   const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
-  const hasTokens = Object.values(access?.callers ?? {}).some((one) => one.tokenHash?.length);
+  const hasTokens = Object.values(access?.callers ?? {}).some((caller) => caller.tokenHash?.length);
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
   return [
     tls.cert ? ' --cacert "$TIDEGATE_CA"' : "",

@@ -20,7 +20,8 @@ export function boundHeap(nodeOptions: string): void {
   let isLarge = false;
   new PerformanceObserver(() => {
     const spaces = getHeapSpaceStatistics();
-    const sizeOf = (name: string) => spaces.find((one) => one.space_name === name)?.space_size ?? 0;
+    const sizeOf = (name: string) =>
+      spaces.find((space) => space.space_name === name)?.space_size ?? 0;
     // Its size doubles in each step, and shrinks when the service is idle.
     if (isFull !== sizeOf("new_space") > MAX_YOUNG_BYTES / 2) {
       isFull = !isFull;

@@ -226,7 +226,7 @@ async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
     timers,
   );
   const overrides = await inSlices(
-    mapSteps(items, (one) => showOverride(control.policies, call.name, one)),
+    mapSteps(items, (override) => showOverride(control.policies, call.name, override)),
     timers,
   );
   return { revision, total, next: hasMore ? items.at(-1)!.key : undefined, overrides };
@@ -250,7 +250,7 @@ async function getChanges(call: AdminCall): Promise<ChangeList> {
     revision,
     total,
     next: hasMore ? items.at(-1)!.id : undefined,
-    changes: items.map((one) => showChange(log, one)),
+    changes: items.map((item) => showChange(log, item)),
   };
 }
 
@@ -367,10 +367,10 @@ function recordOrAdvise(call: EditCall, editOf: () => Edit): Promise<ChangeEntry
 async function record(call: EditCall, editOf: (log: ChangeLog) => Edit): Promise<ChangeEntry> {
   const { changes, policies } = call.node.control;
   const [stored] = await changes.update((log) => {
-    const one = editOf(log);
+    const change = editOf(log);
     // An undo has a revision of its own.
-    const revision = call.by.revision ?? one.revision;
-    return changesOf(log, [{ ...one, ...call.by, revision }], policies, nowOf(call));
+    const revision = call.by.revision ?? change.revision;
+    return changesOf(log, [{ ...change, ...call.by, revision }], policies, nowOf(call));
   });
   return showChange(changes.log, changes.log.find(stored!.id) ?? stored!);
 }

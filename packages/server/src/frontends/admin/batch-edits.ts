@@ -47,10 +47,10 @@ export function* editsOf(
     keys.add(canonicalKey(key));
     const value = wanted && untilOf(wanted) > nowMs ? defineOverride(wanted) : null;
     const written = policies.inFile(by.policy, key) as OverrideDefinition | null;
-    const editOf = (kind: "plan" | "override", own: typeof value) => ({
+    const editOf = (kind: "plan" | "override", given: typeof value) => ({
       kind,
       key,
-      value: own,
+      value: given,
       ...by,
       revision: by.revision ?? log.revision,
     });

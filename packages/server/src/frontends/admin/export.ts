@@ -40,9 +40,9 @@ export function* exportYaml(
     const { isImported, overridesFile } = policies.sources?.[name] ?? {};
     let plans = 0;
     let covered = 0;
-    for (const one of lasting(control, name, nowMs)) {
-      if (fitsCsv(one)) plans += 1;
-      if (one.isCovered) covered += 1;
+    for (const override of lasting(control, name, nowMs)) {
+      if (fitsCsv(override)) plans += 1;
+      if (override.isCovered) covered += 1;
       yield;
     }
     const hasFile = plans > MAX_PLANS_IN_YAML || overridesFile !== undefined;
@@ -61,10 +61,12 @@ export function* exportYaml(
         `    # Left out: ${covered} blocks or limits that cover a key's override only for a while.\n`,
       );
     let heading = "    overrides:\n";
-    for (const one of lasting(control, name, nowMs)) {
+    for (const override of lasting(control, name, nowMs)) {
       yield;
-      if (hasFile && fitsCsv(one)) continue;
-      pieces.add(`${heading}      - ${writeFlow({ key: one.key, ...defineOverride(one) })}\n`);
+      if (hasFile && fitsCsv(override)) continue;
+      pieces.add(
+        `${heading}      - ${writeFlow({ key: override.key, ...defineOverride(override) })}\n`,
+      );
       heading = "";
     }
     yield;
@@ -75,8 +77,8 @@ export function* exportYaml(
 export function* exportCsv(control: Control, name: string, nowMs: number): Steps<Buffer> {
   const pieces = new Pieces();
   pieces.add(CSV_HEADER);
-  for (const one of lasting(control, name, nowMs)) {
-    if (fitsCsv(one)) pieces.add(writeCsvRows([one]));
+  for (const override of lasting(control, name, nowMs)) {
+    if (fitsCsv(override)) pieces.add(writeCsvRows([override]));
     yield;
   }
   return pieces.join();
@@ -89,11 +91,11 @@ function* lasting(
   nowMs: number,
 ): Generator<OverrideOptions & { readonly isCovered?: true }> {
   const policy = policies.byName.get(name);
-  for (const one of policy ? overridesAt(policy, nowMs) : []) {
-    const { key } = one;
-    const cover = one.until === undefined ? undefined : policies.changeOf(name, key);
+  for (const override of policy ? overridesAt(policy, nowMs) : []) {
+    const { key } = override;
+    const cover = override.until === undefined ? undefined : policies.changeOf(name, key);
     if (cover?.kind !== "override") {
-      yield one;
+      yield override;
       continue;
     }
     const written = policies.inFile(name, key) as OverrideDefinition | null;
@@ -103,7 +105,7 @@ function* lasting(
       plan && optionsOf(plan),
       undefined,
     );
-    yield below && untilOf(below) > endOf(cover) ? { ...below, isCovered: true } : one;
+    yield below && untilOf(below) > endOf(cover) ? { ...below, isCovered: true } : override;
   }
 }
 
@@ -130,8 +132,8 @@ function writeFlow(value: unknown): string {
   // YAML forbids some characters that JSON allows.
   if (typeof value !== "object")
     return JSON.stringify(value).replace(/[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g, escaped);
-  const entries = Object.entries(value!).filter(([, one]) => one !== undefined);
-  return `{ ${entries.map(([name, one]) => `${name}: ${writeFlow(one)}`).join(", ")} }`;
+  const entries = Object.entries(value!).filter(([, field]) => field !== undefined);
+  return `{ ${entries.map(([name, field]) => `${name}: ${writeFlow(field)}`).join(", ")} }`;
 }
 
 const escaped = (character: string) =>

@@ -25,7 +25,7 @@ function remedyOf({ kind, policy, key, value }: Edit, policies: LivePolicies): s
   if (!isBlock && policies.hasChange({ kind, policy, key })) return undefined;
   if (key === undefined) return `To change it now, edit policies.${policy} in ${FILE}.`;
   const fields = Object.entries({ key, ...value }).map(
-    ([name, one]) => `${name}: ${JSON.stringify(one)}`,
+    ([name, field]) => `${name}: ${JSON.stringify(field)}`,
   );
   const lines = [`To ${isBlock ? "block the key" : "change it"} now, add this to ${FILE}.`];
   if (!policies.inFile(policy, undefined))

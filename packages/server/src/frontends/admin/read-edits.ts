@@ -39,7 +39,7 @@ function line(maxLength: number): Schema<string> {
 }
 
 /** The body of a request that changes something. */
-function changeBody<Own extends Entries>(title: string, own: Own) {
+function changeBody<Own extends Entries>(title: string, entries: Own) {
   const common = {
     reason: described(line(500), 'Why, such as "ticket 4711"'),
     author: optional(line(200), { description: "Default: the name of the caller" }),
@@ -49,7 +49,7 @@ function changeBody<Own extends Entries>(title: string, own: Own) {
         "Without it, no earlier change in force is replaced.",
     }),
   };
-  return about(section({ ...own, ...common }, '{ "reason": "ticket 4711" }'), { title });
+  return about(section({ ...entries, ...common }, '{ "reason": "ticket 4711" }'), { title });
 }
 
 export const changeRequest = changeBody("ChangeRequest", {});
@@ -154,10 +154,12 @@ export function readBody<S extends Schema>(
 ): OutputOf<S> {
   const { value, problems } = parse(schema, body);
   if (problems.length === 0) return value;
-  const shown = problems.slice(0, MAX_PROBLEMS).map((one) => ({ ...one, path: pathOf(one.path) }));
+  const shown = problems
+    .slice(0, MAX_PROBLEMS)
+    .map((problem) => ({ ...problem, path: pathOf(problem.path) }));
   const field = formatPath(shown[0]!.path).slice(0, 200) || undefined;
-  const lines = shown.map((one) =>
-    describeProblem(one.path.length > 0 ? one : { ...one, path: ["The body"] }),
+  const lines = shown.map((problem) =>
+    describeProblem(problem.path.length > 0 ? problem : { ...problem, path: ["The body"] }),
   );
   throw new ProblemError("invalid-request", lines.join("\n"), field);
 }

@@ -54,16 +54,18 @@ async function askInSteps(
   { limiter, refundFailed, report }: AskOptions,
 ): Promise<void> {
   const askEach = (some: readonly DescriptorCall[], ask: Ask) =>
-    Promise.all(some.map(async (one) => answer(one, await ask(limiter, one))));
+    Promise.all(some.map(async (question) => answer(question, await ask(limiter, question))));
   const refunds = all.filter(({ kind }) => kind === "refund");
   if (refunds.length > 0) await askEach(refunds, refund).catch(refundFailed);
   const questions = all.filter(({ kind }) => kind !== "refund");
   const alternatives = questions.filter(({ alternative }) => alternative);
   if (alternatives.length > 1) await findExhausted(limiter, alternatives);
-  const open = questions.filter((one) => one.kind === "charge" || one.alternative !== "exhausted");
+  const open = questions.filter(
+    (question) => question.kind === "charge" || question.alternative !== "exhausted",
+  );
   const isCheck = ({ kind, noUnits }: DescriptorCall) => kind === "check" && !noUnits;
   await askEach(
-    open.filter((one) => !isCheck(one)),
+    open.filter((question) => !isCheck(question)),
     peekOrCharge,
   );
   let checks = open.filter(isCheck);
@@ -73,7 +75,7 @@ async function askInSteps(
     checks = [];
   } else if (checks.length > 0) await check(limiter, checks);
   report(
-    open.filter((one) => !checks.includes(one)),
+    open.filter((question) => !checks.includes(question)),
     checks,
   );
 }
@@ -82,16 +84,18 @@ type Ask = (limiter: Limiter, question: DescriptorCall) => NowOrLater<Decision>;
 
 const refund: Ask = (limiter, { request }) => limiter.refund(request);
 const peek: Ask = (limiter, { request, noUnits }) => noUnits ?? peekBeforeCharge(limiter, request);
-const peekOrCharge: Ask = (limiter, one) =>
-  one.kind === "charge" ? chargeAfterwards(limiter, one.request) : peek(limiter, one);
+const peekOrCharge: Ask = (limiter, question) =>
+  question.kind === "charge"
+    ? chargeAfterwards(limiter, question.request)
+    : peek(limiter, question);
 
 function check(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
   const requests = checks.length === 1 ? checks[0]!.request : checks.map(({ request }) => request);
   return andThen(limiter.checkNow(requests) ?? limiter.check(requests), (decision) => {
     for (let index = 0; index < checks.length; index += 1) {
-      const own = checks.length === 1 ? decision : decision.parts![index];
-      if (own !== undefined) answer(checks[index]!, own);
+      const partDecision = checks.length === 1 ? decision : decision.parts![index];
+      if (partDecision !== undefined) answer(checks[index]!, partDecision);
     }
   });
 }
@@ -100,7 +104,9 @@ async function findExhausted(
   limiter: Limiter,
   alternatives: readonly DescriptorCall[],
 ): Promise<void> {
-  const decisions = await Promise.all(alternatives.map((one) => peek(limiter, one)));
+  const decisions = await Promise.all(
+    alternatives.map((alternative) => peek(limiter, alternative)),
+  );
   if (!decisions.some(({ allowed }) => allowed)) return;
   for (const [index, question] of alternatives.entries()) {
     if (decisions[index]!.allowed) continue;

@@ -33,10 +33,10 @@ export interface PolicyUse extends ProxyUse {
 /** Returns all settings of a domain that name a policy. */
 export function policyUsesOf(name: string, domain: Domain): PolicyUse[] {
   const path = ["envoy", "domains", name];
-  const own = OVERRIDE_SETTINGS.flatMap((setting): PolicyUse[] =>
+  const overrideUses = OVERRIDE_SETTINGS.flatMap((setting): PolicyUse[] =>
     domain[setting] === undefined ? [] : [{ path, setting, policy: domain[setting] }],
   );
-  return [...own, ...usesOfRules(domain.descriptors, path)];
+  return [...overrideUses, ...usesOfRules(domain.descriptors, path)];
 }
 
 function* usesOfRules(rules: readonly DescriptorRule[], start: Path): Generator<PolicyUse> {
@@ -60,7 +60,7 @@ export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, l
   const position = loading.sources.file?.positionOf(["envoy", "files"]);
   for (const problem of imported.problems) loading.problems.push({ position, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
-  for (const name of Object.keys(envoy.domains).filter((one) => imported.domains.has(one)))
+  for (const name of Object.keys(envoy.domains).filter((domain) => imported.domains.has(domain)))
     loading.report(["envoy", "domains", name], {
       wrong: "is also in envoy.files: keep one of them",
     });

@@ -34,7 +34,10 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
   keyForms({ envoy }) {
     const domains = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {
       const forms = formsOfRules(`the Envoy domain ${name}`, domain.descriptors, []);
-      return [...forms, ...overridePoliciesOf(domain).map((one) => formOfOverrides(name, one))];
+      return [
+        ...forms,
+        ...overridePoliciesOf(domain).map((policy) => formOfOverrides(name, policy)),
+      ];
     });
     const quotas = (envoy?.quotas ?? []).map(({ policy, key }, index): KeyForm => {
       if (key !== undefined) return { policy, description: "", fits: () => true };

@@ -54,10 +54,13 @@ export function questionsOf(
     if (alternative === true) question.alternative = "open";
     return question;
   });
-  if (overrides !== undefined) useLowestOverrides(questions.filter((one) => one !== undefined));
+  if (overrides !== undefined)
+    useLowestOverrides(questions.filter((question) => question !== undefined));
   if (replaced === undefined) return questions;
-  return questions.map((one) =>
-    one && replaced!.includes(one.request.policy) && !overrides?.includes(one) ? undefined : one,
+  return questions.map((question) =>
+    question && replaced!.includes(question.request.policy) && !overrides?.includes(question)
+      ? undefined
+      : question,
   );
 }
 
@@ -68,7 +71,7 @@ function useLowestOverrides(questions: readonly DescriptorCall[]): void {
     const lists = same.flatMap(({ request }) => (request.limits ? [request.limits] : []));
     if (lists.length === 0) continue;
     const limits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));
-    for (const one of same) one.request = { ...one.request, limits };
+    for (const question of same) question.request = { ...question.request, limits };
   }
 }
 
@@ -143,7 +146,7 @@ function overrideOf(
   limiter: Limiter,
 ): DescriptorCall {
   const { requests, unit: code, multiplier } = descriptor.limit!;
-  const unit = UNITS.find((one) => one.code === code);
+  const unit = UNITS.find((candidate) => candidate.code === code);
   if (domain.overridePolicy === undefined)
     throw requestError(
       "overridePolicy",

@@ -113,7 +113,8 @@ export class RateLimitService implements GrpcService {
     }
     const questions = questionsOf(request, domain, this.#misses, limiter);
     const asked = questions.filter(
-      (one): one is DescriptorCall => one !== undefined && this.#mayAsk(caller, one),
+      (question): question is DescriptorCall =>
+        question !== undefined && this.#mayAsk(caller, question),
     );
     if (asked.length > MAX_LIST_REQUESTS)
       throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, asked.length);

@@ -23,17 +23,18 @@ export class RequestReports {
   /** See AskOptions. */
   readonly report = (questions: DescriptorCall[], checks: readonly DescriptorCall[]): void => {
     const requests = questions.filter(
-      (one) => !this.#isSecondCall(one) && one.alternative !== "exhausted",
+      (question) => !this.#isSecondCall(question) && question.alternative !== "exhausted",
     );
     const isAllowed = ![...requests, ...checks].some(({ isDenied }) => isDenied);
     // Like a list of checks, a request counts under its strictest policy.
     const strictest = checks.length > 0 ? undefined : requests.reduce(stricter, undefined);
-    for (const one of questions) {
-      const { decision, kind, hits } = one;
+    for (const question of questions) {
+      const { decision, kind, hits } = question;
       const units = kind === "charge" ? hits : 0;
-      const isAlsoAllowed = isAllowed && one !== strictest && requests.includes(one);
-      if (one === strictest) this.#telemetry.onDecision(decision!, isAllowed ? units : hits || 1);
-      if (one !== strictest || !isAllowed)
+      const isAlsoAllowed = isAllowed && question !== strictest && requests.includes(question);
+      if (question === strictest)
+        this.#telemetry.onDecision(decision!, isAllowed ? units : hits || 1);
+      if (question !== strictest || !isAllowed)
         this.#telemetry.alsoUsed(decision!, units, isAlsoAllowed);
     }
   };

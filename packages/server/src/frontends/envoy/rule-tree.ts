@@ -26,8 +26,8 @@ const NO_RULES: RuleTree = new Map();
 
 export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
   const tree = new Map<string, Branches>();
-  for (const [key, own] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
-    const branches = own
+  for (const [key, keyRules] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
+    const branches = keyRules
       .sort((a, b) => Number(a.value === undefined) - Number(b.value === undefined))
       .map((rule) => ({
         rule,
@@ -69,8 +69,8 @@ export function findRule(
 function findBranch({ exact, patterns }: Branches, value: string): Branch | undefined {
   const found = exact.size > 0 ? exact.get(value) : undefined;
   if (found !== undefined) return found;
-  for (const one of patterns)
-    if (one.rule.value === undefined || matches(one.parts, value)) return one;
+  for (const pattern of patterns)
+    if (pattern.rule.value === undefined || matches(pattern.parts, value)) return pattern;
   return undefined;
 }
 

@@ -22,7 +22,7 @@ interface Value {
 }
 
 export function fromStruct({ fields = {} }: Struct): object {
-  return Object.fromEntries(Object.entries(fields).map(([key, one]) => [key, fromValue(one)]));
+  return Object.fromEntries(Object.entries(fields).map(([key, field]) => [key, fromValue(field)]));
 }
 
 function fromValue(value: Value): unknown {

@@ -82,7 +82,9 @@ function writeWindow({ name, algorithm, windowMs }: LimitDescription, policy: st
   // A calendar month is described by its shortest length.
   if (algorithm === "calendar-window" && seconds === 28 * DAY_SECONDS) seconds = 30 * DAY_SECONDS;
   // The comparison saves most of the divisions, which are slow.
-  const unit = UNITS.find((one) => seconds >= one.seconds && seconds % one.seconds === 0)!;
+  const unit = UNITS.find(
+    (candidate) => seconds >= candidate.seconds && seconds % candidate.seconds === 0,
+  )!;
   writer.int64(2, unit.code);
   if (name !== policy) writer.string(3, name);
   if (seconds > unit.seconds) writer.wrappedInt64(4, seconds / unit.seconds);

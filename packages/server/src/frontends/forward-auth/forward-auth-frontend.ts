@@ -19,12 +19,12 @@ export const forwardAuthFrontend: Frontend<typeof forwardAuthSchema> = {
     }
   },
   validatePolicy(policy, { forwardAuth }) {
-    const own = Object.entries(forwardAuth).filter(
+    const endpoints = Object.entries(forwardAuth).filter(
       ([, endpoint]) => endpoint.policy === policy.name,
     );
     return proxyProblems(
       policy,
-      own.map(([name, endpoint]) => ({ ...endpoint, path: ["forwardAuth", name] })),
+      endpoints.map(([name, endpoint]) => ({ ...endpoint, path: ["forwardAuth", name] })),
     );
   },
   keyForms: ({ forwardAuth }) =>

@@ -14,10 +14,10 @@ export function startGrpcServer(
   port: PortSettings,
 ): Promise<OpenFrontend> {
   const { access, readiness, unexpected } = context;
-  const own = [createRateLimiterService(context), ...context.grpcServices];
-  const health = createHealthService(own.map(({ name }) => name));
+  const offered = [createRateLimiterService(context), ...context.grpcServices];
+  const health = createHealthService(offered.map(({ name }) => name));
   readiness.watch(health.set);
-  const services = [...own, health];
+  const services = [...offered, health];
   const protoFiles = [...new Set(services.map(({ protoFile }) => protoFile))];
   const methods = new Map(createReflectionMethods(unexpected, protoFiles));
   for (const service of services) {

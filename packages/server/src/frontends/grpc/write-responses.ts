@@ -98,17 +98,17 @@ function writeUsage({ policy, key, plan, limits, blocked, source }: KeyUsage): v
   writer.string(1, policy);
   writer.string(2, key);
   writer.string(3, plan);
-  for (const one of limits) {
+  for (const limit of limits) {
     writer.nested(4, () => {
-      writer.string(1, one.name);
-      writer.string(2, one.unit);
-      writer.int64(3, one.limit);
-      writer.int64(4, one.used);
-      writer.int64(5, one.held);
-      writer.int64(6, one.remaining);
-      writer.string(7, one.periodStart);
-      writer.string(8, one.periodEnd);
-      if (one.previous !== undefined) writer.presentInt64(9, one.previous);
+      writer.string(1, limit.name);
+      writer.string(2, limit.unit);
+      writer.int64(3, limit.limit);
+      writer.int64(4, limit.used);
+      writer.int64(5, limit.held);
+      writer.int64(6, limit.remaining);
+      writer.string(7, limit.periodStart);
+      writer.string(8, limit.periodEnd);
+      if (limit.previous !== undefined) writer.presentInt64(9, limit.previous);
     });
   }
   writer.bool(5, blocked);

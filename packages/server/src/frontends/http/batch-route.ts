@@ -111,16 +111,18 @@ async function run(
     }
     const overrides = requestsOf(input).map((request) => {
       try {
-        const own = limiter.describe(request.policy ?? "", request.key, request);
+        const description = limiter.describe(request.policy ?? "", request.key, request);
         // A client cannot describe the limits that a request brings along.
-        if (request.limits !== undefined) return own;
-        return own === limiter.describe(own.name, undefined, request) ? null : own;
+        if (request.limits !== undefined) return description;
+        return description === limiter.describe(description.name, undefined, request)
+          ? null
+          : description;
       } catch {
         // A reload has removed the plan of a reservation. The call is done all the same.
         return null;
       }
     });
-    return overrides.some((own) => own !== null) ? { result, overrides } : { result };
+    return overrides.some((override) => override !== null) ? { result, overrides } : { result };
   } catch (error) {
     return { problem: problemOf(error, unexpected).details };
   }

@@ -40,7 +40,7 @@ export async function startHttpServer(
   return {
     address,
     async drain(graceMs) {
-      await Promise.all(all.map((one) => one.drain(graceMs)));
+      await Promise.all(all.map((listener) => listener.drain(graceMs)));
     },
   };
 }

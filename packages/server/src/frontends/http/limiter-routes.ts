@@ -141,8 +141,8 @@ export function isDecision(result: unknown): result is Decision {
 function requestOf(decision: Decision, input: CallInput): CheckRequest {
   if (input.requests === undefined) return input as CheckRequest;
   const counted = countedKey(decision.key);
-  const own = input.requests.find(({ policy = decision.policy, key }) => {
+  const request = input.requests.find(({ policy = decision.policy, key }) => {
     return policy === decision.policy && countedKey(key) === counted;
   });
-  return own ?? { key: decision.key };
+  return request ?? { key: decision.key };
 }

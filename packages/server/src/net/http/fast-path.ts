@@ -28,7 +28,7 @@ function corkForTick(socket: Socket, timers: FastPathOptions["timers"]): void {
   socket.cork();
   if (corked.push(socket) > 1) return;
   timers.afterTick(() => {
-    for (const one of corked.splice(0)) one.uncork();
+    for (const pending of corked.splice(0)) pending.uncork();
   });
 }
 

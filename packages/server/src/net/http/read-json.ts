@@ -49,7 +49,7 @@ function validate(schema: Declared, value: unknown, path: FieldPath): void {
     if (!Array.isArray(value)) throw wrong(path, message, value);
     const { maxItems } = v.getMetadata(schema) as { maxItems: number };
     if (value.length > maxItems) throw wrong(path, `at most ${maxItems}`, value.length);
-    for (const [index, one] of value.entries()) validate(item, one, [...path, index]);
+    for (const [index, element] of value.entries()) validate(item, element, [...path, index]);
   } else if (!v.is(schema, value)) throw wrong(path, message, value);
 }
 

@@ -24,9 +24,12 @@ const LIMITS = {
 export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
-  { fastPath, ...own }: ServerOptions & { readonly fastPath?: FastPathOptions | undefined } = {},
+  {
+    fastPath,
+    ...serverOptions
+  }: ServerOptions & { readonly fastPath?: FastPathOptions | undefined } = {},
 ) {
-  const settings = { ...LIMITS, ...own };
+  const settings = { ...LIMITS, ...serverOptions };
   const server =
     secure === undefined
       ? http.createServer(settings)

@@ -61,24 +61,24 @@ export class SharedClock {
    */
   record(name: string, { wallMs, clockAgeMs = Infinity }: ClockReading, askedAtMs: number): number {
     this.own();
-    const own = this.#own!;
+    const ownReading = this.#own!;
     const readAtMs = this.#timers.now();
-    const before = this.#others.get(name) ?? own;
+    const before = this.#others.get(name) ?? ownReading;
     const zeroMs = adjust(before.zeroMs, wallMs - readAtMs, wallMs - askedAtMs);
     this.#others.set(name, { zeroMs, sinceMs: readAtMs - clockAgeMs, readAtMs });
     for (const [other, clock] of this.#others)
       if (readAtMs - clock.readAtMs > VOTE_MS) this.#others.delete(other);
     this.#choose();
     this.nowMs();
-    return areEqual(own, { zeroMs }) ? 0 : own.zeroMs - zeroMs;
+    return areEqual(ownReading, { zeroMs }) ? 0 : ownReading.zeroMs - zeroMs;
   }
 
   #choose(): void {
-    const own = this.#own!;
-    const all = [own, ...this.#others.values()].sort((a, b) => a.sinceMs - b.sinceMs);
+    const ownReading = this.#own!;
+    const all = [ownReading, ...this.#others.values()].sort((a, b) => a.sinceMs - b.sinceMs);
     const votes = all.map((clock) => all.filter((other) => areEqual(clock, other)).length);
     const best = all[votes.indexOf(Math.max(...votes))]!;
-    this.#chosen = areEqual(best, own) ? undefined : best;
+    this.#chosen = areEqual(best, ownReading) ? undefined : best;
   }
 }
 

@@ -70,7 +70,9 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
   /** Returns undefined if this node is the primary. */
   const findPrimary = () => {
     for (const [address, endMs] of backoffs) if (endMs <= timers.now()) backoffs.delete(address);
-    return addressesOf("reachable").find((one) => one < transport.address && !backoffs.has(one));
+    return addressesOf("reachable").find(
+      (address) => address < transport.address && !backoffs.has(address),
+    );
   };
   return {
     primary() {

@@ -16,7 +16,9 @@ export function findCaveat(
     return options ? sayUnusedOptions(options, policies.coordinationOf(options)) : undefined;
   }
   if (kind !== "reset" && value === null) return undefined;
-  const form = policies.keyFormsOf(policy).find((one) => !one.fits(key, kind !== "reset"));
+  const form = policies
+    .keyFormsOf(policy)
+    .find((candidate) => !candidate.fits(key, kind !== "reset"));
   if (form !== undefined) return `it has no effect on ${form.description}`;
   if (kind === "reset")
     return /.\*|\*./s.test(key) ? "only for this exact key: a reset takes no patterns" : undefined;

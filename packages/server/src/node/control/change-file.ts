@@ -88,9 +88,9 @@ export class ChangeFile {
 
   async #list(): Promise<string[]> {
     const folder = dirname(this.#path);
-    const own = basename(this.#path);
+    const fileName = basename(this.#path);
     return (await namesIn(folder))
-      .filter((name) => name === own || name.startsWith(`${own}.part-`))
+      .filter((name) => name === fileName || name.startsWith(`${fileName}.part-`))
       .map((name) => join(folder, name));
   }
 

@@ -36,9 +36,9 @@ export function untilOf({ until }: Pick<OverrideOptions, "until">): number {
 
 /** Returns a policy with its overrides, as a file has it. */
 export function defineWithOverrides(options: PolicyOptions): object {
-  const overrides = (options.overrides ?? []).map((one) => ({
-    key: one.key,
-    ...defineOverride(one),
+  const overrides = (options.overrides ?? []).map((override) => ({
+    key: override.key,
+    ...defineOverride(override),
   }));
   return { ...definePolicy(options), ...(overrides.length > 0 && { overrides }) };
 }
@@ -50,7 +50,9 @@ export function summarizeLimits(limits: readonly Limit[]): string {
 export function summarizePolicy({ limits, plans = {}, shadow }: PolicyOptions): string {
   const remarks = [
     ...(shadow === true ? ["shadow"] : []),
-    ...Object.entries(plans).map(([plan, own]) => `plan ${plan}: ${summarizeLimits(own)}`),
+    ...Object.entries(plans).map(
+      ([plan, planLimits]) => `plan ${plan}: ${summarizeLimits(planLimits)}`,
+    ),
   ];
   return [summarizeLimits(limits), ...remarks.map((remark) => `(${remark})`)].join(" ");
 }
@@ -74,11 +76,11 @@ function sayEffect(
   const { plan, limits, only, unlimited } = override;
   if (limits === undefined)
     return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
-  const own = summarizeLimits(limits);
-  if (only) return `only ${own}`;
-  if (plan !== undefined) return `plan ${plan} with ${own}`;
+  const summary = summarizeLimits(limits);
+  if (only) return `only ${summary}`;
+  if (plan !== undefined) return `plan ${plan} with ${summary}`;
   // The limits that stay depend on the plan of each request.
-  if (policy?.plans !== undefined) return `${own} (the other limits stay)`;
+  if (policy?.plans !== undefined) return `${summary} (the other limits stay)`;
   const below = policy?.limits.flatMap(validateLimit) ?? [];
   // A fair share may leave out the unit of the one that it replaces.
   const shares = below.filter(({ algorithm }) => algorithm === "fair-share");
@@ -89,5 +91,5 @@ function sayEffect(
   const kept = writtenLimits(name, below, override).filter(
     (limit) => below.includes(limit) && limit !== replaced,
   );
-  return kept.length === 0 ? own : `${own} (still in force: ${summarizeLimits(kept)})`;
+  return kept.length === 0 ? summary : `${summary} (still in force: ${summarizeLimits(kept)})`;
 }

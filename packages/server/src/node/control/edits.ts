@@ -134,11 +134,13 @@ export function findChange(
   const exact = log.find(name);
   if (exact !== undefined) return exact;
   const number = Number(/^(?:#|%23)?(\d+)$/.exec(name)?.[1]);
-  const found = log.changes.filter((one) => one.revision === number && mayRead(one.policy));
+  const found = log.changes.filter(
+    (change) => change.revision === number && mayRead(change.policy),
+  );
   if (found.length === 1) return found[0]!;
   if (found.length > 1) {
     const each = found.map(
-      (one) => `${one.id} (${subjectOf(one)}: ${one.summary}, by ${one.author})`,
+      (change) => `${change.id} (${subjectOf(change)}: ${change.summary}, by ${change.author})`,
     );
     const detail =
       `After a partition, ${found.length} changes have the number ${number}. ` +
@@ -232,7 +234,7 @@ function* rejectTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
     yield;
   }
   const isPolicy = (policy: string) =>
-    added.some((one) => one.kind === "policy" && one.policy === policy) ||
+    added.some((change) => change.kind === "policy" && change.policy === policy) ||
     log.latest({ kind: "policy", policy })?.isSet;
   const names =
     added[0]!.kind === "policy" ? [...new Set([...log.policies(), added[0]!.policy])] : [];

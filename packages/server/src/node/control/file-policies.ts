@@ -20,9 +20,9 @@ export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {
   const definition = definePolicy(options);
   const overrides = new LargeMap<OverrideOptions>();
   const digest = createHash("sha256").update(JSON.stringify(definition));
-  for (const one of options.overrides ?? []) {
-    overrides.set(canonicalKey(one.key), one);
-    digest.update(JSON.stringify([one.key, defineOverride(one)]));
+  for (const override of options.overrides ?? []) {
+    overrides.set(canonicalKey(override.key), override);
+    digest.update(JSON.stringify([override.key, defineOverride(override)]));
     yield;
   }
   return { definition, overrides, digest: digest.digest("base64") };

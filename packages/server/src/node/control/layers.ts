@@ -41,7 +41,7 @@ export function optionsOf({ key, after }: Change): OverrideOptions {
 }
 
 export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
-  for (const one of changes) if (isAboutOverride(one)) yield one.key!;
+  for (const change of changes) if (isAboutOverride(change)) yield change.key!;
 }
 
 /** Whether the file has blocked the key after this change. That block wins: without Redis, no change can be removed. */

@@ -84,7 +84,7 @@ export class LivePolicies {
     const { defaultPolicy, region } = this.#options.configuration;
     this.#inForce ??= {
       policies: Object.fromEntries(
-        Array.from(this.byName, ([name, one]) => [name, one.definition]),
+        Array.from(this.byName, ([name, policy]) => [name, policy.definition]),
       ),
       defaultPolicy,
       region,
@@ -188,12 +188,12 @@ export class LivePolicies {
   }
 
   *#apply(targets: readonly ChangeTarget[]): Steps {
-    for (const [name, own] of Map.groupBy(targets, ({ policy }) => policy)) {
+    for (const [name, policyTargets] of Map.groupBy(targets, ({ policy }) => policy)) {
       const build = this.#builds.get(name);
-      if (build?.policy === undefined || own.some(({ kind }) => kind === "policy"))
+      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy"))
         this.#publish(yield* this.#newBuild(name).build());
       else {
-        yield* build.update(overriddenKeys(own));
+        yield* build.update(overriddenKeys(policyTargets));
         this.#updateTelemetry(build.policy);
       }
     }

@@ -40,8 +40,8 @@ export class LivePolicy {
   }
 
   *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
-    for (const one of file?.overrides.values() ?? []) {
-      this.setOverride(one.key, [one]);
+    for (const override of file?.overrides.values() ?? []) {
+      this.setOverride(override.key, [override]);
       yield;
     }
     return this;
@@ -50,8 +50,8 @@ export class LivePolicy {
   /** Checks that the frontends can enforce the policy, and the overrides of the file. */
   *checkFrontends(rules: PolicyRules, file: FilePolicy | undefined): Steps {
     this.#checkFrontendsWith(rules, []);
-    for (const one of file?.overrides.values() ?? []) {
-      if (one.limits !== undefined) this.#checkFrontendsWith(rules, [one]);
+    for (const override of file?.overrides.values() ?? []) {
+      if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
       yield;
     }
   }
@@ -65,7 +65,7 @@ export class LivePolicy {
   /** Replaces the overrides of a key. Each applies when the one before it has ended. */
   setOverride(key: string, overrides: readonly OverrideOptions[]): void {
     // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
-    for (const one of overrides) Object.freeze(one);
+    for (const override of overrides) Object.freeze(override);
     if (this.#limiter === undefined) this.compiled.overrides.set(key, overrides);
     else this.#limiter.setOverride(this.name, key, overrides);
     for (const { limits } of overrides)

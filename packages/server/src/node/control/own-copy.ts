@@ -49,7 +49,7 @@ export class OwnCopy {
         mapSteps(added, ([, text]) => parseChange(text)),
         timers,
       );
-      const changes = received.filter((one) => log.lacks(one));
+      const changes = received.filter((change) => log.lacks(change));
       if (changes.length > 0) await file?.save(log, changes);
       await this.#add(changes);
       const ids = new Set(removed.map(([, text]) => parseChange(text).id));

@@ -123,7 +123,7 @@ export class PolicyBuild {
       this.problems.delete(canonicalKey(key));
       const overrides = this.#overridesFrom(nowMs, key);
       this.policy!.setOverride(key, overrides);
-      for (const one of overrides) this.#wakeAt(untilOf(one));
+      for (const override of overrides) this.#wakeAt(untilOf(override));
       // A change that does not fit ends too, and so does its problem.
       for (const change of Object.values(this.changesOf(key, nowMs)))
         if (change !== undefined) this.#wakeAt(endOf(change));

@@ -67,7 +67,7 @@ export class Problems {
     const before = this.of(topic);
     this.#byTopic.set(topic, problems);
     for (const problem of before) if (!problems.includes(problem)) this.#starts.delete(problem);
-    for (const problem of problems.filter((one) => !before.includes(one))) {
+    for (const problem of problems.filter((problem) => !before.includes(problem))) {
       this.#starts.set(problem, this.#timers.timestamp());
       this.#logger.warn({ topic }, problem);
     }

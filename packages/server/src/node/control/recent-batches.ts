@@ -61,7 +61,10 @@ export class RecentBatches {
             const last = log.latest(edit);
             return last !== undefined && late.has(last) && last.at < at && at > log.compactedAt;
           });
-          return (yield* changesOf(log, edits, policies, nowMs)).map((one) => ({ ...one, at }));
+          return (yield* changesOf(log, edits, policies, nowMs)).map((change) => ({
+            ...change,
+            at,
+          }));
         });
       } catch (error) {
         // Other errors last, such as a plan that no longer exists.

@@ -242,7 +242,7 @@ export class SharedLog implements LogReplica {
     this.#compareClocks(replica, page, askedAtMs);
     for (;;) {
       const parsed = await this.#run(mapSteps(page.texts, parse));
-      const changes = parsed.filter((one) => one !== undefined);
+      const changes = parsed.filter((change) => change !== undefined);
       await this.#own.add(changes);
       visit?.(changes, page);
       if (page.isLast) break;
@@ -259,8 +259,8 @@ export class SharedLog implements LogReplica {
     const onlyTheirs: Change[] = [];
     let digest = 0;
     const stated = new Set<number>();
-    const page = await this.#pull(replica, NO_DIGEST, 0, (changes, one) => {
-      stated.add(one.digest);
+    const page = await this.#pull(replica, NO_DIGEST, 0, (changes, pulled) => {
+      stated.add(pulled.digest);
       for (const change of changes) {
         theirIds.add(change.id);
         digest = (digest + weightOf(change)) % DIGEST_RANGE;

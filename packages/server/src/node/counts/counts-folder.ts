@@ -126,8 +126,8 @@ export class CountsFolder {
 
   async #list(): Promise<string[]> {
     const names = await readdir(this.#directory).catch(() => []);
-    const own = names.filter((name) => /^counts(-\d+)?$/.test(name));
-    return own.map((name) => join(this.#directory, name));
+    const folders = names.filter((name) => /^counts(-\d+)?$/.test(name));
+    return folders.map((name) => join(this.#directory, name));
   }
 
   async #unused(): Promise<string> {

@@ -195,10 +195,10 @@ export class Recorder {
     for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
     const steps = mapSteps(tallies, (tally) => ({
       ...tally,
-      keys: (settings.keys === "off" ? [] : trimKeys(tally, TALLY_KEYS).keys).map((one) => ({
-        ...one,
-        key: this.keyOf(one.key),
-        sinceMs: one.denials && sinceMs,
+      keys: (settings.keys === "off" ? [] : trimKeys(tally, TALLY_KEYS).keys).map((keyTally) => ({
+        ...keyTally,
+        key: this.keyOf(keyTally.key),
+        sinceMs: keyTally.denials && sinceMs,
       })),
     }));
     return {
@@ -212,7 +212,7 @@ export class Recorder {
   /** Joins parts of one minute into a packed one. */
   #packParts(parts: readonly HistoryPart[]): HistoryPart {
     const traffic = Promise.all(parts.map(trafficOf)).then((steps) => this.#packSum(steps));
-    return { ...parts.at(-1)!, spans: [...new Set(parts.flatMap((one) => one.spans))], traffic };
+    return { ...parts.at(-1)!, spans: [...new Set(parts.flatMap((part) => part.spans))], traffic };
   }
 
   async #packSum(steps: readonly Step[]): Promise<string> {

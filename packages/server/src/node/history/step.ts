@@ -70,7 +70,7 @@ export const nameOf = (stepMs: number, atMs: number) => `${stepMs / MINUTE_MS}-$
 /** Returns the time at which the step of a name expires. */
 export function expiryOf(name: string, keepMs: number): number {
   const [stepMs, atMs] = name.split("-").map((minutes) => Number.parseInt(minutes, 10) * MINUTE_MS);
-  const tier = TIERS.find((one) => one.stepMs === stepMs);
+  const tier = TIERS.find((candidate) => candidate.stepMs === stepMs);
   return atMs! + stepMs! + Math.min(keepMs, tier?.keepMs ?? keepMs);
 }
 
@@ -82,17 +82,17 @@ export function addSpans(spans: readonly Span[]): Span[] {
 }
 
 export function* addSteps(all: readonly Step[]): Steps<Step> {
-  const tallies = all.flatMap((one) => one.tallies);
+  const tallies = all.flatMap((step) => step.tallies);
   return {
     tallies: yield* mapSteps(
-      groupBy(tallies, (one) => one.policy),
+      groupBy(tallies, (tally) => tally.policy),
       addTallies,
     ),
-    spans: addSpans(all.flatMap((one) => one.spans)),
-    writers: [...new Map(all.flatMap((one) => one.writers))].slice(-MAX_WRITERS),
-    level: Math.max(0, ...all.map((one) => one.level)),
-    isCut: all.some((one) => one.isCut),
-    isNewer: all.some((one) => one.isNewer) || undefined,
+    spans: addSpans(all.flatMap((step) => step.spans)),
+    writers: [...new Map(all.flatMap((step) => step.writers))].slice(-MAX_WRITERS),
+    level: Math.max(0, ...all.map((step) => step.level)),
+    isCut: all.some((step) => step.isCut),
+    isNewer: all.some((step) => step.isNewer) || undefined,
   };
 }
 
@@ -105,7 +105,7 @@ function* trim(step: Step, level: number): Steps<Step> {
     .toSorted((a, b) => Number(b.kind === "outage") - Number(a.kind === "outage"))
     .slice(0, MAX_SPANS >> halvings);
   const most = LEVELS[level - halvings]!;
-  const tallies = yield* mapSteps(busiest, (one) => trimKeys(one, most));
+  const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, most));
   const isCut = tallies.length < step.tallies.length || spans.length < step.spans.length;
   return { ...step, tallies, spans, level, isCut: isCut || step.isCut };
 }

@@ -51,7 +51,7 @@ export async function explain(
     applied ?? { key: request.key },
     options.limits,
   );
-  const own = limits.filter(({ algorithm }) => algorithm === "adaptive");
+  const adaptive = limits.filter(({ algorithm }) => algorithm === "adaptive");
   const present = node.limiter
     .describe(
       request.policy,
@@ -59,18 +59,20 @@ export async function explain(
       applied?.plan === undefined ? { plan, limits: choice.limits } : {},
     )
     .limits.slice(0, limits.length)
-    .map((one, index) => ({ ...one, definition: limits[index]! }));
-  const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
+    .map((limit, index) => ({ ...limit, definition: limits[index]! }));
+  const coordination = adaptive.length < limits.length ? policies.coordinationOf(options) : "local";
   const recent = history && recentDenials(history, present);
   const freshness = isFixed
     ? "The override decides; no count is needed."
-    : freshnessOf(node, decision, coordination) + (own.length > 0 ? ADAPTIVE : "");
+    : freshnessOf(node, decision, coordination) + (adaptive.length > 0 ? ADAPTIVE : "");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
   const block = isFixed ? "" : await sayHiddenBlock(node, request, decision);
   const outlook = outlookOf(decision, present);
-  const isShare = outlook.limits.some((one) => one.fairShare && one.name === decision.limitName);
+  const isShare = outlook.limits.some(
+    (limit) => limit.fairShare && limit.name === decision.limitName,
+  );
   return {
     ...request,
     plan,
@@ -111,10 +113,10 @@ function outlookOf(decision: KeyStatus, limits: readonly ShownLimit[]): Outlook 
     allowed,
     limitName,
     retryAfterMs,
-    limits: states.map((one, index) => ({
-      ...one,
+    limits: states.map((state, index) => ({
+      ...state,
       summary: describeLimit(limits[index]!.definition),
-      windowMs: one.unit === usedUnit ? windowOf(limits[index]!) : undefined,
+      windowMs: state.unit === usedUnit ? windowOf(limits[index]!) : undefined,
       ...(limits[index]!.definition.algorithm === "fair-share" && { fairShare: true }),
     })),
   };

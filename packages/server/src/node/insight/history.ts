@@ -71,7 +71,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
       return at < range.to && last >= range.from;
     })
     .sort((a, b) => toMs(a.at) - toMs(b.at));
-  const byStep = steps.map(({ tallies }) => new Map(tallies.map((one) => [one.policy, one])));
+  const byStep = steps.map(({ tallies }) => new Map(tallies.map((tally) => [tally.policy, tally])));
   const names = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
   const times = starts.map(toIso);
   const seriesOf = (policy: string) => byStep.map((tallies) => tallies.get(policy));
@@ -112,26 +112,26 @@ async function collect(
   const silent = new Set<string>();
   for (let first = 0; first < starts.length; first += PAGE_STEPS) {
     const page = { stepMs, starts: starts.slice(first, first + PAGE_STEPS) };
-    const [own, peers] = await Promise.all([
+    const [local, peers] = await Promise.all([
       recorder!.read(page, isStored),
       peerSteps(page, silent),
     ]);
-    if (own.failure !== undefined) {
+    if (local.failure !== undefined) {
       isStored = false;
-      gaps.add(`The history has only the last minutes of this node, because ${own.failure}.`);
+      gaps.add(`The history has only the last minutes of this node, because ${local.failure}.`);
     }
     for (const [name, texts] of peers) if (texts === undefined) silent.add(name);
-    for (const [index, step] of own.steps.entries()) {
+    for (const [index, step] of local.steps.entries()) {
       const all = [step];
       for (const texts of peers.values()) {
         const other = await unpack(texts?.[index] ?? null);
         // Peers that share a directory have the same steps.
-        const writers = new Map(all.flatMap((one) => one.writers));
+        const writers = new Map(all.flatMap((step) => step.writers));
         if (!other.writers.some(([writer]) => writers.has(writer))) all.push(other);
       }
-      const shown = all.map((one) => ({
-        ...one,
-        tallies: one.tallies.filter(({ policy }) => isShown(policy)),
+      const shown = all.map((step) => ({
+        ...step,
+        tallies: step.tallies.filter(({ policy }) => isShown(policy)),
       }));
       steps.push(await inSlices(addSteps(shown), timers));
     }
@@ -145,7 +145,7 @@ async function collect(
 type TallyByStep = readonly (PolicyTally | undefined)[];
 
 function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistory {
-  const total = addTallies(series.filter((one) => one !== undefined));
+  const total = addTallies(series.filter((entry) => entry !== undefined));
   const denialsOf = ({ denied, shadowDenied = 0 }: KeyTally | PolicyTally) => denied + shadowDenied;
   return {
     ...showTraffic(total),
@@ -158,11 +158,11 @@ function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistor
 }
 
 function findKey(series: TallyByStep, times: readonly string[], key: string): History["key"] {
-  const own = series.map((tally) => tally?.keys.find((one) => one.key === key));
-  const found = own.filter((one) => one !== undefined);
+  const keyTallies = series.map((tally) => tally?.keys.find((other) => other.key === key));
+  const found = keyTallies.filter((keyTally) => keyTally !== undefined);
   if (found.length === 0) return undefined;
   const points = times.map((at, index) => {
-    const { units = 0, allowed = 0, denied = 0, shadowDenied = 0 } = own[index] ?? {};
+    const { units = 0, allowed = 0, denied = 0, shadowDenied = 0 } = keyTallies[index] ?? {};
     return { at, units, allowed, denied, shadowDenied };
   });
   return { ...showKey(found.reduce(addKeys)), points };

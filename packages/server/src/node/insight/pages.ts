@@ -47,8 +47,10 @@ export function pageOfChanges(
   isShown: (change: Change) => boolean,
   search: Search<Change>,
 ): Steps<Found<Change>> {
-  const textsOf = (one: Change) =>
-    isShown(one) ? [one.policy, one.key, one.author, one.caller, one.reason, one.summary] : [];
+  const textsOf = (change: Change) =>
+    isShown(change)
+      ? [change.policy, change.key, change.author, change.caller, change.reason, change.summary]
+      : [];
   return pageOf(log.changes.toReversed(), textsOf, (a, b) => (a === b ? 0 : inOrder(b, a)), search);
 }
 

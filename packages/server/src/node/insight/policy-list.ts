@@ -16,7 +16,9 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
     summary: summarizeLimits(limits),
     planSummaries:
       plans &&
-      Object.fromEntries(Object.entries(plans).map(([plan, own]) => [plan, summarizeLimits(own)])),
+      Object.fromEntries(
+        Object.entries(plans).map(([plan, planLimits]) => [plan, summarizeLimits(planLimits)]),
+      ),
     origin: originOf(change),
     overrideCount: overrides.size,
   };

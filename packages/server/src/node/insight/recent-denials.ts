@@ -33,7 +33,7 @@ export function deniedCost(
   limits: readonly Pick<PresentLimit, "name" | "unit">[],
 ): Cost {
   const { unit } =
-    limits.find(({ name }) => name === limitName) ?? limits.find((one) => one.unit) ?? {};
+    limits.find(({ name }) => name === limitName) ?? limits.find((limit) => limit.unit) ?? {};
   return unit === undefined ? cost : { [unit]: cost };
 }
 

@@ -21,7 +21,10 @@ export function showTraffic(tally: PolicyTally) {
 }
 
 function rankKeys(tally: PolicyTally, count: KeyCountName): RankedKey[] {
-  return highestKeys(tally, count).map((one) => ({ ...showKey(one), count: one[count]! }));
+  return highestKeys(tally, count).map((keyTally) => ({
+    ...showKey(keyTally),
+    count: keyTally[count]!,
+  }));
 }
 
 export function showKey(tally: KeyTally): Omit<RankedKey, "count"> {

@@ -36,8 +36,8 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   reports.push(await node.report());
   const nodes = reports.map(({ status }) => status).sort((a, b) => (a.name < b.name ? -1 : 1));
   const tallies = Map.groupBy(
-    reports.flatMap((one) => one.tallies),
-    (one) => one.policy,
+    reports.flatMap((report) => report.tallies),
+    (tally) => tally.policy,
   );
   const steps = mapSteps([...node.control.policies.byName.keys()], (policy) =>
     showTraffic(addTallies(tallies.get(policy) ?? [emptyTally(policy)])),
@@ -59,7 +59,9 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   return (isShown) => {
     const shown = traffic.filter(({ policy }) => isShown(policy));
     const outage = describeOutage(node, nodes, isShown);
-    const affected = shown.filter((one) => one.degraded > 0).map(({ policy }) => `\`${policy}\``);
+    const affected = shown
+      .filter((tally) => tally.degraded > 0)
+      .map(({ policy }) => `\`${policy}\``);
     if (outage.length === 0 && affected.length > 0) {
       outage.push(
         `In the last minute, ${sayFirst(affected)} answered some requests without Redis.`,
@@ -98,14 +100,14 @@ function describeOutage(
     ([name, { definition }]) =>
       isShown(name) && ["central", "hybrid"].includes(policies.coordinationOf(definition)),
   );
-  const effects = Object.entries(EFFECTS).flatMap(([mode, [one, several]]) => {
+  const effects = Object.entries(EFFECTS).flatMap(([mode, [singular, several]]) => {
     const names = stored
       .filter(
         ([, { definition }]) =>
           (definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow")) === mode,
       )
       .map(([name]) => `\`${name}\``);
-    return names.length === 0 ? [] : `${sayFirst(names)} ${names.length > 1 ? several : one}`;
+    return names.length === 0 ? [] : `${sayFirst(names)} ${names.length > 1 ? several : singular}`;
   });
   const effect = effects.join("; ") || "no policy counts there";
   return [

@@ -179,7 +179,7 @@ function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loa
     loading.report("peers", { wrong }, chosen);
   }
   const { host = settings.host, dns, members = dns ? [dns] : [], advertise } = settings.peers ?? {};
-  const other = members.find((one) => !isLoopback(parsePeerAddress(one)!.host));
+  const other = members.find((member) => !isLoopback(parsePeerAddress(member)!.host));
   if (!isLoopback(host) || advertise !== undefined || other === undefined) return;
   loading.warnings.push(
     `peers.host is ${host}, so ${other} on another machine cannot reach this node; ` +

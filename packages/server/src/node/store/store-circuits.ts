@@ -51,10 +51,10 @@ export class StoreCircuits {
   }
 
   /** Applies the change of one circuit to its node. */
-  change({ node, timeoutMs, state: own, reason }: CircuitChange): void {
+  change({ node, timeoutMs, state: circuitState, reason }: CircuitChange): void {
     const last = this.#nodes.get(node);
     const states = last?.states ?? new Map<number, CircuitState>();
-    states.set(timeoutMs, own);
+    states.set(timeoutMs, circuitState);
     // The worst circuit decides.
     const state = [...states.values()].sort((a, b) => CIRCUIT_LEVELS[b] - CIRCUIT_LEVELS[a])[0]!;
     const known = last?.circuit;

@@ -106,7 +106,7 @@ export function coordinationOf(settings: StoreSettings, policy?: PolicyOptions):
 
 /** Returns the coordination of each policy. Those of xDS come later, and set none. */
 export function coordinationsOf(settings: WithPolicies, loading: Loading): CoordinationName[] {
-  const all = Object.values(settings.policies).map((one) => coordinationOf(settings, one));
+  const all = Object.values(settings.policies).map((policy) => coordinationOf(settings, policy));
   return loading.isSet("envoy.xds") ? [...all, coordinationOf(settings)] : all;
 }
 

@@ -144,6 +144,9 @@ function* leaseMetrics(
   yield {
     name: "rate_limiter_lease_held_units",
     help: "Leased units that this node can still spend.",
-    samples: leasing.map(([policy, one]) => ({ labels: { policy }, value: held.get(one) ?? 0 })),
+    samples: leasing.map(([policy, counts]) => ({
+      labels: { policy },
+      value: held.get(counts) ?? 0,
+    })),
   };
 }

@@ -81,18 +81,18 @@ export function sumOf<Item>(items: readonly Item[], count: (item: Item) => numbe
 export function addTallies(all: readonly PolicyTally[]): PolicyTally {
   if (all.length === 1) return all[0]!;
   const deniedBy = new Map<string, number>();
-  for (const [name, count] of all.flatMap((one) => one.deniedBy))
+  for (const [name, count] of all.flatMap((tally) => tally.deniedBy))
     countDenials(deniedBy, name, count);
-  const keys = all.flatMap((one) => one.keys);
+  const keys = all.flatMap((tally) => tally.keys);
   return {
     policy: all[0]!.policy,
-    allowed: sumOf(all, (one) => one.allowed),
-    denied: sumOf(all, (one) => one.denied),
-    degraded: sumOf(all, (one) => one.degraded),
-    shadowDenied: sumOf(all, (one) => one.shadowDenied ?? 0),
+    allowed: sumOf(all, (tally) => tally.allowed),
+    denied: sumOf(all, (tally) => tally.denied),
+    degraded: sumOf(all, (tally) => tally.degraded),
+    shadowDenied: sumOf(all, (tally) => tally.shadowDenied ?? 0),
     deniedBy: [...deniedBy],
     sketch: sketchToText(unionOf(all.map(({ sketch }) => sketchFromText(sketch)))),
-    keys: groupBy(keys, (one) => one.key).map((same) => same.reduce(addKeys)),
+    keys: groupBy(keys, (keyTally) => keyTally.key).map((same) => same.reduce(addKeys)),
   };
 }
 
@@ -116,16 +116,16 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
  */
 export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTally {
   const denied = tally.keys
-    .filter((one) => one.denied > 0 || one.shadowDenied)
+    .filter((key) => key.denied > 0 || key.shadowDenied)
     .sort((a, b) => b.denialScore - a.denialScore || b.denied - a.denied);
   const used = tally.keys
-    .filter((one) => one.units > 0)
+    .filter((key) => key.units > 0)
     .sort((a, b) => b.useScore - a.useScore || b.units - a.units);
   const kept = new Set([...denied.slice(0, most.denied), ...used.slice(0, most.used)]);
-  const keys = Array.from(kept, (one) => ({
-    ...one,
-    useScore: Math.max(0, one.useScore - (used[most.used]?.useScore ?? 0)),
-    denialScore: Math.max(0, one.denialScore - (denied[most.denied]?.denialScore ?? 0)),
+  const keys = Array.from(kept, (keyTally) => ({
+    ...keyTally,
+    useScore: Math.max(0, keyTally.useScore - (used[most.used]?.useScore ?? 0)),
+    denialScore: Math.max(0, keyTally.denialScore - (denied[most.denied]?.denialScore ?? 0)),
   }));
   return { ...tally, keys };
 }
@@ -137,7 +137,7 @@ export type KeyCountName = (typeof KEY_COUNTS)[number];
 /** Returns the keys with the highest count of a kind; by default as many as the answers show. */
 export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 20): KeyTally[] {
   return keys
-    .filter((one) => one[count])
+    .filter((key) => key[count])
     .sort((a, b) => b[count]! - a[count]! || (a.key < b.key ? -1 : 1))
     .slice(0, most);
 }

@@ -88,7 +88,7 @@ export class Traffic {
 
   /** Returns the last 60 to 70 seconds; undefined if they have no requests. */
   lastMinute(): PolicyTally | undefined {
-    const tallies = [...this.#earlier, this.tally()].filter((one) => one !== undefined);
+    const tallies = [...this.#earlier, this.tally()].filter((tally) => tally !== undefined);
     if (tallies.length === 0) return undefined;
     const sum = addTallies(tallies);
     const keys = new Set(KEY_COUNTS.flatMap((count) => highestKeys(sum, count, KEPT_KEYS)));

@@ -17,11 +17,17 @@ export function outcomeOfStatus(status: number): WorkOutcome {
 
 /** Returns "overload" if an error or its cause is a timeout, or has such an HTTP or gRPC status; else "other". */
 export function outcomeOfError(error: unknown): WorkOutcome {
-  for (let one = Object(error), depth = 0; depth < 4; one = Object(one.cause), depth += 1) {
-    const status = one.status ?? one.statusCode ?? one.response?.status;
+  for (
+    let current = Object(error), depth = 0;
+    depth < 4;
+    current = Object(current.cause), depth += 1
+  ) {
+    const status = current.status ?? current.statusCode ?? current.response?.status;
     // A DOMException has numeric codes too.
-    const isGrpc = "details" in one && GRPC_OVERLOAD.includes(one.code);
-    const names = [one.name, one.code, one.constructor?.name].filter((n) => typeof n === "string");
+    const isGrpc = "details" in current && GRPC_OVERLOAD.includes(current.code);
+    const names = [current.name, current.code, current.constructor?.name].filter(
+      (n) => typeof n === "string",
+    );
     if (isGrpc || /timed?out|ECONNABORTED/i.test(names.join()) || HTTP_OVERLOAD.includes(status))
       return "overload";
   }

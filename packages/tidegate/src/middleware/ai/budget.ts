@@ -45,8 +45,8 @@ export class Budget {
   readonly #readTimeoutMs: number;
   readonly #options: BudgetOptions;
 
-  constructor(owner: string, options: BudgetOptions, own?: string[]) {
-    validateBudget(owner, options, own);
+  constructor(owner: string, options: BudgetOptions, extraOptions?: string[]) {
+    validateBudget(owner, options, extraOptions);
     this.#options = options;
     this.#readTimeoutMs = validateDuration("readTimeout", options.readTimeout ?? "1m", UP_TO_A_DAY);
   }
@@ -80,10 +80,10 @@ export class Budget {
     const { limiter, budgets = [], provider, prices, maxWait } = this.#options;
     const { call, signal } = asked;
     const account = typeof provider === "function" ? await provider(call) : provider;
-    const own = typeof budgets === "function" ? await budgets(call) : budgets;
-    const keys = [own, account ?? []].flat();
+    const chosen = typeof budgets === "function" ? await budgets(call) : budgets;
+    const keys = [chosen, account ?? []].flat();
     await limiter.connecting?.();
-    const describe = () => keys.map((one) => describeBudget(limiter, one));
+    const describe = () => keys.map((key) => describeBudget(limiter, key));
     const meter = new TokenMeter(asked, this.#options);
     let price: Price | undefined;
     const estimate = unitsOf(meter.estimate, (usage) => (price = priceOf(prices, call, usage)));
@@ -132,7 +132,7 @@ export class Budget {
     const options = signal ? { signal } : {};
     const schedule = async (wanted: CallCost): Promise<Decision> => {
       const costs = fit(wanted, describe());
-      const requests = keys.map((one, index) => ({ ...one, cost: costs[index]! }));
+      const requests = keys.map((key, index) => ({ ...key, cost: costs[index]! }));
       const run = (held: Reservation) => work(held, costs);
       const decision = await (maxWait
         ? limiter.schedule(requests, run, { ...options, maxWait })

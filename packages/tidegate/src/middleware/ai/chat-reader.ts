@@ -31,7 +31,8 @@ export function createChatReader(body: Json): (event: Json) => UsageReport {
   let answers = 0;
   /** The reports that stand for one answer each. */
   const reports: Tokens[] = [];
-  const sum = (kind: keyof Tokens) => reports.reduce((total, one) => total + (one[kind] ?? 0), 0);
+  const sum = (kind: keyof Tokens) =>
+    reports.reduce((total, report) => total + (report[kind] ?? 0), 0);
   const readUsage = (event: Json, choices: Json[]): UsageReport => {
     const usage = event.usage ?? event.x_groq?.usage;
     const ofAnswers = reportsOfAnswers(event, choices);

@@ -98,8 +98,8 @@ export function outputIn(failure: Failure | undefined): string {
 export function isFree(failure: Failure | undefined): boolean {
   const { statusCode = 0, cause } = failure ?? {};
   if (statusCode >= 300) return !TIMEOUTS.includes(statusCode);
-  return [failure, cause, cause?.cause].some((one) =>
-    NOT_SENT.test(`${one?.code} ${one?.syscall}`),
+  return [failure, cause, cause?.cause].some((error) =>
+    NOT_SENT.test(`${error?.code} ${error?.syscall}`),
   );
 }
 

@@ -78,8 +78,8 @@ export function limitAnthropic<Name extends string>(
     );
 }
 
-function createExchange(owner: string, options: HttpBudgetOptions, own: string[] = []) {
-  const budget = new Budget(owner, options, ["otherPaths", ...own]);
+function createExchange(owner: string, options: HttpBudgetOptions, extraOptions: string[] = []) {
+  const budget = new Budget(owner, options, ["otherPaths", ...extraOptions]);
   const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
   return async (
     request: AnthropicRequest,
@@ -88,7 +88,7 @@ function createExchange(owner: string, options: HttpBudgetOptions, own: string[]
   ) => {
     if (request.method?.toUpperCase() !== "POST") return send();
     const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
-    const api = APIS.find((one) => one.path.test(path));
+    const api = APIS.find((candidate) => candidate.path.test(path));
     if (api !== undefined) return sendCounted(budget, api, request, parse(await readBody()), send);
     if (FREE_PATH.test(path)) return send();
     const notCounted = `No budget counts a POST to …/${path.split("/").at(-1)}.`;

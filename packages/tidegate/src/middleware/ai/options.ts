@@ -112,14 +112,24 @@ const KINDS = [
   "audioOutput",
 ] as const;
 
-/** @param own names of further options, which the caller validates. */
-export function validateBudget(owner: string, options: BudgetOptions, own: string[] = []): void {
-  validateOptions(owner, options, [...VALUES, "maxWait", "readTimeout", ...FUNCTIONS, ...own]);
+/** @param extraOptions names of further options, which the caller validates. */
+export function validateBudget(
+  owner: string,
+  options: BudgetOptions,
+  extraOptions: string[] = [],
+): void {
+  validateOptions(owner, options, [
+    ...VALUES,
+    "maxWait",
+    "readTimeout",
+    ...FUNCTIONS,
+    ...extraOptions,
+  ]);
   const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1, maxWait } = options;
   validatePort("limiter", limiter ?? null, "schedule");
   const given = [budgets ?? [], provider ?? []].flat();
   if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
-  for (const one of given) if (typeof one !== "function") describeBudget(limiter, one);
+  for (const budget of given) if (typeof budget !== "function") describeBudget(limiter, budget);
   for (const [name, value] of Object.entries(options))
     if (value !== undefined && FUNCTIONS.includes(name)) requireFunction(name, value);
   if (Object(prices) !== prices)

@@ -81,7 +81,7 @@ export function countOf(value: unknown): number | undefined {
 
 /** Returns the objects in a list from outside; none if the value is no list. */
 export function listOf(value: unknown): Json[] {
-  return Array.isArray(value) ? value.filter((one) => Object(one) === one) : [];
+  return Array.isArray(value) ? value.filter((element) => Object(element) === element) : [];
 }
 
 /** @param priceOf returns the price of a usage; undefined if it is free. */
@@ -109,5 +109,5 @@ export function unitsOf(
 }
 
 export function mapUnits(units: CallCost, map: (amount: number, unit: string) => number): CallCost {
-  return Object.fromEntries(Object.entries(units).map(([unit, one]) => [unit, map(one, unit)]));
+  return Object.fromEntries(Object.entries(units).map(([unit, value]) => [unit, map(value, unit)]));
 }

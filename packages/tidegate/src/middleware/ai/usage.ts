@@ -55,16 +55,16 @@ export function anthropicTokens(usage: Json): Tokens {
     usage,
     ...listOf(usage.iterations).filter(({ type }) => /^(?:compaction|advisor_message)$/.test(type)),
   ];
-  const sum = (read: (one: Json) => unknown) =>
-    all.reduce((tokens, one) => tokens + (countOf(read(one)) ?? 0), 0);
-  const cacheRead = sum((one) => one.cache_read_input_tokens);
-  const cacheWrite = sum((one) => one.cache_creation_input_tokens);
+  const sum = (read: (entry: Json) => unknown) =>
+    all.reduce((tokens, entry) => tokens + (countOf(read(entry)) ?? 0), 0);
+  const cacheRead = sum((entry) => entry.cache_read_input_tokens);
+  const cacheWrite = sum((entry) => entry.cache_creation_input_tokens);
   return {
-    input: sum((one) => one.input_tokens) + cacheRead + cacheWrite,
+    input: sum((entry) => entry.input_tokens) + cacheRead + cacheWrite,
     output:
-      countOf(usage.output_tokens) === undefined ? undefined : sum((one) => one.output_tokens),
+      countOf(usage.output_tokens) === undefined ? undefined : sum((entry) => entry.output_tokens),
     cacheRead,
     cacheWrite,
-    cacheWriteLong: sum((one) => one.cache_creation?.ephemeral_1h_input_tokens),
+    cacheWriteLong: sum((entry) => entry.cache_creation?.ephemeral_1h_input_tokens),
   };
 }

@@ -69,17 +69,17 @@ export async function reportError<Request>(
  * Creates a function that decides requests. It never rejects.
  * @param isAnswer whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such
  * as the socket from `socket.disconnect()`.
- * @param own names of further options.
+ * @param extraOptions names of further options.
  */
 export function createCallGuard<Request extends object, Answer, Result extends RequestOutcome>(
   options: CallGuardOptions<Request, Answer, Result>,
   clientIp: (request: Request) => string,
   isAnswer: (result: unknown) => boolean,
-  own: readonly string[] = [],
+  extraOptions: readonly string[] = [],
 ): (request: Request, exchange: ManualExchange<Result>) => Promise<Verdict<Answer>> {
   const guard = new Guard<Request, ManualExchange<Result>>(
     {
-      options: ["trustProxy", "onError", ...own],
+      options: ["trustProxy", "onError", ...extraOptions],
       clientIp,
       exchange: (_request, exchange) => exchange,
       outcome: (exchange) => exchange.outcome,

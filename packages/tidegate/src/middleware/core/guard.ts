@@ -232,7 +232,7 @@ export class Guard<Request extends object, Response> {
     if (this.#options.limiter.connecting === undefined)
       return this.#conclude(request, response, asked, decision);
     // A client of the service receives the override of a key only with its decision. The override may have a queue.
-    const questions = asked.map((one) => this.#questionOf(one.request));
+    const questions = asked.map((entry) => this.#questionOf(entry.request));
     if (decision.delayMs > 0 && !("id" in decision)) {
       const exchange = this.#framework.exchange(request, response);
       await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
@@ -281,7 +281,9 @@ export function follow(
   if (verdict === "proceed") next();
   else {
     Promise.resolve(verdict)
-      .then((one) => (one === "proceed" ? next() : one === "gone" ? undefined : deny(one)))
+      .then((verdict) =>
+        verdict === "proceed" ? next() : verdict === "gone" ? undefined : deny(verdict),
+      )
       .catch((error) => next(errorFor(error)));
   }
 }

@@ -77,7 +77,7 @@ function onSocketClose(socket: Socket | undefined, work: () => void): () => void
   if (works === undefined) {
     const all = new Set<() => void>();
     socket.once("close", () => {
-      for (const one of [...all]) one();
+      for (const callback of [...all]) callback();
     });
     workBySocket.set(socket, all);
     works = all;

@@ -111,15 +111,21 @@ const COMMON = [
 
 /**
  * Checks all options but `policy`.
- * @param own names of the options that the framework has besides the common ones.
+ * @param extraOptions names of the options that the framework has besides the common ones.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
 export function validateSettings(
   options: Omit<AnyOptions<never>, "policy">,
-  own: readonly string[],
+  extraOptions: readonly string[],
 ): MiddlewareSettings {
-  validateOptions("rateLimit", options, [...COMMON, ...own]);
-  const { limiter, key, cost = 1, headers = own.includes("headers"), trustProxy = 0 } = options;
+  validateOptions("rateLimit", options, [...COMMON, ...extraOptions]);
+  const {
+    limiter,
+    key,
+    cost = 1,
+    headers = extraOptions.includes("headers"),
+    trustProxy = 0,
+  } = options;
   const given: Partial<Limiter> | null | undefined = limiter;
   if (typeof given?.check !== "function" || typeof given.describe !== "function") {
     throw optionError("limiter", "a limiter made by createLimiter()", limiter);

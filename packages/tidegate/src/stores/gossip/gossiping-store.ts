@@ -89,17 +89,21 @@ export class GossipingStore implements StoreProtocol {
     const context = createContext(options, (key) => this.#policies.of(key));
     this.#context = context;
     this.#keys = context.keys;
-    const own = new NodeState(instance);
-    Object.assign(own, { address: transport.address, region, version: 1 });
+    const ownNode = new NodeState(instance);
+    Object.assign(ownNode, { address: transport.address, region, version: 1 });
     const usage = new RemoteUsage(context, telemetry);
     this.#usage = usage;
     this.#shares = new Shares(context);
     this.#evict = () => evictKeys(context, this.#shares, telemetry);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
-    const replica = new Replica(own, this.#keys, usage.add.bind(usage));
+    const replica = new Replica(ownNode, this.#keys, usage.add.bind(usage));
     replica.start = "empty";
     this.#replica = replica;
-    this.#publisher = new Publisher(context, own, Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY));
+    this.#publisher = new Publisher(
+      context,
+      ownNode,
+      Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY),
+    );
     const peers = new Peers(
       {
         replica,
@@ -226,10 +230,10 @@ export class GossipingStore implements StoreProtocol {
     const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
     if (isCovered || !decision.allowed || cost === 0 || decision.shadow) return decision;
-    const own = ownUnits(counted);
+    const spendable = ownUnits(counted);
     const limits = decision.limits!.map((limit) => ({
       ...limit,
-      remaining: Math.min(limit.remaining, own),
+      remaining: Math.min(limit.remaining, spendable),
     }));
     return { ...this.#deny(counted, policy, cost), limits };
   }
@@ -238,8 +242,8 @@ export class GossipingStore implements StoreProtocol {
   #deny(counted: ActiveKey, policy: Policy, cost: number): Decision {
     const waitUs = estimateWaitUs(counted, cost, this.#context);
     const decision = this.#store.deny(policy, counted.counted, cost, waitUs);
-    const own = ownUnits(counted);
-    return own < decision.remaining ? { ...decision, remaining: own } : decision;
+    const spendable = ownUnits(counted);
+    return spendable < decision.remaining ? { ...decision, remaining: spendable } : decision;
   }
 
   /** Returns a key, and starts to count it if it is new. */

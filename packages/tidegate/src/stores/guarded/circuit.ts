@@ -318,7 +318,8 @@ export class Circuits {
 
   /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
   get down(): Circuit | undefined {
-    if (this.#options.store.isServerless) for (const one of this.#all) one.beginTrialIfDue();
+    if (this.#options.store.isServerless)
+      for (const circuit of this.#all) circuit.beginTrialIfDue();
     return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
   }
 
@@ -349,7 +350,7 @@ export class Circuits {
 
   #find(node: string, timeoutMs: number): Circuit {
     const ofNode = this.#byNode.get(node);
-    const known = ofNode?.find((one) => one.timeoutMs === timeoutMs);
+    const known = ofNode?.find((circuit) => circuit.timeoutMs === timeoutMs);
     if (known !== undefined) return known;
     if (this.#all.length >= MAX_CIRCUITS) this.#forget();
     const circuit = new Circuit(node, timeoutMs, this.#options, ofNode?.[0]?.queue);

@@ -67,11 +67,11 @@ export class DenialCache {
       const ageUs = changedAt - askedAt;
       if (ageUs >= 0 && ageUs < FLIGHT_US) return;
     }
-    const own = ownCopy(key);
-    this.#set(own, {
+    const keyCopy = ownCopy(key);
+    this.#set(keyCopy, {
       policy,
       cost,
-      decision: { ...withCrossed(decision), key: own },
+      decision: { ...withCrossed(decision), key: keyCopy },
       askedAt,
       until,
     });

@@ -107,8 +107,9 @@ export class FailureAnswers {
     const parts = all
       .filter(({ policy }) => isLocal(policy))
       .map((part) => ({ ...part, policy: this.#shareOf(part.policy) }));
-    const own = "parts" in command ? { ...command, parts } : { ...command, part: parts[0]! };
-    const outcome = this.#memory.run(own) as Outcome;
+    const localCommand =
+      "parts" in command ? { ...command, parts } : { ...command, part: parts[0]! };
+    const outcome = this.#memory.run(localCommand) as Outcome;
     let count = 0;
     const positions = all.map(({ policy }) => (isLocal(policy) ? count++ : -1));
     const decisions = positions.map((position, index) =>
@@ -134,7 +135,7 @@ export function shed(parts: readonly Part[], now: number): Outcome {
 
 /** Returns the outcome of a take that no store has counted. */
 export function uncountedOutcome(decisions: Outcome["decisions"], at: number): Outcome {
-  const decision = combineDecisions(decisions.filter((one) => one !== undefined));
+  const decision = combineDecisions(decisions.filter((decision) => decision !== undefined));
   const receipts = decisions.map(() => undefined);
   return { decision, decisions, done: decision.allowed, receipts, at };
 }

@@ -62,7 +62,7 @@ export class GuardedChanges {
     fallback: throwUnavailable,
     // The settlement that is sent again has no effect, and so no crossings.
     late: (_, { decisions }) => {
-      for (const one of decisions) reportCrossed(this.#options.telemetry, one!);
+      for (const decision of decisions) reportCrossed(this.#options.telemetry, decision!);
     },
   };
 

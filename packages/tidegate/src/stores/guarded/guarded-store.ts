@@ -287,7 +287,7 @@ export class GuardedStore implements StoreProtocol {
     },
     late: ({ command: take, wasDenied = false }, { decision, decisions, receipts }) => {
       const settlement = this.#late.arrived(take, wasDenied);
-      for (const one of decisions) reportCrossed(this.#options.telemetry, one ?? {});
+      for (const decision of decisions) reportCrossed(this.#options.telemetry, decision ?? {});
       if (!receipts.some((receipt) => receipt !== undefined && receipt.cost > 0)) return;
       this.reportLate(withCrossed(decision));
       if (settlement !== undefined) this.#changes.undo(settlement);

@@ -42,7 +42,9 @@ export function areLeasable(parts: readonly Part[]): boolean {
     const { policy, cost } = part;
     if (!policy.leasable || isNever(policy, cost)) return false;
     // A request of cost 0 is a peek, which only the store can answer. A unit of cost 0 needs no answer.
-    return cost > 0 || parts.some((one) => one.cost > 0 && nameOfKey(one) === nameOfKey(part));
+    return (
+      cost > 0 || parts.some((other) => other.cost > 0 && nameOfKey(other) === nameOfKey(part))
+    );
   });
 }
 
@@ -88,7 +90,7 @@ export class LeaseLists {
       else if (denial.shadow) shadowed.set(nameOfKey(part), denial);
       return denial?.allowed === false ? denial : undefined;
     });
-    const own = (part: Part, index: number) => {
+    const denyPart = (part: Part, index: number) => {
       // In shadow mode, a key that lacks one unit spends none.
       const denial = part.policy.shadow ? shadowed.get(nameOfKey(part)) : undefined;
       if (denial !== undefined && denial.policy !== part.policy.name) return denial;
@@ -102,16 +104,16 @@ export class LeaseLists {
           : undefined;
       };
       return uncountedOutcome(
-        parts.map((part, index) => (denials[index] ? own : peek)(part, index)),
+        parts.map((part, index) => (denials[index] ? denyPart : peek)(part, index)),
         now,
       );
     }
-    if (lacking.length === 0) return uncountedOutcome(parts.map(own), now);
+    if (lacking.length === 0) return uncountedOutcome(parts.map(denyPart), now);
     if (alone === undefined) return lacking;
     const { decision, decisions } = alone(lacking);
     const all = parts.map((part, index) => {
       if (lacking.includes(part)) return decisions[lacking.indexOf(part)];
-      return decision.allowed ? own(part, index) : undefined;
+      return decision.allowed ? denyPart(part, index) : undefined;
     });
     return uncountedOutcome(all, now);
   }

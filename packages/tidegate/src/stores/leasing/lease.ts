@@ -199,8 +199,8 @@ export class Lease {
     const isDue = ({ used, threshold, limit }: Crossing) =>
       used - held >= unitsAt(threshold, limit);
     const due = this.#crossed.filter(isDue);
-    this.#crossed = this.#crossed.filter((one) => !isDue(one));
-    return due.map((one) => ({ ...one, used: one.used - held }));
+    this.#crossed = this.#crossed.filter((crossing) => !isDue(crossing));
+    return due.map((crossing) => ({ ...crossing, used: crossing.used - held }));
   }
 
   /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */

@@ -21,7 +21,7 @@ export class Lending {
     const { name, maxOvershoot } = policy;
     const limits = JSON.stringify([
       maxOvershoot,
-      policy.limits.map((one) => [one.rule, one.limit]),
+      policy.limits.map((limit) => [limit.rule, limit.limit]),
     ]);
     const isSame = !this.#limits.has(name) || this.#limits.get(name) === limits;
     this.#limits.set(name, isSame ? limits : undefined);

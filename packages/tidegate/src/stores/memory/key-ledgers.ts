@@ -68,9 +68,9 @@ export class KeyLedgers {
       holds.length,
     );
     const bytes = LEDGER_BYTES + ENTRY_BYTES * entries + 2 * name.length;
-    const own = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
-    own.expiresAt = Math.max(ledger.expiresAt, now + us);
-    this.records.set(own, now);
+    const sized = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
+    sized.expiresAt = Math.max(ledger.expiresAt, now + us);
+    this.records.set(sized, now);
   }
 }
 

@@ -173,8 +173,8 @@ export class KeySpace {
 
   /** Finds a key under whichever limits it has, and changes nothing. */
   findAnywhere(policy: Policy, key: CountName): KeyLocation | undefined {
-    const own = policy === this.lastPolicy ? this.lastTable!.find(key) : undefined;
-    if (own !== undefined) return { table: this.lastTable!, slot: own };
+    const ownSlot = policy === this.lastPolicy ? this.lastTable!.find(key) : undefined;
+    if (ownSlot !== undefined) return { table: this.lastTable!, slot: ownSlot };
     for (const table of this.#byName.get(policy.name)?.values() ?? []) {
       const slot = table.find(key);
       if (slot !== undefined) return { table, slot };
@@ -188,9 +188,9 @@ export class KeySpace {
    * @returns false if there are none; then use share().
    */
   makeRoom(policy: Policy, now: number, kept?: KeptSlots): boolean {
-    const own = this.tableOf(policy);
+    const ownTable = this.tableOf(policy);
     if (this.#sweepSlots > 0 && !kept?.length) {
-      own.sweep(this.#sweepSlots, now);
+      ownTable.sweep(this.#sweepSlots, now);
       if (this.hasWidths) this.#sweepOthers(policy, now);
     }
     if (this.#evict(policy, this.#maxBytes - 1, now, kept)) return true;
@@ -198,11 +198,11 @@ export class KeySpace {
     return false;
   }
 
-  #sweepOthers({ name, width: own }: Policy, now: number): void {
+  #sweepOthers({ name, width: ownWidth }: Policy, now: number): void {
     const tables = this.#byName.get(name)!;
     for (const [width, table] of tables) {
-      if (width !== own) table.sweep(this.#sweepSlots, now);
-      if (width !== own && table.size === 0) tables.delete(width);
+      if (width !== ownWidth) table.sweep(this.#sweepSlots, now);
+      if (width !== ownWidth && table.size === 0) tables.delete(width);
     }
   }
 
@@ -229,13 +229,14 @@ export class KeySpace {
 
   /** Chooses a key to evict, of the largest table or else of the policy's own. */
   #victim(policy: Policy, now: number, kept?: KeptSlots): (NamedTable & KeyLocation) | undefined {
-    const own = { name: policy.name, table: this.tableOf(policy) };
+    const ownTable = { name: policy.name, table: this.tableOf(policy) };
     // A flood of keys fills the largest table, so it evicts itself.
-    let largest = own;
-    for (const one of this.tables()) if (one.table.size > largest.table.size) largest = one;
-    for (const { name, table } of [largest, own]) {
-      const isKept = (own: number) =>
-        kept?.some(({ location }) => location.slot === own && location.table === table);
+    let largest = ownTable;
+    for (const candidate of this.tables())
+      if (candidate.table.size > largest.table.size) largest = candidate;
+    for (const { name, table } of [largest, ownTable]) {
+      const isKept = (candidate: number) =>
+        kept?.some(({ location }) => location.slot === candidate && location.table === table);
       const slot = table.victim(this.#random, now, isKept);
       if (slot !== undefined) return { name, table, slot };
     }
@@ -251,8 +252,8 @@ export class KeySpace {
   /** Adds a count. Call makeRoom() before. */
   insert(policy: Policy, key: CountName, state: State): KeyLocation {
     const table = this.tableOf(policy);
-    const own = typeof key === "string" ? ownCopy(key) : key;
-    return { table, slot: table.insert(own, policy.limits, state) };
+    const keyCopy = typeof key === "string" ? ownCopy(key) : key;
+    return { table, slot: table.insert(keyCopy, policy.limits, state) };
   }
 
   /** Returns the location that a key without room shares with others. */

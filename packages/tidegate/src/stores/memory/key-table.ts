@@ -157,13 +157,13 @@ export class KeyTable {
   #setExtras(slot: number, extras: KeyExtras | undefined): void {
     const isAny = extras !== undefined && (extras.choice || extras.blockUs || extras.absentUntil);
     const before = this.#extras?.[slot];
-    let own = isAny ? extras : undefined;
-    if (own === before) return;
+    let stored = isAny ? extras : undefined;
+    if (stored === before) return;
     if (before !== undefined && isChoiceOnly(before)) this.#shared.countChoice(before, -1);
-    if (own !== undefined && isChoiceOnly(own)) own = this.#shared.countChoice(own, 1);
+    if (stored !== undefined && isChoiceOnly(stored)) stored = this.#shared.countChoice(stored, 1);
     this.#mix();
     this.#extras ??= [];
-    this.#extras[slot] = own;
+    this.#extras[slot] = stored;
     this.weigh(slot);
   }
 
@@ -225,7 +225,7 @@ export class KeyTable {
     if (this.#entries === undefined && this.#extras === undefined) return;
     const extras = this.#extras?.[slot];
     let bytes = extras === undefined || isChoiceOnly(extras) ? 0 : bytesOfExtras(extras);
-    for (const one of this.#entries?.[slot] ?? []) bytes += one?.bytes ?? 0;
+    for (const entries of this.#entries?.[slot] ?? []) bytes += entries?.bytes ?? 0;
     this.#usage.bytes += bytes - (this.#entryBytes[slot] ?? 0);
     this.#entryBytes[slot] = bytes;
   }

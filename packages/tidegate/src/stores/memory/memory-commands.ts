@@ -202,9 +202,10 @@ export class MemoryCommands {
   #findHeld(parts: readonly Part[], permit: string | undefined, now: number): Outcome["held"] {
     let held: Outcome["held"];
     for (const part of permit === undefined ? [] : parts) {
-      const own = this.keys.findPermit(part, permit!, now);
-      if (own === undefined || (held !== undefined && held.leftUs <= own.expiresAt - now)) continue;
-      held = { units: own.units, leftUs: own.expiresAt - now };
+      const found = this.keys.findPermit(part, permit!, now);
+      if (found === undefined || (held !== undefined && held.leftUs <= found.expiresAt - now))
+        continue;
+      held = { units: found.units, leftUs: found.expiresAt - now };
     }
     return held;
   }
@@ -247,15 +248,15 @@ export class MemoryCommands {
       this.keys.findPermit(part, id, now)!.startsAt = now + delayUs!;
     const reserved = this.#findReserved(command, now);
     let done = true;
-    for (const one of reserved) {
-      const { record, taken, present } = one;
+    for (const reservation of reserved) {
+      const { record, taken, present } = reservation;
       if (record.status === "settled") {
         done = false;
         continue;
       }
-      this.#hold(one, -1, now);
+      this.#hold(reservation, -1, now);
       record.expiresAt = now + record.ttlUs;
-      this.#hold(one, 1, now);
+      this.#hold(reservation, 1, now);
       this.records.set(record, now);
       for (const [index, part] of present.entries()) {
         if (part === undefined) continue;
@@ -329,6 +330,8 @@ function isTaken({ answer }: RecordedPart): boolean {
 
 /** See Reserved.present. */
 function matchParts(taken: readonly RecordedPart[], parts: readonly Part[]): (Part | undefined)[] {
-  const byName = new Map(parts.map((one) => [nameOfPart(one), one]));
-  return taken.map((own) => (isTaken(own) ? byName.get(nameOfPart(own)) : undefined));
+  const byName = new Map(parts.map((part) => [nameOfPart(part), part]));
+  return taken.map((takenPart) =>
+    isTaken(takenPart) ? byName.get(nameOfPart(takenPart)) : undefined,
+  );
 }

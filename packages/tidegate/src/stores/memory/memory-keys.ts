@@ -169,9 +169,9 @@ export class MemoryKeys {
    * stored, or a shared one if there is no room.
    */
   advance({ policy, key }: Part, now: number): State {
-    const own = this.space.find(policy, key, now);
+    const ownLocation = this.space.find(policy, key, now);
     const location =
-      own ??
+      ownLocation ??
       (this.space.hasRoom(policy, now) ? undefined : this.space.findShared(policy, key, now));
     const state = location === undefined ? freshState(policy.limits, now) : stateAt(location, now);
     peek(policy.limits, state, 0);
@@ -209,8 +209,8 @@ export class MemoryKeys {
       location === undefined || sameRules(location.table.limitsOf(location.slot), policy.limits);
     // Under other limits, the permit must outlast the conversion.
     const state = isSame ? location && stateAt(location, now) : this.space.read(policy, key, now);
-    const hasPermit = (one: unknown) =>
-      one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
+    const hasPermit = (stored: unknown) =>
+      stored instanceof Permits && (stored.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =
       state !== undefined &&
       (state.entries?.some(hasPermit) ||

@@ -21,15 +21,15 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
   for (let index = 0; index < parts.length; index += 1) {
     const part = parts[index]!;
     if (command.waiter !== undefined) keys.waiters.record(command.waiter, part, isAllowed, now);
-    const one = located[index]!;
-    const { table, slot } = one.location;
+    const found = located[index]!;
+    const { table, slot } = found.location;
     // In shadow mode, a part with a wait is allowed, but not taken.
-    const isCharged = isAllowed && one.wait === 0 && takePart(keys, command, part, one, now);
-    one.held = keys.heldFor(part, one.wait, now);
+    const isCharged = isAllowed && found.wait === 0 && takePart(keys, command, part, found, now);
+    found.held = keys.heldFor(part, found.wait, now);
     // A new key stays only if it has something to store.
-    if (one.inserted && !isCharged && one.blockedUs === 0) table.remove(slot);
-    if (!one.inserted && part.cost > 0 && one.wait !== Number.POSITIVE_INFINITY)
-      table.markDenied(slot, one.wait > 0);
+    if (found.inserted && !isCharged && found.blockedUs === 0) table.remove(slot);
+    if (!found.inserted && part.cost > 0 && found.wait !== Number.POSITIVE_INFINITY)
+      table.markDenied(slot, found.wait > 0);
   }
   keys.space.trim(parts[0]!.policy, located, now);
   return located;
@@ -46,30 +46,36 @@ function findWaits(
   let isJoined = false;
   for (let index = 0; index < parts.length; index += 1) {
     const { policy, cost } = parts[index]!;
-    const one = located[index]!;
-    const own = policy.fairShare
-      ? peekShare(keys, parts, index, one)
-      : peek(policy.limits, one.state, cost, one.waits);
-    one.blockedUs = blockedFor(one.state);
-    one.wait = Math.max(own, deniedUs?.[index] ?? 0, one.blockedUs);
-    if (waiter !== undefined) one.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
-    if (one.wait > 0 && !policy.shadow) isAllowed = false;
-    if (one.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
+    const found = located[index]!;
+    const partAnswer = policy.fairShare
+      ? peekShare(keys, parts, index, found)
+      : peek(policy.limits, found.state, cost, found.waits);
+    found.blockedUs = blockedFor(found.state);
+    found.wait = Math.max(partAnswer, deniedUs?.[index] ?? 0, found.blockedUs);
+    if (waiter !== undefined) found.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
+    if (found.wait > 0 && !policy.shadow) isAllowed = false;
+    if (found.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
   }
   if (isJoined) joinUnits(parts, located, now);
   return isAllowed;
 }
 
 /** Takes the cost of a part, and writes its receipt. Returns whether that has changed the key. */
-function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now: number): boolean {
+function takePart(
+  keys: MemoryKeys,
+  command: Take,
+  part: Part,
+  found: Located,
+  now: number,
+): boolean {
   const { permit = "", freshPermit, receiptUs = 0, record } = command;
   const { policy, key, cost } = part;
-  const { location, state } = one;
+  const { location, state } = found;
   // Without a permit, concurrency limits give nothing.
   const isCharged = cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
   const refunds = receiptUs > 0 ? keys.keepRefunds(part, receiptUs, now) : undefined;
-  one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
-  const name = one.holdsPermit
+  found.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
+  const name = found.holdsPermit
     ? permitName(location, key, freshPermit ? permit : ownCopy(permit))
     : "";
   keys.onCharge?.(policy, key, cost);
@@ -77,12 +83,12 @@ function takePart(keys: MemoryKeys, command: Take, part: Part, one: Located, now
   const isShare = policy.fairShare !== undefined && cost > 0;
   // An earlier part may have taken from the same fair share.
   if (isShare) keys.commons.join(policy, state);
-  one.receipt = takeFrom(policy.limits, state, { cost, permit: name }, refunds);
+  found.receipt = takeFrom(policy.limits, state, { cost, permit: name }, refunds);
   if (isShare) keys.commons.publish(policy, state);
   if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
     const at = latestStart(policy.limits, state);
     const { ttlUs } = record;
-    one.receipt = { ...one.receipt, holdAt: at };
+    found.receipt = { ...found.receipt, holdAt: at };
     keys.changeHold(
       part,
       { at, ends: now + ttlUs, ttlUs, held: cost },
@@ -123,11 +129,13 @@ function joinUnits(parts: readonly Part[], located: readonly Located[], now: num
     for (const index of indexes) {
       const { shadow, blockUs } = parts[index]!.policy;
       if (wait === 0 || (!shadow && blockUs === 0)) continue;
-      const one = located[index]!;
-      const starts = blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(one.location);
-      one.blockedUs = starts ? blockUs : blockedUs;
-      if (one.blockedUs > blockedUs) one.location.table.block(one.location.slot, blockUs, now);
-      one.wait = Math.max(shadow ? wait : one.wait, one.blockedUs);
+      const found = located[index]!;
+      const starts =
+        blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(found.location);
+      found.blockedUs = starts ? blockUs : blockedUs;
+      if (found.blockedUs > blockedUs)
+        found.location.table.block(found.location.slot, blockUs, now);
+      found.wait = Math.max(shadow ? wait : found.wait, found.blockedUs);
     }
   }
 }

@@ -128,32 +128,32 @@ export class ScriptBatch {
 
   /** Returns the commands of a key; undefined if the call has some for this key under other limits. */
   #find(policy: Policy, key: string): KeyCommands | undefined {
-    let own: PolicyGroup | undefined;
+    let ownGroup: PolicyGroup | undefined;
     let isFirst = true;
     for (const group of this.#groups) {
       if (group.policy.name !== policy.name) continue;
       isFirst = false;
-      if (group.policy === policy || group.policy.identity === policy.identity) own = group;
+      if (group.policy === policy || group.policy.identity === policy.identity) ownGroup = group;
       else if (findIn(group, key)) return undefined;
     }
-    const known = own && findIn(own, key);
+    const known = ownGroup && findIn(ownGroup, key);
     if (known !== undefined) return known;
     const name = this.#nameOf(policy.name, key);
     const commands = { key, name, own: NONE, text: "", position: 0, isListed: false };
-    if (own === undefined) {
+    if (ownGroup === undefined) {
       // The common bucket comes first, because a proxy chooses the server by the first key.
       const first =
         policy.fairShare && isFirst
           ? { ...commands, key: "", name: this.#nameOf(policy.name, ""), isListed: true }
           : commands;
-      own = { policy, keys: [first], others: undefined };
-      this.#groups.push(own);
+      ownGroup = { policy, keys: [first], others: undefined };
+      this.#groups.push(ownGroup);
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
       if (first === commands) return commands;
     }
-    own.others ??= new Map();
-    own.others.set(key, commands);
-    own.keys.push(commands);
+    ownGroup.others ??= new Map();
+    ownGroup.others.set(key, commands);
+    ownGroup.keys.push(commands);
     return commands;
   }
 
@@ -171,7 +171,7 @@ export class ScriptBatch {
     const hour = Math.floor(nowUs / HOUR_US);
     let policies = "";
     let endHour: number | false = false;
-    for (const { policy, keys: own } of this.#groups) {
+    for (const { policy, keys: groupKeys } of this.#groups) {
       let text = texts.get(policy);
       if (text?.hour !== hour) {
         text = writePolicy(policy, hour);
@@ -179,10 +179,10 @@ export class ScriptBatch {
       }
       if (text.hasCalendar) endHour = hour + 2;
       policies += policies === "" ? text.json : `,"",${text.json}`;
-      for (const commands of own) {
+      for (const commands of groupKeys) {
         const count = commands.own.length;
-        const one = commands.text === "1" ? ",true" : `,${commands.text}`;
-        policies += count === 0 ? ",false" : count === 1 ? one : `,[${commands.text}]`;
+        const commandText = commands.text === "1" ? ",true" : `,${commands.text}`;
+        policies += count === 0 ? ",false" : count === 1 ? commandText : `,[${commands.text}]`;
         if (commands.isListed)
           for (const suffix of text.suffixes) args.push(commands.name + suffix);
       }
@@ -215,8 +215,8 @@ export class ScriptBatch {
     const shared = this.#nameOf(ownerOf(policy), key);
     if (this.groupOf === undefined) return shared;
     // Behind a proxy that ignores hash tags, each unit is a group with a record of its own.
-    const own = this.#nameOf(policy.name, key);
-    return own === shared || this.groupOf(own) === this.groupOf(shared) ? shared : own;
+    const keyName = this.#nameOf(policy.name, key);
+    return keyName === shared || this.groupOf(keyName) === this.groupOf(shared) ? shared : keyName;
   }
 
   /**
@@ -272,7 +272,7 @@ export class ScriptBatch {
       }
     };
     for (const { policy, keys } of this.#groups) {
-      for (const { key, own } of keys) for (const one of own) addOrReject(policy, key, one);
+      for (const { key, own } of keys) for (const command of own) addOrReject(policy, key, command);
     }
     for (const { pending, parts } of this.#listed) {
       if (parts.length > 1) fail(pending, SPLIT_AGAIN);

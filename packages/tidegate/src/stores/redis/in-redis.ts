@@ -126,7 +126,7 @@ export class InRedis implements StoreProtocol {
       afterFirst(key) {
         void findEviction(commands, key, warn);
         if (commands.isServerless)
-          findOtherVersion(commands, prefix).then((one) => one && warn(one));
+          findOtherVersion(commands, prefix).then((warning) => warning && warn(warning));
       },
     });
     this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);
@@ -365,7 +365,7 @@ export class InRedis implements StoreProtocol {
 /** A full batch leaves at once, so the result may be there already. */
 function then(
   this: PendingCheck,
-  resolve: (one: Decision) => void,
+  resolve: (decision: Decision) => void,
   reject: (error: unknown) => void,
 ) {
   this.resolve = resolve;

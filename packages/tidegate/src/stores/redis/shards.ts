@@ -96,8 +96,12 @@ export class Shards {
       return this.#commands.send(key, args, CALL_TIMEOUT_MS);
     });
     const results = await Promise.allSettled(calls);
-    const names = results.flatMap((one) => (one.status === "fulfilled" ? [String(one.value)] : []));
-    const errors = results.flatMap((one) => (one.status === "rejected" ? [one.reason] : []));
+    const names = results.flatMap((result) =>
+      result.status === "fulfilled" ? [String(result.value)] : [],
+    );
+    const errors = results.flatMap((result) =>
+      result.status === "rejected" ? [result.reason] : [],
+    );
     // CROSSSLOT comes through a proxy in front of a Cluster.
     if (new Set(names).size > 1 || errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error))))
       return true;

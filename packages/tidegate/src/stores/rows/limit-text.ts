@@ -14,7 +14,7 @@ export const writeLimits = memoize((limits: readonly CompiledLimit[]): string =>
 
 /** The limits have no `unit`: it is part of the name of their counts. */
 export function readLimits(text: string): CompiledLimit[] {
-  return text.split(";").map((one) => Object.freeze(limitOf(one.split(" "))));
+  return text.split(";").map((limitText) => Object.freeze(limitOf(limitText.split(" "))));
 }
 
 /** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
@@ -25,18 +25,18 @@ export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Po
 }
 
 /** Returns the rule, and the properties that it leaves out. */
-function wordsOf(own: CompiledLimit): unknown[] {
-  const words = [own.algorithm, own.rule, own.limit, own.name, own.soft ? "soft" : ""];
-  switch (own.algorithm) {
+function wordsOf(limit: CompiledLimit): unknown[] {
+  const words = [limit.algorithm, limit.rule, limit.limit, limit.name, limit.soft ? "soft" : ""];
+  switch (limit.algorithm) {
     case "calendar-window":
-      return [...words, own.timeZone, own.startsOn, own.startsAt];
+      return [...words, limit.timeZone, limit.startsOn, limit.startsAt];
     case "concurrency":
-      return [...words, own.windowUs];
+      return [...words, limit.windowUs];
     case "adaptive":
-      return [...words, own.windowUs, own.targetUs, own.floor];
+      return [...words, limit.windowUs, limit.targetUs, limit.floor];
     case "fair-share": {
-      const { units, periodUs } = own.guaranteed;
-      return [...words, own.units, own.periodUs, own.weight, units, periodUs];
+      const { units, periodUs } = limit.guaranteed;
+      return [...words, limit.units, limit.periodUs, limit.weight, units, periodUs];
     }
     default:
       return words;

@@ -62,7 +62,7 @@ export class RowReader {
     if (piecesBefore === 0) this.#pieces = [];
     // A piece was damaged, so this page is incomplete.
     if (piecesBefore !== this.#pieces.length) return;
-    this.#limits = limits.map((one) => cached(this.#limitsByText, one, readLimits));
+    this.#limits = limits.map((limit) => cached(this.#limitsByText, limit, readLimits));
     const now = this.#memory.now();
     const { commons, ledgers } = this.#memory.commands.keys;
     for (const row of rows) {
@@ -106,9 +106,9 @@ export class RowReader {
       if (slot !== undefined && !table.mixed) {
         slots[saved] = slot;
         // Half of a file may be later rows of the same keys. To remove and insert them takes three times as long.
-        const own = table.stateOf(slot, now);
+        const slotState = table.stateOf(slot, now);
         for (let next = 0; next < policy.width; next += 1)
-          own.numbers[own.at + next] = numbers[at + next]!;
+          slotState.numbers[slotState.at + next] = numbers[at + next]!;
         continue;
       }
       const before = (slot !== undefined || keys.hasWidths) && keys.findAnywhere(policy, key);
@@ -144,7 +144,7 @@ export class RowReader {
     keys.trim(policy, [], now);
     while (keys.freeBytes + this.#sharedBytes <= 0) {
       this.#spare ??= [...keys.tables()].flatMap(({ table }) =>
-        table.keys.filter((one) => typeof one === "string").map((one) => ({ table, key: one })),
+        table.keys.filter((key) => typeof key === "string").map((key) => ({ table, key: key })),
       );
       const spare = this.#spare.pop();
       if (spare === undefined) return keys.makeRoom(policy, now);
@@ -156,9 +156,12 @@ export class RowReader {
   }
 
   #entries(limits: Limits, saved: SavedEntries | undefined): State["entries"] {
-    return saved?.map((own, index) => {
-      if (own === null) return undefined;
-      const list = "to" in own ? this.#pieces.slice(own.from, own.to).flat() : own;
+    return saved?.map((savedEntries, index) => {
+      if (savedEntries === null) return undefined;
+      const list =
+        "to" in savedEntries
+          ? this.#pieces.slice(savedEntries.from, savedEntries.to).flat()
+          : savedEntries;
       const entries = createEntries(limits[index]!);
       if (entries instanceof EntryLog) {
         const numbers = list as number[];
@@ -201,10 +204,10 @@ export class RowReader {
     remove(records, name);
     if (saved === undefined) return;
     const [status, [at, ttlUs, expiresAt], asked, savedParts] = saved;
-    const parts = savedParts.map(([[own, index, identity, choice], key, cost, answer]) => {
+    const parts = savedParts.map(([[policyName, index, identity, choice], key, cost, answer]) => {
       const limits = this.#limits[index]!;
       const create = () => ({
-        ...storedPolicy(own, limits),
+        ...storedPolicy(policyName, limits),
         rules: rulesOf(limits),
         identity,
         choice,

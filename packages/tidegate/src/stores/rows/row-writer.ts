@@ -50,8 +50,8 @@ export function recordsOf(command: Command): RecordLocation[] {
     return needsRecords(command) ? command.parts.map((first) => ({ first, id: command.id })) : [];
   if (command.kind !== "take" && command.kind !== "give") return [];
   const first = command.kind === "take" ? command.parts[0]! : command.part;
-  const own = command.record ? [{ first, id: command.record.id }] : [];
-  return command.kind === "give" && command.undoes ? [...own, command.undoes] : own;
+  const ownRecord = command.record ? [{ first, id: command.record.id }] : [];
+  return command.kind === "give" && command.undoes ? [...ownRecord, command.undoes] : ownRecord;
 }
 
 /** Collects rows until pages() is called. Do not use the store in between. */
@@ -126,11 +126,11 @@ export class RowWriter {
       }
       const limits = table.limitsOf(slot);
       if (!plain.has(limits)) plain.set(limits, { keys: [], numbers: [], steps: [], slot: 0 });
-      const own = plain.get(limits)!;
-      own.keys.push(key);
-      own.steps.push(slot - own.slot);
-      own.slot = slot;
-      this.#weight += pushNumbers(own.numbers, limits, state) / 2;
+      const group = plain.get(limits)!;
+      group.keys.push(key);
+      group.steps.push(slot - group.slot);
+      group.slot = slot;
+      this.#weight += pushNumbers(group.numbers, limits, state) / 2;
     }
     for (const [limits, { keys, numbers, steps }] of plain)
       this.#add(["p", policy, keys, this.#indexOf(limits), packNumbers(numbers), steps]);
@@ -209,13 +209,15 @@ export class RowWriter {
 
   #entries(entries: State["entries"]): SavedEntries {
     if (entries === undefined) return null;
-    return Array.from(entries, (one) => {
-      if (one === undefined) return null;
-      const size = one instanceof EntryLog ? one.size : one.held.size;
+    return Array.from(entries, (stored) => {
+      if (stored === undefined) return null;
+      const size = stored instanceof EntryLog ? stored.size : stored.held.size;
       this.#weight += 2 * size;
       if (size <= this.#maxEntries)
-        return one instanceof EntryLog ? writeLog(one, 0, size) : listPermits(one).map(writePermit);
-      const copy = one instanceof EntryLog ? one.copy() : listPermits(one);
+        return stored instanceof EntryLog
+          ? writeLog(stored, 0, size)
+          : listPermits(stored).map(writePermit);
+      const copy = stored instanceof EntryLog ? stored.copy() : listPermits(stored);
       const from = this.#pieces.length;
       for (let at = 0; at < size; at += PIECE_ENTRIES)
         this.#pieces.push(() =>

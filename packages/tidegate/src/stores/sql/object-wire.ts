@@ -62,17 +62,19 @@ export function readWire(text: string): unknown {
     const [tag, content, extra] = value as Tagged;
     if (tag === "undefined") return undefined;
     if (tag === "number") return Number(content);
-    if (tag === "floats") return Float64Array.from(content, (one) => read(one) as number);
+    if (tag === "floats") return Float64Array.from(content, (element) => read(element) as number);
     if (tag === "error") return new TidegateError((extra as TidegateError).code, content, extra);
     if (tag === "same") return seen[content];
     if (tag === "calendar") return calendarOf(content);
-    const own = tag === "list" ? [] : {};
-    seen.push(own);
-    if (Array.isArray(own)) for (const one of content as unknown[]) own.push(read(one));
+    const container = tag === "list" ? [] : {};
+    seen.push(container);
+    if (Array.isArray(container))
+      for (const element of content as unknown[]) container.push(read(element));
     else
-      for (const [name, one] of content as [string, unknown][]) Reflect.set(own, name, read(one));
-    if (typeof extra === "number") EARLIEST_US.set(own as Decision, extra);
-    return own;
+      for (const [name, element] of content as [string, unknown][])
+        Reflect.set(container, name, read(element));
+    if (typeof extra === "number") EARLIEST_US.set(container as Decision, extra);
+    return container;
   }
   const [version, root] = JSON.parse(text);
   if (version === WIRE_VERSION) return read(root);

@@ -23,12 +23,12 @@ export class WorkerTimer implements Timer {
   }
 
   after(delayMs: number, work: () => void): () => void {
-    const one = { dueAt: this.#clock.steady() + 1_000 * delayMs, work };
-    this.#pending.add(one);
+    const task = { dueAt: this.#clock.steady() + 1_000 * delayMs, work };
+    this.#pending.add(task);
     const due = new Promise<void>((resolve) => this.#timer.after(delayMs, resolve));
-    this.#waitUntil(due.then(() => this.#pending.delete(one) && work()));
+    this.#waitUntil(due.then(() => this.#pending.delete(task) && work()));
     // The real timer stays: another request cannot clear it.
-    return () => void this.#pending.delete(one);
+    return () => void this.#pending.delete(task);
   }
 
   /** Makes each call of a store run the overdue timers first. */
@@ -50,6 +50,7 @@ export class WorkerTimer implements Timer {
 
   #runOverdue(): void {
     const limit = this.#clock.steady() - OVERDUE_US;
-    for (const one of this.#pending) if (one.dueAt < limit && this.#pending.delete(one)) one.work();
+    for (const task of this.#pending)
+      if (task.dueAt < limit && this.#pending.delete(task)) task.work();
   }
 }

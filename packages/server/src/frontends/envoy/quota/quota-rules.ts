@@ -55,9 +55,9 @@ export function isTokenBucket(
   name: string,
   { limits, plans, overrides = [] }: PolicyOptions,
 ): boolean {
-  const different = new Map(overrides.map((one) => [effectText(one), one]));
-  const others = Array.from(different.values(), (one) =>
-    writtenLimits(name, (one.plan && plans?.[one.plan]) || limits, one),
+  const different = new Map(overrides.map((override) => [effectText(override), override]));
+  const others = Array.from(different.values(), (choice) =>
+    writtenLimits(name, (choice.plan && plans?.[choice.plan]) || limits, choice),
   );
   return [limits, ...others].every((list) => {
     const [{ algorithm, soft, unit }] = list as [TokenBucket];

@@ -41,8 +41,10 @@ export function readRatelimitFiles(
       const found = list(name, true);
       if (found.length === 0)
         problems.push({ message: `the folder ${show(name)} has no file with a domain` });
-      for (const [one, bytes] of found.flatMap((one) => unpack(one, readFileSync(resolve(one)))))
-        for (const problem of imported.add(one, bytes)) problems.push(problem);
+      for (const [unpacked, bytes] of found.flatMap((source) =>
+        unpack(source, readFileSync(resolve(source))),
+      ))
+        for (const problem of imported.add(unpacked, bytes)) problems.push(problem);
     } catch (error) {
       problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });
     }

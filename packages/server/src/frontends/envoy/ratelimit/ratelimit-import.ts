@@ -68,7 +68,8 @@ export class RatelimitImport {
     const found = [...file.problems, ...problems.map((problem) => file.locate(problem))];
     if (value === undefined) return found;
     if (found.length === 0) {
-      const report = (one: SchemaProblem) => found.push(file.locate(below(["descriptors"], one)));
+      const report = (problem: SchemaProblem) =>
+        found.push(file.locate(below(["descriptors"], problem)));
       reportRepeats(value.descriptors, report, new Set(this.#drafts.get(value.domain)?.seen));
     }
     this.addDomain(value, file);

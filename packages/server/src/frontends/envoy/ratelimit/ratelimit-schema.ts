@@ -28,7 +28,7 @@ export const CENTURY_SECONDS = 100 * UNITS[0].seconds;
 const unit = checkedText((field, value) => {
   const word = typeof value === "string" ? value.toLowerCase() : value;
   const name = word === "" ? word : validateWord(field, word, UNIT_NAMES);
-  return UNITS.find((one) => one.name === name) ?? null;
+  return UNITS.find((unit) => unit.name === name) ?? null;
 });
 
 const replaced = section({ name: text("the name of another limit", /./) }, "{ name: basic }");
@@ -55,10 +55,10 @@ const rateLimit = refine(
       () => validateNumber("unit_multiplier", times, { least: 1, most, whole: true }),
       report,
     );
-    const own = replaces.findIndex((other) => other.name === name);
-    if (own !== -1)
+    const selfIndex = replaces.findIndex((other) => other.name === name);
+    if (selfIndex !== -1)
       report({
-        path: ["replaces", own, "name"],
+        path: ["replaces", selfIndex, "name"],
         expected: "the name of another limit",
         got: show(name),
       });
@@ -67,10 +67,10 @@ const rateLimit = refine(
 
 /** Any value, without the spelling that YAML keeps of its numbers. */
 const plain: Schema<unknown> = checked((_, value) => {
-  const inner = (one: unknown) => parse(plain, one).value ?? null;
+  const inner = (element: unknown) => parse(plain, element).value ?? null;
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map(inner);
-  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, inner(one)]));
+  return Object.fromEntries(Object.entries(value).map(([key, element]) => [key, inner(element)]));
 }, {});
 
 const ruleEntries = {

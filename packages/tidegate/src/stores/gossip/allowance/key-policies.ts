@@ -34,7 +34,9 @@ export function lookUpIn(
       if (!entry || !isOwn(entry.store) || entry.units.get(suffix)?.isAdaptive) return undefined;
       if (key === undefined) return entry.units.get(suffix);
       const { fixed, limits } = policies.target(entry, { key });
-      return fixed === undefined ? limits.policies.find((one) => one.suffix === suffix) : undefined;
+      return fixed === undefined
+        ? limits.policies.find((policy) => policy.suffix === suffix)
+        : undefined;
     },
     generation: () => policies.generation,
     hasOverrides: (count) => Boolean(policies.named(withoutUnit(count))?.overrides?.size),

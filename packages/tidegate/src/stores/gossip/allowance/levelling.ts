@@ -90,19 +90,19 @@ export class Levelling {
    * Returns the mean level of a limit over all nodes of this region that published the key lately, this one included.
    * Levels from other regions are too old to use. Returns this node's level if none is above `usedUp`.
    */
-  #meanLevel(own: Register, index: number, now: number, usedUp: number): number {
+  #meanLevel(ownRegister: Register, index: number, now: number, usedUp: number): number {
     const { region } = this.#context;
-    let sum = own.levelOf(index);
+    let sum = ownRegister.levelOf(index);
     let highest = sum;
     let count = 1;
-    for (const register of own.key.registers) {
+    for (const register of ownRegister.key.registers) {
       const { node } = register;
       if (node.isStale || node.region !== region || !this.#isRecent(register, now)) continue;
       sum += register.levelOf(index);
       highest = Math.max(highest, register.levelOf(index));
       count += 1;
     }
-    return highest > usedUp ? sum / count : own.levelOf(index);
+    return highest > usedUp ? sum / count : ownRegister.levelOf(index);
   }
 
   /** Returns the level above which a bucket is used up, in percent. Rounded up, as published levels are. */

@@ -139,11 +139,11 @@ export class Shares {
       else if (node.isStale || node.region !== region) late += demand;
       else near += demand;
     }
-    const own = Math.max(key.demand, 1_000_000 / horizonUs);
-    const total = own + (near + late);
+    const ownDemand = Math.max(key.demand, 1_000_000 / horizonUs);
+    const total = ownDemand + (near + late);
     const group = groupOf(policy, cluster);
     const { nodes, fresh, freshChangedAt } = group;
-    this.#share = own / total;
+    this.#share = ownDemand / total;
     this.#lateShare = late / total;
     this.#unreachableShare = 0;
     this.#isAlone = near + late === 0 && (unreachable === 0 || !keepsShares);

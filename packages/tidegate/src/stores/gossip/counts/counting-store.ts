@@ -45,7 +45,7 @@ export function countingStore(options: InMemoryOptions = {}) {
   const { keys } = memory;
   // Peers get one number for all limits. That of the longest limit, because an error there would last longest.
   memory.commands.keys.usedOf = ({ limits }, key) => {
-    const longest = limits.reduce((most, one) => (one.windowUs > most.windowUs ? one : most));
+    const longest = limits.reduce((most, limit) => (limit.windowUs > most.windowUs ? limit : most));
     return consumed(longest, stateOfLimit(limits, key, limits.indexOf(longest)));
   };
 

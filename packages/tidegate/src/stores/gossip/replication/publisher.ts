@@ -25,9 +25,9 @@ export class Publisher {
   #publishedAt: number | undefined;
 
   /** @param maxKeys largest number of keys that one round publishes. */
-  constructor(context: NodeContext, own: NodeState, maxKeys: number) {
+  constructor(context: NodeContext, ownNode: NodeState, maxKeys: number) {
     this.#context = context;
-    this.#own = own;
+    this.#own = ownNode;
     this.#maxKeys = maxKeys;
   }
 
@@ -186,17 +186,17 @@ export class Publisher {
   }
 
   /** The next register starts with the units that this one did not publish. */
-  #leaveRegister(key: ActiveKey, own: Register): void {
-    if (key.resets > own.resets) {
+  #leaveRegister(key: ActiveKey, register: Register): void {
+    if (key.resets > register.resets) {
       // After a reset that is not published yet, `units` already starts at 0.
       key.resets = 1;
       return;
     }
     key.resets = 0;
-    key.units -= own.units;
+    key.units -= register.units;
     for (const window of key.windows) {
-      window.base -= own.units;
-      window.baseBefore -= own.units;
+      window.base -= register.units;
+      window.baseBefore -= register.units;
     }
   }
 
@@ -212,15 +212,15 @@ export class Publisher {
         state === undefined ? 0 : consumed(limit, stateOfLimit(policy.limits, state, index));
       register.setLevel(index, Math.min(Math.ceil((100 * used) / limit.limit), 255));
       if (!isWindow(limit)) continue;
-      const own = key.windows[windows.length];
-      if (own === undefined) continue;
+      const window = key.windows[windows.length];
+      if (window === undefined) continue;
       windows.push({
-        startedAt: now - (wallNow - own.start),
+        startedAt: now - (wallNow - window.start),
         present:
-          own.base <= 0 && own.base === own.baseBefore
+          window.base <= 0 && window.base === window.baseBefore
             ? Number.POSITIVE_INFINITY
-            : key.units - own.base,
-        before: own.base - own.baseBefore,
+            : key.units - window.base,
+        before: window.base - window.baseBefore,
       });
     }
     this.#context.keys.setWindows(register, windows);

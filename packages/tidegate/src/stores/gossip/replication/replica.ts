@@ -63,11 +63,11 @@ export class Replica {
   /** Index of the first node in the next message. It moves on, so that each node finds room in some message. */
   #cursor = 0;
 
-  constructor(own: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
-    this.own = own;
+  constructor(ownNode: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
+    this.own = ownNode;
     this.#keys = keys;
     this.#onUpdate = onUpdate;
-    this.#nodes.set(own.instance, own);
+    this.#nodes.set(ownNode.instance, ownNode);
   }
 
   /** Whether the store includes all writes up to the versions here. */

@@ -50,8 +50,8 @@ export class KeyStates {
     const stored = Array.from(store.keys.tables(), ({ name, table }) => {
       return { policy: name, keys: table.keys.filter((key) => typeof key === "string") };
     });
-    const others = Array.from(keys.byPolicy, ([policy, own]) => {
-      return { policy, keys: [...own.keys()].filter((key) => !store.locationOf(policy, key)) };
+    const others = Array.from(keys.byPolicy, ([policy, counted]) => {
+      return { policy, keys: [...counted.keys()].filter((key) => !store.locationOf(policy, key)) };
     });
     return [...stored, ...others].filter(
       ({ policy }) => !(isFar && basePolicyOf(policy)?.isRegional),
@@ -100,15 +100,15 @@ export class KeyStates {
     for (const state of states) {
       const { policy, key } = state;
       if (state.count !== undefined && offsetUs !== 0) shiftTimes(state.count, offsetUs);
-      const own = store.countOf(policy, key, now);
-      const count = state.count ?? (own && emptyCount(own.limits));
+      const localCount = store.countOf(policy, key, now);
+      const count = state.count ?? (localCount && emptyCount(localCount.limits));
       if (count === undefined) continue;
       const corrected = this.#correct(state, count, received, moment);
-      if (replaces || own === undefined) {
+      if (replaces || localCount === undefined) {
         store.setCount(policy, key, corrected, now);
         continue;
       }
-      const difference = raiseTo(own.limits, stateOfCount(own, now), corrected);
+      const difference = raiseTo(localCount.limits, stateOfCount(localCount, now), corrected);
       if (difference !== 0) this.differed[difference > 0 ? "higher" : "lower"] = true;
     }
   }
@@ -134,7 +134,7 @@ export class KeyStates {
     let isReset = false;
     for (const { node, id, units, resets, windows } of registersOf(counted)) {
       const included = state.registers.find(
-        (one) => one.id === id && digest[one.node]?.instance === node.instance,
+        (register) => register.id === id && digest[register.node]?.instance === node.instance,
       );
       // The sender has compacted it.
       if (included === undefined && id <= (versions.get(node.instance) ?? 0)) continue;

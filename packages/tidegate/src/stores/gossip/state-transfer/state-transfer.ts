@@ -124,19 +124,19 @@ export class StateTransfer {
   writePage(writer: MessageWriter, { instance, region, wanted }: Header, now: number): void {
     if (wanted === undefined) return;
     const { states, replica } = this.#options;
-    let own = this.#listings.get(instance);
-    if (own?.id !== wanted.listing) {
-      if (wanted.from > 0 || (own === undefined && this.#listings.size >= MAX_LISTINGS)) return;
-      own = {
+    let served = this.#listings.get(instance);
+    if (served?.id !== wanted.listing) {
+      if (wanted.from > 0 || (served === undefined && this.#listings.size >= MAX_LISTINGS)) return;
+      served = {
         id: wanted.listing,
         listing: states.list(region !== this.#context.region),
         usedAt: now,
       };
-      this.#listings.set(instance, own);
+      this.#listings.set(instance, served);
     }
-    own.usedAt = now;
+    served.usedAt = now;
     const head = { ...wanted, wallUs: this.#context.wall(), forgottenAsOf: replica.forgottenAsOf };
-    writer.page(head, states.read(own.listing, wanted.from));
+    writer.page(head, states.read(served.listing, wanted.from));
   }
 
   /** Handles an ack. Returns whether to ask its sender again at once. */
@@ -193,12 +193,12 @@ export class StateTransfer {
     const isFar = header.region !== this.#context.region;
     const mayBeNear =
       now - this.#lacksSince < this.#context.horizonUs ||
-      peers.near().some((one) => !this.#merged.has(one));
+      peers.near().some((address) => !this.#merged.has(address));
     if ((isFar && mayBeNear) || !this.#isKnownTo(versions)) return false;
     const unsent = new Map<string, Set<string>>();
     for (const { policy, keys } of states.list(isFar)) {
-      const own = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
-      for (const key of keys) own.add(key);
+      const unsentKeys = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
+      for (const key of keys) unsentKeys.add(key);
     }
     const cursor = { listing: ++this.#transfers, from: 0 };
     const replaces = header.hasAllCounts;
