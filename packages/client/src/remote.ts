@@ -19,7 +19,7 @@ import {
   OVERLOADED,
   Resender,
   reportCrossed,
-  SERVICE_TEXTS,
+  SERVICE_MESSAGES,
   type Timer,
   withDegraded,
   withWarnings,
@@ -71,7 +71,7 @@ export class Remote {
     const timing = createTiming();
     // One for each endpoint: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
-      withWarnings(settings.telemetry ?? {}, this.#clock, SERVICE_TEXTS);
+      withWarnings(settings.telemetry ?? {}, this.#clock, SERVICE_MESSAGES);
     const endpoints = settings.urls.map(
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );

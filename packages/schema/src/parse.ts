@@ -14,7 +14,7 @@ export type OutputOf<S extends Schema> = v.InferOutput<S>;
 /** The keys and indexes that lead to a value. */
 export type Path = readonly (string | number)[];
 
-/** A problem that a schema has found. `describeProblem` of "tidegate/validation" gives its text. */
+/** A problem that a schema has found. `describeProblem` of "tidegate/validation" gives its message. */
 export type SchemaProblem = FieldProblem & {
   /** Whether a file should point at the last key of the path, and not at its value. */
   readonly atKey?: boolean;

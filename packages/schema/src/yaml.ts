@@ -69,7 +69,7 @@ export class YamlFile {
     this.data = this.#valuesLeft < 0 ? undefined : data;
   }
 
-  /** Returns a problem of `data` with its text, and with the position of `at`. */
+  /** Returns a problem of `data` with its message, and with the position of `at`. */
   locate(problem: SchemaProblem, at = problem.path): FileProblem {
     const { path, atKey, repeats } = problem;
     const first = repeats ? `, first in line ${this.positionOf(repeats).line}` : "";

@@ -36,7 +36,7 @@ export interface FieldProblem {
   readonly owner?: string | undefined;
   /** A message that does not start with the path. A path of several names precedes it. */
   readonly sentence?: string | undefined;
-  /** The value as a short text. It never contains a password or another secret. */
+  /** The value as a short string. It never contains a password or another secret. */
   readonly got?: string | undefined;
   /** A detail, such as the part of the value that was understood. */
   readonly remark?: string | undefined;
@@ -85,12 +85,12 @@ export class TidegateError extends Error {
 
 /** Formats a path as in JavaScript: `policies.api.limits[0]`. */
 export function formatPath(path: FieldPath): string {
-  const texts = path.map((name, index) => {
+  const segments = path.map((name, index) => {
     if (typeof name === "number") return `[${name}]`;
     if (index === 0) return name;
     return /^[\w.-]+$/.test(name) ? `.${name}` : `[${JSON.stringify(name.slice(0, 80))}]`;
   });
-  return texts.join("");
+  return segments.join("");
 }
 
 /**

@@ -17,7 +17,7 @@ interface TlsFiles {
   readonly ca?: string | undefined;
 }
 
-type TlsTexts = TlsFiles & { readonly cert: string; readonly key: string };
+type TlsPems = TlsFiles & { readonly cert: string; readonly key: string };
 
 export interface Certificates {
   /** Undefined if HTTP, gRPC and the admin port use clear text. */
@@ -80,15 +80,15 @@ function follow(
   setting: string,
   files: TlsFiles,
   { timers, logger }: Surroundings,
-  use: (tls: TlsTexts) => void,
+  use: (tls: TlsPems) => void,
 ): (() => void) | undefined {
   if (files.cert === undefined) return undefined;
-  let used = readPemFiles(files) as TlsTexts;
+  let used = readPemFiles(files) as TlsPems;
   use(used);
   const paths = [files.cert, files.key, files.ca].filter((path) => path !== undefined);
   return watchFiles(new Map(paths.map((path) => [path, ""])), timers, () => {
     try {
-      const read = readPemFiles(files) as TlsTexts;
+      const read = readPemFiles(files) as TlsPems;
       if (read.cert === used.cert && read.key === used.key && read.ca === used.ca) return;
       const validTo = validate(read).validToDate.toISOString();
       use(read);
@@ -101,7 +101,7 @@ function follow(
   });
 }
 
-function validate({ cert, key, ca }: TlsTexts): X509Certificate {
+function validate({ cert, key, ca }: TlsPems): X509Certificate {
   const certificate = new X509Certificate(cert);
   if (!certificate.checkPrivateKey(createPrivateKey(key))) {
     throw new Error("the key does not belong to the certificate");

@@ -28,7 +28,7 @@ export function listOf<Item>(item: v.GenericSchema<unknown, Item>, description?:
 
 export const text = (description?: string) => about(v.string(), description);
 
-/** An optional text in a query string. */
+/** An optional string in a query. */
 export const parameter = (description: string) => v.optional(text(description));
 
 export const flag = (description?: string) => about(v.boolean(), description);

@@ -99,7 +99,7 @@ function connectionError(base: string, { code, message }: NodeJS.ErrnoException)
   );
 }
 
-/** Returns undefined if the text is no JSON. */
+/** Returns undefined if the text is not JSON. */
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -63,8 +63,8 @@ export function checkPemFiles<Section extends PemFiles>(
 
 /** Returns the section with the contents of its files in place of their paths. */
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
-  const texts = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
-  const read = { ...section, ...Object.fromEntries(texts) };
+  const contents = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
+  const read = { ...section, ...Object.fromEntries(contents) };
   // With an empty file, Node would trust all public authorities.
   if (section.ca) parseCertificate(read.ca);
   return read;

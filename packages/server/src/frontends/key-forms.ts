@@ -37,11 +37,11 @@ export function joinedForm(source: string, policy: string, parts: readonly KeyPa
     fits(key, isOverride) {
       if (key.startsWith("sha256:")) return true;
       // Forward auth replaces a missing header by "|" and the IP address.
-      const texts = key.replace(/(?<=^|\|)\|(?=[\da-fu:*])/g, "").split("|");
-      const star = isOverride ? texts.findIndex((text) => text.includes("*")) : -1;
-      const spare = parts.length - texts.length;
+      const segments = key.replace(/(?<=^|\|)\|(?=[\da-fu:*])/g, "").split("|");
+      const star = isOverride ? segments.findIndex((text) => text.includes("*")) : -1;
+      const spare = parts.length - segments.length;
       if (spare < 0 || (spare > 0 && star === -1)) return false;
-      return texts.every((text, index) => {
+      return segments.every((text, index) => {
         if (index === star) return canBegin(parts[index]!, text.split("*")[0]!);
         const part = parts[index > star ? index + spare : index]!;
         return canBe(part, text) || (isOverride && parts.length === 1 && isRange(part, text));

@@ -19,7 +19,7 @@ export type LoadLog = (path: string) => Uint8Array;
 
 /** A log with more requests than this usually has several callers. */
 const MANY = 100;
-/** A few private addresses are more likely to be proxies than all the callers. */
+/** A few private IP addresses are more likely to be proxies than all the callers. */
 const MOST_PROXIES = 16;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|f[cd]\w\w:)/;
 
@@ -84,7 +84,7 @@ export function* remarksOn(log: Log, name: string): Generator<string> {
   const keys = [...new Set(log.requests.map(({ key }) => key))];
   const areProxies = keys.length <= MOST_PROXIES && keys.every((key) => PRIVATE.test(key));
   if (log.requests.length > MANY && (keys.length === 1 || areProxies)) {
-    const hint = "if that is a proxy, let the server log the address of its clients";
+    const hint = "if that is a proxy, let the server log the IP address of its clients";
     yield `all requests of ${name} have the key ${keys.map(show).join(" or ")}; ${hint}`;
   }
 }

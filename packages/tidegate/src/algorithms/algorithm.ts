@@ -63,10 +63,10 @@ export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
   >;
   /**
    * Describes a limit, such as "100 at once, refilled at 10/s".
-   * @param texts the options, formatted for people by their kind; "" if one has no value.
+   * @param formatted the options, formatted for people by their kind; "" if one has no value.
    */
   describe(
-    texts: Readonly<Record<keyof Of["options"], string>>,
+    formatted: Readonly<Record<keyof Of["options"], string>>,
     limit: ReturnType<Of["compile"]>,
   ): string;
 }

@@ -47,9 +47,9 @@ function textOf({ name, rule }: LimitBase): string {
 
 /** Returns the id of each limit's count: its name and its rule, with a number if limits before it have the same. */
 export function idsOf(limits: readonly LimitBase[]): string[] {
-  return limits.map(textOf).map((text, index, texts) => {
-    const same = texts.slice(0, index).filter((other) => other === text).length;
-    return same === 0 ? text : `${text}#${same + 1}`;
+  return limits.map(textOf).map((id, index, ids) => {
+    const same = ids.slice(0, index).filter((other) => other === id).length;
+    return same === 0 ? id : `${id}#${same + 1}`;
   });
 }
 

@@ -50,13 +50,13 @@ export function describeLimit(limit: Limit): string {
 function describeOne({ algorithm: name, ...written }: Limit): string {
   const algorithm: Algorithm = DEFINITIONS[name as AlgorithmName];
   const values = readOptions(name, algorithm.options, written);
-  const texts = Object.entries(algorithm.options).map(([option, { kind }]) => {
+  const formatted = Object.entries(algorithm.options).map(([option, { kind }]) => {
     return [option, sayValue(kind, values[option])];
   });
   const compiled = algorithm.compile(values, written);
   const words: AlgorithmWords = WORDS[name as AlgorithmName];
   const remarks = [written.unit, compiled.soft && "soft"].filter(Boolean).join(", ");
-  return words.describe(Object.fromEntries(texts), compiled) + (remarks && ` (${remarks})`);
+  return words.describe(Object.fromEntries(formatted), compiled) + (remarks && ` (${remarks})`);
 }
 
 function sayValue(kind: OptionRule["kind"], value: unknown): string {

@@ -13,7 +13,7 @@ export const MAX_DURATION_MS = 36_500 * 86_400_000;
  */
 export const MAX_WAIT_MS = 1_728_000_000;
 
-/** The longest text that is parsed. Error messages show it whole, and even the worst input takes little time. */
+/** The longest string that is parsed. Error messages show it whole, and even the worst input takes little time. */
 export const MAX_TEXT_LENGTH = 80;
 
 const EXPECTED = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';

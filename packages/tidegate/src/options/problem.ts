@@ -1,4 +1,5 @@
-// Errors of options and requests are data, a FieldProblem. This file builds their text, and moves them to other paths.
+// Errors of options and requests are data, a FieldProblem. This file builds their messages, and moves them to other
+// paths.
 
 import {
   type ErrorCode,

@@ -1,5 +1,5 @@
-// Parses rates: "10/s", "100/15m", "5 per minute". If another text would express a rejected rate, the error suggests
-// it.
+// Parses rates: "10/s", "100/15m", "5 per minute". If another notation would express a rejected rate, the error
+// suggests it.
 
 import {
   type DecimalNumber,

@@ -32,7 +32,7 @@ const SHORTEST_PART = 13;
 
 /**
  * Returns a copy of a key, to store it for long. V8 stores a substring, such as one cookie of a header, as a
- * reference to the whole text. join() makes one flat text, which is 32 bytes smaller than a part of a copy.
+ * reference to the whole string. join() makes one flat string, which is 32 bytes smaller than a part of a copy.
  */
 export function ownCopy(key: string): string {
   return key.length < SHORTEST_PART ? key : [key[0], key.slice(1)].join("");

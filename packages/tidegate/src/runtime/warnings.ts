@@ -18,7 +18,7 @@ const OVERLOADED: Warning = {
     "of the busiest keys first. Make fewer calls at once, or raise the timeout.",
 };
 
-const TEXTS = {
+const MESSAGES = {
   back: "The shared store answers again: limits are enforced.",
   unavailable(node: string, reason: string | undefined): string {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
@@ -30,10 +30,10 @@ const TEXTS = {
   },
 };
 
-export type OutageTexts = typeof TEXTS;
+export type OutageMessages = typeof MESSAGES;
 
 /** The same for a client of the service. */
-export const SERVICE_TEXTS = {
+export const SERVICE_MESSAGES = {
   back: "The Tidegate service answers again.",
   unavailable: (node: string, reason: string | undefined) =>
     `The Tidegate service at ${node} is unavailable (${reason}). Unless another endpoint answers, limits are not ` +
@@ -64,19 +64,19 @@ export function logError(error: unknown): void {
 export function withWarnings(
   hooks: InternalTelemetry,
   clock: SteadyClock,
-  texts = TEXTS,
+  messages = MESSAGES,
 ): InternalTelemetry {
   const bound: InternalTelemetry = Object.fromEntries(
     HOOKS.filter((name) => hooks[name]).map((name) => [name, hooks[name]!.bind(hooks)]),
   );
-  return { ...createWarningTelemetry(clock, bound.onWarning, texts), ...bound };
+  return { ...createWarningTelemetry(clock, bound.onWarning, messages), ...bound };
 }
 
 /** Creates hooks that warn about overload, when the store becomes unavailable, and when it is back. */
 export function createWarningTelemetry(
   clock: SteadyClock,
   warn = emitWarning,
-  texts = TEXTS,
+  messages = MESSAGES,
 ): InternalTelemetry {
   /** Circuits that are not closed, by node and timeout. */
   const open = new Set<string>();
@@ -96,14 +96,14 @@ export function createWarningTelemetry(
         open.delete(circuit);
         if (open.size > 0 || !isReported) return;
         isReported = false;
-        warn({ code: "TIDEGATE_STORE_BACK", message: texts.back });
+        warn({ code: "TIDEGATE_STORE_BACK", message: messages.back });
       } else if (state === "open") {
         open.add(circuit);
         // The circuit opens again after each failed probe, so one of these reports an outage from the quiet time.
         if (isReported || clock.steady() < quietUntil) return;
         isReported = true;
         quietUntil = clock.steady() + QUIET_US;
-        warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message: texts.unavailable(node, reason) });
+        warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message: messages.unavailable(node, reason) });
       }
     },
   };

@@ -158,7 +158,7 @@ function sayDenial({ at, node, revision, limitName, remaining, limit, source }: 
   ];
 }
 
-/** Converts all times to the time zone in which --from is read. A quoted text, such as a key, stays as it is. */
+/** Converts all times to the time zone in which --from is read. A quoted string, such as a key, stays as it is. */
 export function withLocalTimes(text: string): string {
   return text.replace(/"(?:[^"\\\n]|\\.)*"|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g, (found) =>
     Number.isNaN(toMs(found)) || found.startsWith('"') ? found : toLocal(found),

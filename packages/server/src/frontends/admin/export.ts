@@ -139,7 +139,7 @@ function writeFlow(value: unknown): string {
 const escaped = (character: string) =>
   `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 
-/** A long text, encoded piece by piece. */
+/** A long string, encoded piece by piece. */
 class Pieces {
   readonly #done: Buffer[] = [];
   #text = "";

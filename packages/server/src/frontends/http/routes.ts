@@ -27,7 +27,7 @@ const CLIENT_LEFT = 499;
 const OPENAPI = new URL("../../../openapi.json", import.meta.url);
 
 export function createHttpRouter(context: FrontendContext): Router {
-  // One text for all responses: a client may ask a thousand times and read none.
+  // One string for all responses: a client may ask a thousand times and read none.
   let document: Promise<string> | undefined;
   const routes = {
     ...context.httpRoutes,

@@ -9,7 +9,7 @@ import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
-/** Redis allows an empty key, and the limiter does not. No other key decodes to this text. */
+/** Redis allows an empty key, and the limiter does not. No other key decodes to this string. */
 const EMPTY_KEY = "\udc00";
 
 /** @param policy the policy that all calls count under. Without it, the command is off. */

@@ -144,9 +144,9 @@ class HttpConnection implements HttpTenant {
     };
   }
 
-  #countFields(texts: readonly string[]): void {
-    for (let index = 0; index < texts.length; index += 1) {
-      const { length } = texts[index]!;
+  #countFields(fields: readonly string[]): void {
+    for (let index = 0; index < fields.length; index += 1) {
+      const { length } = fields[index]!;
       const before = this.#fieldLengths[index] ?? -1;
       if (length <= before) continue;
       this.#fieldLengths[index] = length;

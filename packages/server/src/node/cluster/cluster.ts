@@ -26,7 +26,7 @@ export interface ClockReading {
 
 export interface LogPage extends LogHead, ClockReading {
   /** Changes as JSON, in the order of their arrival at the copy. */
-  readonly texts: readonly string[];
+  readonly entries: readonly string[];
   /** The start of the next page. Positions may shift; the digest then shows that changes were skipped. */
   readonly position: number;
   readonly isLast: boolean;

@@ -52,18 +52,18 @@ local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
 /** Ends with the position of the next page, or "" after the last one. */
 const READ = `${HEAD}
-local texts, bytes, rest = {}, 0, ''
+local entries, bytes, rest = {}, 0, ''
 if digest ~= tonumber(ARGV[1]) then
   local found = redis.call('ZRANGEBYSCORE', KEYS[2], '(' .. ARGV[2], '(+inf', 'WITHSCORES', 'LIMIT', 0, 500)
   for i = 1, #found, 2 do
-    texts[#texts + 1], bytes = found[i], bytes + #found[i]
-    if bytes >= ${PAGE_BYTES} or #texts == 500 then
+    entries[#entries + 1], bytes = found[i], bytes + #found[i]
+    if bytes >= ${PAGE_BYTES} or #entries == 500 then
       rest = found[i + 1]
       break
     end
   end
 end
-return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME'), position, texts, rest }`;
+return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME'), position, entries, rest }`;
 
 const DISCARD = `${HEAD}
 if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
@@ -130,7 +130,7 @@ const MEMORY = "return redis.call('INFO', 'memory')";
 /** The history leaves the rest of `maxmemory` to the counts. */
 const HISTORY_PERCENT = 75;
 
-type Texts = (string | null)[];
+type Values = (string | null)[];
 
 export class ThroughRedis implements Cluster, LogReplica {
   readonly name = "Redis";
@@ -172,7 +172,7 @@ export class ThroughRedis implements Cluster, LogReplica {
         after,
       ]),
     ]);
-    const [digest, secret, compactedAt, lastAt, [seconds, us], position, texts, rest] = reply;
+    const [digest, secret, compactedAt, lastAt, [seconds, us], position, entries, rest] = reply;
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
     return {
@@ -180,7 +180,7 @@ export class ThroughRedis implements Cluster, LogReplica {
       secret,
       compactedAt,
       lastAt,
-      texts,
+      entries,
       position: Number(rest || position),
       isLast: rest === "",
       wallMs: 1_000 * Number(seconds) + Number(us) / 1_000,
@@ -219,9 +219,9 @@ export class ThroughRedis implements Cluster, LogReplica {
     if (names.length === 0) return new Map();
     // If the watch has just begun, the other nodes need a moment for their first report.
     for (let retries = watched === null ? 4 : 0; ; retries -= 1) {
-      const texts = await this.#get(...names.map((name) => `report:${name}`));
-      if (retries === 0 || !texts.includes(null)) {
-        return new Map(names.map((name, index) => [name, texts[index] ?? undefined]));
+      const reports = await this.#get(...names.map((name) => `report:${name}`));
+      if (retries === 0 || !reports.includes(null)) {
+        return new Map(names.map((name, index) => [name, reports[index] ?? undefined]));
       }
       await new Promise<void>((resolve) => this.#timers.after(POLL_MS, resolve));
     }
@@ -279,7 +279,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     return `${this.#prefix}:{admin}:${name}`;
   }
 
-  #get(...names: string[]): Promise<Texts> {
+  #get(...names: string[]): Promise<Values> {
     return this.#send("MGET", ...names.map((name) => this.#key(name)));
   }
 

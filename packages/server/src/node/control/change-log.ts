@@ -143,14 +143,14 @@ export class ChangeLog {
   /** Returns the changes after a position, or none if the digest is `known`. */
   read(known: number, after: number): Omit<LogPage, "wallMs"> {
     const { digest, secret, compactedAt, lastAt, changes } = this;
-    const texts: string[] = [];
+    const entries: string[] = [];
     let position = known === digest ? changes.length : Math.min(after, changes.length);
     for (let bytes = 0; position < changes.length && bytes < PAGE_BYTES; position += 1) {
-      texts.push(JSON.stringify(changes[position]));
-      bytes += texts.at(-1)!.length;
+      entries.push(JSON.stringify(changes[position]));
+      bytes += entries.at(-1)!.length;
     }
     const isLast = position === changes.length;
-    return { digest, secret, compactedAt, lastAt, texts, position, isLast };
+    return { digest, secret, compactedAt, lastAt, entries, position, isLast };
   }
 
   #count(change: Change, sign: 1 | -1): void {
@@ -215,6 +215,6 @@ export const DAMAGED = "the log of changes is damaged, or from a newer version";
 
 function isChange({ id, at, kind, policy, key = "", revision, isSet, after }: Change): boolean {
   const hasValue = !isSet || (typeof after === "object" && after !== null);
-  const areTexts = [id, at, kind, policy, key].every((value) => typeof value === "string");
-  return areTexts && toMs(at) > 0 && Number.isInteger(revision) && hasValue;
+  const areStrings = [id, at, kind, policy, key].every((value) => typeof value === "string");
+  return areStrings && toMs(at) > 0 && Number.isInteger(revision) && hasValue;
 }

@@ -181,8 +181,8 @@ export class LivePolicies {
       const result = await inSlices(steps, timers);
       this.revision = revision;
       const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
-      const texts = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
-      problems.set("changes", texts);
+      const messages = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
+      problems.set("changes", messages);
       return result;
     });
   }

@@ -39,7 +39,7 @@ export class Problems {
     this.#timers = timers;
   }
 
-  /** Reports a problem of a request. Each kind keeps its first text while it recurs, so that it is logged once. */
+  /** Reports a problem of a request. Each kind keeps its first message while it recurs, so that it is logged once. */
   recur(topic: Topic, kind: string, text: string): void {
     const known = this.#recurring.get(`${topic} ${kind}`);
     this.#recurring.set(`${topic} ${kind}`, {

@@ -241,7 +241,7 @@ export class SharedLog implements LogReplica {
     let page = await replica.read(known, after);
     this.#compareClocks(replica, page, askedAtMs);
     for (;;) {
-      const parsed = await this.#run(mapSteps(page.texts, parse));
+      const parsed = await this.#run(mapSteps(page.entries, parse));
       const changes = parsed.filter((change) => change !== undefined);
       await this.#own.add(changes);
       visit?.(changes, page);

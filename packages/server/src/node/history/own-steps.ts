@@ -19,12 +19,12 @@ export async function removeExpired(directory: string, isExpired: IsExpired): Pr
 }
 
 export function stepsInMemory(isExpired: IsExpired): StepStore {
-  const texts = new Map<string, string>();
+  const packed = new Map<string, string>();
   return {
-    get: async (names) => names.map((name) => texts.get(name) ?? null),
+    get: async (names) => names.map((name) => packed.get(name) ?? null),
     async swap(name, { before, after }) {
-      if (before === null) for (const old of texts.keys()) if (isExpired(old)) texts.delete(old);
-      texts.set(name, after);
+      if (before === null) for (const old of packed.keys()) if (isExpired(old)) packed.delete(old);
+      packed.set(name, after);
       return true;
     },
   };

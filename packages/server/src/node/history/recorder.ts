@@ -107,13 +107,13 @@ export class Recorder {
     if (tallies && sinceMs === this.#sinceMs) parts.push(this.#partOf(tallies));
     let failure: string | undefined;
     const names = starts.map((atMs) => nameOf(stepMs, atMs));
-    const texts = await (asksStore ? store.get(names) : Promise.resolve([])).catch((error) => {
+    const packed = await (asksStore ? store.get(names) : Promise.resolve([])).catch((error) => {
       failure = messageOf(error);
       return [];
     });
     const steps: Step[] = [];
     for (const [index, atMs] of starts.entries()) {
-      const stored = await unpack(texts[index] ?? null);
+      const stored = await unpack(packed[index] ?? null);
       const all = [stored];
       for (const part of parts) {
         if (startOf(part.minuteMs, stepMs) === atMs && !this.#isIn(stored, part))
@@ -128,9 +128,9 @@ export class Recorder {
   async readPacked(page: StepPage): Promise<string[]> {
     const { steps, failure } = await this.read(page);
     if (failure !== undefined) throw new Error(failure);
-    const texts: string[] = [];
-    for (const step of steps) texts.push(await pack(step, this.#options.timers));
-    return texts;
+    const packed: string[] = [];
+    for (const step of steps) packed.push(await pack(step, this.#options.timers));
+    return packed;
   }
 
   /** Writes the waiting parts. Never rejects. */

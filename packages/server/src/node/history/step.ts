@@ -1,5 +1,5 @@
 // A step of the history: the traffic of all policies and the events in a minute, ten minutes or an hour. It is stored
-// as one compressed text of a bounded size.
+// as one compressed string of a bounded size.
 
 import { hash } from "node:crypto";
 import { promisify } from "node:util";
@@ -124,7 +124,7 @@ export async function pack(step: Step, timers: Timers): Promise<string> {
   }
 }
 
-/** A damaged text counts as a step that has lost everything. */
+/** A damaged string counts as a step that has lost everything. */
 export async function unpack(text: string | null): Promise<Step> {
   if (text === null) return EMPTY;
   try {

@@ -120,11 +120,11 @@ async function collect(
       isStored = false;
       gaps.add(`The history has only the last minutes of this node, because ${local.failure}.`);
     }
-    for (const [name, texts] of peers) if (texts === undefined) silent.add(name);
+    for (const [name, packed] of peers) if (packed === undefined) silent.add(name);
     for (const [index, step] of local.steps.entries()) {
       const all = [step];
-      for (const texts of peers.values()) {
-        const other = await unpack(texts?.[index] ?? null);
+      for (const packed of peers.values()) {
+        const other = await unpack(packed?.[index] ?? null);
         // Peers that share a directory have the same steps.
         const writers = new Map(all.flatMap((step) => step.writers));
         if (!other.writers.some(([writer]) => writers.has(writer))) all.push(other);

@@ -31,11 +31,11 @@ export function pageOfOverrides(
   { after, ...search }: Search<string>,
 ): Steps<Found<OverrideOptions>> {
   const isKind = /^(blocked|unlimited)$/i.test(search.search);
-  const textsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) =>
+  const searchedFieldsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) =>
     isKind ? [blocked ? "blocked" : unlimited ? "unlimited" : undefined] : [key, plan];
   const order = (a: OverrideOptions, b: OverrideOptions) =>
     a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
-  return pageOf(all, textsOf, order, {
+  return pageOf(all, searchedFieldsOf, order, {
     ...search,
     after: after === undefined ? undefined : { key: after },
   });
@@ -47,16 +47,21 @@ export function pageOfChanges(
   isShown: (change: Change) => boolean,
   search: Search<Change>,
 ): Steps<Found<Change>> {
-  const textsOf = (change: Change) =>
+  const searchedFieldsOf = (change: Change) =>
     isShown(change)
       ? [change.policy, change.key, change.author, change.caller, change.reason, change.summary]
       : [];
-  return pageOf(log.changes.toReversed(), textsOf, (a, b) => (a === b ? 0 : inOrder(b, a)), search);
+  return pageOf(
+    log.changes.toReversed(),
+    searchedFieldsOf,
+    (a, b) => (a === b ? 0 : inOrder(b, a)),
+    search,
+  );
 }
 
 function* pageOf<Item>(
   all: Iterable<Item>,
-  textsOf: (item: Item) => (string | undefined)[],
+  searchedFieldsOf: (item: Item) => (string | undefined)[],
   order: (a: Item, b: Item) => number,
   { search, after, limit }: Search<Item>,
 ): Steps<Found<Item>> {
@@ -69,7 +74,7 @@ function* pageOf<Item>(
   let last: Item | undefined;
   for (const item of all) {
     yield;
-    if (!textsOf(item).some(matches)) continue;
+    if (!searchedFieldsOf(item).some(matches)) continue;
     total += 1;
     if (after !== undefined && order(item, after) <= 0) continue;
     later += 1;

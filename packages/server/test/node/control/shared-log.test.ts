@@ -203,7 +203,7 @@ async function createNodes(context: TestContext) {
     const read = cluster.read.bind(cluster);
     cluster.read = async (known, after) => {
       const page = await read(known, after);
-      reads.changes += page.texts.length;
+      reads.changes += page.entries.length;
       return page;
     };
     replica.follow(cluster);

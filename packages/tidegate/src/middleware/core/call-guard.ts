@@ -9,7 +9,7 @@ import { Guard, PROCEED } from "./guard.ts";
 import type { CommonOptions, ProxyOptions } from "./options.ts";
 import { denialProblem } from "./problem-details.ts";
 
-/** The reason that a client receives. It never contains the key or the text of an error. */
+/** The reason that a client receives. It never contains the key or the message of an error. */
 export interface Denial {
   /** 429: over the limit. 503: the store did not answer and the policy denies. 500: an error in the server. */
   readonly status: 429 | 500 | 503;

@@ -55,7 +55,7 @@ interface PolicyGroup {
 /** Arguments of a call before its keys. */
 const HEAD = 3;
 
-const texts = new WeakMap<Policy, PolicyText>();
+const encodedPolicies = new WeakMap<Policy, PolicyText>();
 
 export class ScriptBatch {
   /** Number of commands. A command counts each of its keys. */
@@ -172,10 +172,10 @@ export class ScriptBatch {
     let policies = "";
     let endHour: number | false = false;
     for (const { policy, keys: groupKeys } of this.#groups) {
-      let text = texts.get(policy);
+      let text = encodedPolicies.get(policy);
       if (text?.hour !== hour) {
         text = writePolicy(policy, hour);
-        texts.set(policy, text);
+        encodedPolicies.set(policy, text);
       }
       if (text.hasCalendar) endHour = hour + 2;
       policies += policies === "" ? text.json : `,"",${text.json}`;

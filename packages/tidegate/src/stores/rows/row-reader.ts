@@ -12,7 +12,7 @@ import type { InMemory } from "../memory/memory-store.ts";
 import { Recorded } from "../memory/recorded-answers.ts";
 import type { Records, Remembered } from "../memory/records.ts";
 import { readPart } from "../part-answer.ts";
-import { readLimits, storedPolicy } from "./limit-text.ts";
+import { readLimits, storedPolicy } from "./limit-format.ts";
 import {
   type KeyRow,
   type LedgerRow,

@@ -16,7 +16,7 @@ import { nameOfRecord, type Recorded } from "../memory/recorded-answers.ts";
 import { recordName } from "../memory/records.ts";
 import { writePart } from "../part-answer.ts";
 import { needsRecords } from "../request-identity.ts";
-import { writeLimits } from "./limit-text.ts";
+import { writeLimits } from "./limit-format.ts";
 import {
   type KeyRow,
   type Page,

@@ -55,13 +55,13 @@ export function answerCalls(storage: ObjectStorage, body: string, now: number): 
   for (const call of readWire(body) as RowCall[]) batch.add(call);
   const { sql } = storage;
   return storage.transactionSync(() => {
-    const texts = new Map<string, string>();
+    const stored = new Map<string, string>();
     for (const name of batch.names)
-      for (const { state } of sql.exec(READ_ROW, name).toArray()) texts.set(name, state as string);
-    const { results, changes } = batch.run(texts, now);
+      for (const { state } of sql.exec(READ_ROW, name).toArray()) stored.set(name, state as string);
+    const { results, changes } = batch.run(stored, now);
     for (const { name, text, expires } of changes) {
       if (text === "") sql.exec(REMOVE_ROW, name);
-      else if (!texts.has(name) || sql.exec(UPDATE_ROW, text, name, expires).rowsWritten === 0)
+      else if (!stored.has(name) || sql.exec(UPDATE_ROW, text, name, expires).rowsWritten === 0)
         sql.exec(REPLACE_ROW, name, text, expires);
     }
     if (changes.length > 0) sql.exec(SWEEP_ROWS, now / 1_000_000, 2 * changes.length);

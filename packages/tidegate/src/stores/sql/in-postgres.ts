@@ -32,7 +32,7 @@ interface PostgresResult {
 
 /** The rows that exist, by name, and the database's time in microseconds. */
 interface RowsRead {
-  readonly texts: Map<string, string>;
+  readonly stored: Map<string, string>;
   readonly now: number;
 }
 
@@ -140,7 +140,7 @@ export class InPostgres implements RowDatabase {
       SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
     const locksAll = names.length === locked.length;
     const isShort = locksAll && names.length <= FEW_ROWS;
-    const hasAll = ({ texts }: RowsRead) => locked.every((name) => texts.has(name));
+    const hasAll = ({ stored }: RowsRead) => locked.every((name) => stored.has(name));
     if (locksAll && this.#sinceMissing >= EXPECTS_AFTER) {
       // It takes a fifth less of the server's time, and adds no version of a row. The outer query reads the clock after
       // the wait for the locks. The order must be that of the upsert, even if a migration has dropped the collation.
@@ -168,15 +168,15 @@ export class InPostgres implements RowDatabase {
   async #run(session: PostgresSession, transaction: RowTransaction): Promise<void> {
     const { locked, work } = transaction;
     const table = quoted(this.#table);
-    const { texts, now } = await this.#read(session, transaction);
-    const { changes, sweep } = work(texts, now);
-    for (const { name, text } of changes) texts.set(name, text);
+    const { stored, now } = await this.#read(session, transaction);
+    const { changes, sweep } = work(stored, now);
+    for (const { name, text } of changes) stored.set(name, text);
     if (changes.length === 0) {
       if (locked.length > 0) await session.query("ROLLBACK");
       return;
     }
     this.#expires = changes[0]!.expires;
-    const empty = locked.filter((name) => !texts.get(name));
+    const empty = locked.filter((name) => !stored.get(name));
     const statements = [
       `${upsert(table, changes)} SET state = excluded.state, expires = excluded.expires`,
       empty.length > 0 && `DELETE FROM ${table} WHERE ${isOneOf(empty)}`,
@@ -222,12 +222,12 @@ class PostgresSession {
   /** Runs statements. The last one must select ONE_LINE or ALL_LINES. */
   async read(text: string): Promise<RowsRead> {
     const { rows } = [await this.query(text)].flat().at(-1) as PostgresResult;
-    const texts = new Map<string, string>();
+    const stored = new Map<string, string>();
     for (const line of rows.flatMap(({ lines }) => lines?.split("\n") ?? [])) {
       const tab = line.indexOf("\t");
-      if (tab < line.length - 1) texts.set(line.slice(0, tab), line.slice(tab + 1));
+      if (tab < line.length - 1) stored.set(line.slice(0, tab), line.slice(tab + 1));
     }
-    return { texts, now: Number(rows.at(-1)?.time) };
+    return { stored, now: Number(rows.at(-1)?.time) };
   }
 
   end(closes: boolean): void {
@@ -258,8 +258,8 @@ function literal(text: string): string {
   return `E'${text.replace(/['\\]/g, "$&$&")}'`;
 }
 
-function arrayOf(texts: readonly string[]): string {
-  return `string_to_array(${literal(texts.join("\n"))}, E'\\n')`;
+function arrayOf(values: readonly string[]): string {
+  return `string_to_array(${literal(values.join("\n"))}, E'\\n')`;
 }
 
 function isOneOf(names: readonly string[]): string {

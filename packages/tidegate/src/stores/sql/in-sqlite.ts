@@ -72,16 +72,16 @@ export class InSqlite implements RowDatabase {
     this.#statements ??= prepare(this.#database);
     const sql = this.#statements;
     (locked.length > 0 ? sql.beginWriting : sql.beginReading).run();
-    const texts = new Map<string, string>();
+    const stored = new Map<string, string>();
     for (const name of names) {
       const row = sql.read.get(name);
-      if (row !== undefined) texts.set(name, row.state as string);
+      if (row !== undefined) stored.set(name, row.state as string);
     }
     const now = this.#clock.now();
-    const { changes, sweep } = work(texts, now);
+    const { changes, sweep } = work(stored, now);
     for (const { name, text, expires } of changes) {
       if (text === "") sql.remove.run(name);
-      else if (!texts.has(name) || sql.update.run(text, name, expires).changes === 0)
+      else if (!stored.has(name) || sql.update.run(text, name, expires).changes === 0)
         sql.replace.run(name, text, expires);
     }
     if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);

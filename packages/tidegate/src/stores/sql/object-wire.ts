@@ -5,7 +5,7 @@ import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { type Decision, EARLIEST_US } from "../../decision.ts";
 import { messageOf, TidegateError } from "../../errors.ts";
 import type { Part } from "../../ports/store.ts";
-import { readLimits, writeLimits } from "../rows/limit-text.ts";
+import { readLimits, writeLimits } from "../rows/limit-format.ts";
 
 type Tagged = [tag: string, content: never, extra: never];
 

@@ -29,7 +29,7 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   if (typeof file !== "string" || file === "" || file === ":memory:")
     throw optionError("file", 'the path of a file, such as "limits.db"', file);
   const path = resolve(file);
-  const texts = {
+  const messages = {
     back: `${path} is available again: limits are enforced.`,
     unavailable: (_node: string, reason: string | undefined) =>
       `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, onStoreFailure of each ` +
@@ -37,7 +37,7 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   };
   try {
     const store = sqlStore(new InSqlite(path, createWallClock()));
-    store.telemetryOf = createTelemetryOf(texts);
+    store.telemetryOf = createTelemetryOf(messages);
     return wrapStore(store);
   } catch (error) {
     const expected =

@@ -34,7 +34,7 @@ import { chance, createSeededRandom } from "../../../../../test/support/seeded-r
 import { sized } from "../../../../../test/support/size.ts";
 import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
 import { createPolicy, shareOfPolicy } from "../../../src/policy/policy.ts";
-import { readLimits, writeLimits } from "../../../src/stores/rows/limit-text.ts";
+import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 import { createServerClock } from "../../support/manual-clock.ts";
 
 /** A store with its saved pages. `store` stays the same object after a restart. */

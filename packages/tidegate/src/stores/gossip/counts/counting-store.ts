@@ -9,7 +9,7 @@ import { createState, mapLimits, type State, stateOfLimit } from "../../../algor
 import { createHinted, type Decision } from "../../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { findAt, InMemory, type InMemoryOptions } from "../../memory/memory-store.ts";
-import { storedPolicy } from "../../rows/limit-text.ts";
+import { storedPolicy } from "../../rows/limit-format.ts";
 import {
   type Availability,
   addRemoteUnits,

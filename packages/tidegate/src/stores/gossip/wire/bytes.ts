@@ -18,7 +18,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Appends values to a buffer. */
 export class ByteWriter {
   #bytes = Buffer.alloc(1_024);
-  readonly #texts = new Map<string, number>();
+  readonly #strings = new Map<string, number>();
   length = 0;
 
   /** The bytes so far; valid until the next write. */
@@ -29,7 +29,7 @@ export class ByteWriter {
   /** Removes all bytes, but keeps the memory. */
   clear(): void {
     this.length = 0;
-    this.#texts.clear();
+    this.#strings.clear();
   }
 
   byte(value: number): void {
@@ -58,7 +58,7 @@ export class ByteWriter {
   }
 
   /** Writes a string in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
-  text(value: string): void {
+  string(value: string): void {
     if (this.#ascii(value)) return;
     const isWide = !value.isWellFormed();
     this.number(isWide ? 2 * value.length + 1 : 2 * Buffer.byteLength(value));
@@ -83,12 +83,12 @@ export class ByteWriter {
   }
 
   /** Writes a string in full once, and then by its number. */
-  repeatedText(text: string): void {
-    const known = this.#texts.get(text);
+  repeatedString(text: string): void {
+    const known = this.#strings.get(text);
     this.number(known ?? 0);
     if (known !== undefined) return;
-    this.#texts.set(text, this.#texts.size + 1);
-    this.text(text);
+    this.#strings.set(text, this.#strings.size + 1);
+    this.string(text);
   }
 
   /** Writes the bytes that a string stands for, without their number. */
@@ -108,7 +108,7 @@ export class ByteWriter {
 /** Reads values one after another. All methods throw MalformedMessage if a value is missing or invalid. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  readonly #texts: string[] = [];
+  readonly #strings: string[] = [];
   #at = 0;
 
   constructor(bytes: Uint8Array) {
@@ -154,7 +154,7 @@ export class ByteReader {
   }
 
   /** Reads a string of at most `most` UTF-16 code units. */
-  text(most: number): string {
+  string(most: number): string {
     const size = this.number();
     const isWide = size % 2 === 1;
     const length = Math.floor(size / 2);
@@ -167,11 +167,11 @@ export class ByteReader {
     return text;
   }
 
-  /** Reads a string of repeatedText(). */
-  repeatedText(most: number): string {
+  /** Reads a string of repeatedString(). */
+  repeatedString(most: number): string {
     const number = this.number();
-    if (number === 0) this.#texts.push(this.text(most));
-    const text = number === 0 ? this.#texts.at(-1) : this.#texts[number - 1];
+    if (number === 0) this.#strings.push(this.string(most));
+    const text = number === 0 ? this.#strings.at(-1) : this.#strings[number - 1];
     if (text === undefined || text.length > most)
       throw new MalformedMessage("unknown number of a string");
     return text;

@@ -168,7 +168,7 @@ export class MessageWriter {
     writer.byte((hasJoined ? 1 : 0) + (declinesPush ? 2 : 0) + (hasAllCounts ? 4 : 0));
     writer.encoded(header.instance, "hex");
     for (const text of [header.address, header.region, header.to, header.askedAddress])
-      writer.text(text);
+      writer.string(text);
     writer.number(header.timestamp);
     writer.number(header.echo);
     writer.number(wanted === undefined ? 0 : wanted.from + 1);
@@ -210,8 +210,8 @@ export class MessageWriter {
     writer.byte(1);
     writer.encoded(node.instance, "hex");
     writer.byte(node.hasLeft ? 1 : 0);
-    writer.text(node.address);
-    writer.text(node.region);
+    writer.string(node.address);
+    writer.string(node.region);
     writer.number(from);
     writer.number(node.loggedAfter);
     this.#versionBefore = from;
@@ -252,8 +252,8 @@ export class MessageWriter {
     this.#idBefore = id;
     writer.byte((limits - 1) * 4 + (hasAge ? 1 : 0) + (isLong ? 2 : 0));
     if (isNamed) {
-      writer.repeatedText(key.policyName);
-      writer.text(key.name);
+      writer.repeatedString(key.policyName);
+      writer.string(key.name);
       writer.number(register.version - at);
       writer.byte(register.life);
     }

@@ -62,10 +62,10 @@ function readHeader(reader: ByteReader): Header {
     declinesPush: (flags & 2) !== 0,
     hasAllCounts: (flags & 4) !== 0,
     instance: readInstance(reader),
-    address: reader.text(MAX_ADDRESS),
-    region: reader.text(MAX_REGION),
-    to: reader.text(MAX_ADDRESS),
-    askedAddress: reader.text(MAX_ADDRESS),
+    address: reader.string(MAX_ADDRESS),
+    region: reader.string(MAX_REGION),
+    to: reader.string(MAX_ADDRESS),
+    askedAddress: reader.string(MAX_ADDRESS),
     timestamp: reader.number(),
     echo: reader.number(),
     wanted: readWanted(reader),
@@ -80,8 +80,8 @@ function readWanted(reader: ByteReader): PageCursor | undefined {
 function readDelta(reader: ByteReader): Delta {
   const instance = readInstance(reader);
   const hasLeft = reader.byte() === 1;
-  const address = reader.text(MAX_ADDRESS);
-  const region = reader.text(MAX_REGION);
+  const address = reader.string(MAX_ADDRESS);
+  const region = reader.string(MAX_REGION);
   const from = readVersion(reader);
   const loggedAfter = readVersion(reader);
   const registers: ReceivedRegister[] = [];
@@ -143,8 +143,8 @@ function readWindows(reader: ByteReader): ReceivedWindow[] {
 }
 
 function readNames(reader: ByteReader, first: number): ReceivedNames {
-  const policy = reader.repeatedText(MAX_POLICY);
-  const key = reader.text(MAX_COUNTED);
+  const policy = reader.repeatedString(MAX_POLICY);
+  const key = reader.string(MAX_COUNTED);
   return { policy, key, version: first + readVersion(reader), life: reader.byte() };
 }
 

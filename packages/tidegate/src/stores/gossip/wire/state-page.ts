@@ -15,7 +15,7 @@ import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { widthOf } from "../../../algorithms/state.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
-import { readLimits, writeLimits } from "../../rows/limit-text.ts";
+import { readLimits, writeLimits } from "../../rows/limit-format.ts";
 import type { KeyCount } from "../counts/counting-store.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
 
@@ -86,8 +86,8 @@ function writeState(
   { policy, key, count, unpublished, registers }: KeyState,
 ): void {
   writer.byte(1);
-  writer.repeatedText(policy);
-  writer.text(key);
+  writer.repeatedString(policy);
+  writer.string(key);
   writer.signed(clampUnits(unpublished));
   writer.number(registers.length);
   for (const { node, id, units, resets } of registers) {
@@ -103,7 +103,7 @@ function writeState(
   const { absent, merged, absentUntil } = extras;
   writer.number(absent.length);
   for (const { id, limit, numbers } of absent) {
-    writer.repeatedText(id);
+    writer.repeatedString(id);
     writeCount(writer, { limits: [limit], numbers, at: 0 });
   }
   for (const number of [merged.units, merged.from, merged.until, absentUntil])
@@ -111,7 +111,7 @@ function writeState(
 }
 
 function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
-  writer.repeatedText(writeLimits(limits));
+  writer.repeatedString(writeLimits(limits));
   for (let index = at, end = at + widthOf(limits); index < end; index += 1)
     writeWhole(writer, numbers[index]!);
 }
@@ -138,8 +138,8 @@ export function readPage(reader: ByteReader, skipsStates: boolean): StatePage {
 }
 
 function readState(reader: ByteReader): KeyState {
-  const policy = reader.repeatedText(MAX_POLICY);
-  const key = reader.text(MAX_COUNTED);
+  const policy = reader.repeatedString(MAX_POLICY);
+  const key = reader.string(MAX_COUNTED);
   const unpublished = reader.signed();
   const registers: IncludedRegister[] = [];
   for (let left = reader.number(); left > 0; left -= 1) {
@@ -151,7 +151,7 @@ function readState(reader: ByteReader): KeyState {
   const count = form === 0 ? undefined : readCount(reader);
   if (form < 2) return { policy, key, unpublished, registers, count };
   const absent = Array.from({ length: reader.count(2 * MAX_LIMITS, 4) }, () => {
-    const id = reader.repeatedText(MAX_LIMITS_TEXT);
+    const id = reader.repeatedString(MAX_LIMITS_TEXT);
     const { limits, numbers } = readCount(reader);
     return { id, limit: limits[0]!, numbers, entries: undefined };
   });
@@ -164,7 +164,7 @@ function readState(reader: ByteReader): KeyState {
 const limitsByText = new Map<string, readonly CompiledLimit[]>();
 
 function readCount(reader: ByteReader): KeyCount {
-  const text = reader.repeatedText(MAX_LIMITS_TEXT);
+  const text = reader.repeatedString(MAX_LIMITS_TEXT);
   if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
   const limits = limitsByText.get(text) ?? limitsByText.set(text, parseLimits(text)).get(text)!;
   const count = emptyCount(limits);

@@ -35,12 +35,12 @@ test("values survive encoding in order, without remaining bytes", () => {
     fc.property(fc.array(field, { maxLength: 60 }), (fields) => {
       const writer = new ByteWriter();
       for (const { kind, value } of fields) {
-        if (kind === "text") writer.text(value);
+        if (kind === "text") writer.string(value);
         else writer[kind](value);
       }
       const reader = new ByteReader(writer.written.slice());
       for (const { kind, value } of fields) {
-        assert.equal(kind === "text" ? reader.text(1_000) : reader[kind](), value);
+        assert.equal(kind === "text" ? reader.string(1_000) : reader[kind](), value);
       }
       assert.equal(reader.left, 0);
     }),
@@ -66,7 +66,7 @@ test("numbers take a byte for each seven bits, and a string one byte more than i
     8,
   );
   assert.equal(
-    lengthOf((writer) => writer.text("user:42")),
+    lengthOf((writer) => writer.string("user:42")),
     8,
   );
 });
@@ -95,13 +95,13 @@ test("a count that exceeds the remaining bytes is rejected before memory is allo
 test("a string that is too long, truncated or not UTF-8 is rejected", () => {
   const write = (text: string) => {
     const writer = new ByteWriter();
-    writer.text(text);
+    writer.string(text);
     return writer.written;
   };
-  assert.equal(new ByteReader(write("é".repeat(64))).text(64), "é".repeat(64));
-  malformed(() => new ByteReader(write("é".repeat(65))).text(64));
-  malformed(() => new ByteReader(write("a".repeat(65))).text(64));
-  malformed(() => new ByteReader(write("\ud800".repeat(65))).text(64));
-  malformed(() => new ByteReader(write("abc").subarray(0, 3)).text(64));
-  malformed(() => new ByteReader(new Uint8Array([4, 0xff, 0xfe])).text(64));
+  assert.equal(new ByteReader(write("é".repeat(64))).string(64), "é".repeat(64));
+  malformed(() => new ByteReader(write("é".repeat(65))).string(64));
+  malformed(() => new ByteReader(write("a".repeat(65))).string(64));
+  malformed(() => new ByteReader(write("\ud800".repeat(65))).string(64));
+  malformed(() => new ByteReader(write("abc").subarray(0, 3)).string(64));
+  malformed(() => new ByteReader(new Uint8Array([4, 0xff, 0xfe])).string(64));
 });

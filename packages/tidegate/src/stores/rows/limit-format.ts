@@ -1,5 +1,5 @@
-// Limits as a short text, such as "token-bucket tb,100000,1 100". A stored state names its limits by this text, so that
-// it can be converted even if no policy has these limits any more.
+// Limits as a short string, such as "token-bucket tb,100000,1 100". A stored state names its limits by this string, so
+// that it can be converted even if no policy has these limits any more.
 
 import { DEFINITIONS } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";

@@ -8,7 +8,7 @@ import type { Policy } from "../../policy/policy.ts";
 /** The boundaries of calendar windows are chosen for a whole hour, the hour before it and the hour after it. */
 export const HOUR_US = 3_600_000_000;
 
-export interface PolicyText {
+export interface EncodedPolicy {
   /** The hour since the epoch for which it was written. */
   readonly hour: number;
   /** Its values, with commas between them. The first one is their number. */
@@ -18,7 +18,7 @@ export interface PolicyText {
   readonly hasCalendar: boolean;
 }
 
-export function writePolicy(policy: Policy, hour: number): PolicyText {
+export function writePolicy(policy: Policy, hour: number): EncodedPolicy {
   const { limits, blockUs } = policy;
   const ids = idsOf(limits);
   const values: unknown[] = [`${headerOf(policy)}|`];
