@@ -58,8 +58,8 @@ export function createAnswer(
       isMissing = false;
       const message =
         `A settlement of policy ${withoutUnit(part!.policy.name)} found no permit of its adaptive limit on this ` +
-        "node: its ttl has ended, it was settled before, or another node granted it. Send reserve, extend and settle to " +
-        "the same node, not through a load balancer.";
+        "node: its ttl has ended, it was settled before, or another node granted it. Send reserve, extend and " +
+        "settle to the same node, not through a load balancer.";
       warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, part!.policy.name);
     },
   };
