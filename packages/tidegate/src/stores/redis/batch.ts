@@ -19,8 +19,8 @@ import {
   type PendingCheck,
   writeCommand,
 } from "./command.ts";
+import { type EncodedPolicy, HOUR_US, writePolicy } from "./encode-policy.ts";
 import { type KeyNames, recordKey } from "./key.ts";
-import { HOUR_US, type PolicyText, writePolicy } from "./policy-text.ts";
 import type { Shards } from "./shards.ts";
 
 /** A key of the call. */
@@ -55,7 +55,7 @@ interface PolicyGroup {
 /** Arguments of a call before its keys. */
 const HEAD = 3;
 
-const encodedPolicies = new WeakMap<Policy, PolicyText>();
+const encodedPolicies = new WeakMap<Policy, EncodedPolicy>();
 
 export class ScriptBatch {
   /** Number of commands. A command counts each of its keys. */
