@@ -4,8 +4,8 @@
 import { spawnSync } from "node:child_process";
 import { root } from "./setup/packages.mjs";
 
-/** The first commit with version 3 of the messages of gossip. Earlier nodes reject them. */
-const BEFORE_RELEASES = "6f4b1d77";
+/** The first commit whose saved rows have the field names of 0.1. */
+const BEFORE_RELEASES = "90add454";
 
 const git = (...args) => spawnSync("git", args, { cwd: root, encoding: "utf8" }).stdout?.trim();
 const [given, ...rest] = process.argv.slice(2);
