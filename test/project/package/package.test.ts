@@ -114,7 +114,7 @@ test("an error names the function and the line that threw it, and editors get th
   const program = `import { createLimiter } from "tidegate";
     try { createLimiter({ policies: {} }); } catch (error) { console.log(error.stack); }`;
   const { stdout } = await installedRun(process.execPath, ["-e", program]);
-  const [, file, line] = /at validateLimiter \((file:.*):(\d+):\d+\)/.exec(stdout)!;
+  const [, file, line] = /at readSettings \((file:.*):(\d+):\d+\)/.exec(stdout)!;
   const code = readFileSync(new URL(file!), "utf8").split("\n")[Number(line) - 1]!;
   assert.match(code, /throw optionError\("policies"/);
   assert.ok(code.length < 300, "the code is not minified");
@@ -158,7 +158,7 @@ for (const [resolution, module] of [
     await check("use-types.ts");
     await assert.rejects(check("misuse-types.ts"), (error: Error & { stdout: string }) => {
       const codes = error.stdout.match(/(?<=^misuse-types\.ts\(\d+,\d+\): error )TS\d+/gm);
-      assert.deepEqual(codes, ["TS2322", "TS2741", "TS2322"], error.stdout);
+      assert.deepEqual(codes, ["TS2322", "TS2345", "TS2322"], error.stdout);
       return true;
     });
   });
