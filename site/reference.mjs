@@ -12,34 +12,19 @@ import { root } from "../scripts/setup/packages.mjs";
  */
 const OPAQUE = {
   tidegate: [
-    "CompiledLimit",
-    "FairShareLimit",
     "ByRequest",
-    "Plans",
-    "PolicyBase",
-    "OverrideTable",
     "Count",
     "Counts",
     "Hit",
-    "ConnectionEvents",
-    "GossipContext",
     "Choice",
     "Done",
-    "CounterRow",
-    "ROWS",
-    "PolicyNode",
-    "PlacedWaiter",
-    "TakeCommand",
+    "Field",
+    "Keys",
+    "Item",
+    "LimitLists",
   ],
   "tidegate-client": [],
-  "tidegate-simulator": [
-    "CheckedNetwork",
-    "CheckedTraffic",
-    "CheckedConfiguration",
-    "CheckedFault",
-    "Cut",
-    "MessageReceiver",
-  ],
+  "tidegate-simulator": [],
 };
 
 /** The name that users import, by source file. */
@@ -48,13 +33,19 @@ const ENTRY_POINTS = new Map(
     if (!(name in OPAQUE)) return [];
     const folder = join(root, directory);
     return Object.entries(exports)
-      .filter(([path, target]) => typeof target !== "string" && !path.startsWith("./internal"))
+      .filter(
+        ([path, target]) => typeof target !== "string" && !/^\.\/(internal|validation)/.test(path),
+      )
       .map(([path, target]) => [join(folder, target["@tidegate/source"]), name + path.slice(1)]);
   }),
 );
 
 /** Every export needs a docstring. So does every member of these types. Elsewhere, a name may say all. */
 const EXPLAINED = /Options$|^(Decision|Limiter|RedisTls|Scenario|Telemetry)$/;
+
+/** Every function needs an example. So does every method of these types. Other libraries call or supply the rest. */
+const CALLED =
+  /^(Limiter|Telemetry|Clock|ManualClock|HttpTransport|RateLimitModule|FastifyRateLimitStore)$/;
 
 const OPTIONS = {
   plugin: [import.meta.resolve("typedoc-plugin-markdown")],
@@ -173,5 +164,13 @@ function reportGaps(app, project) {
   for (const one of [...exports, ...members]) {
     if (![one, ...(one.signatures ?? [])].some((part) => part.hasComment()))
       app.logger.warn(`${one.getFriendlyFullName()} has no docstring`);
+  }
+  const methods = exports
+    .filter(({ name }) => CALLED.test(name))
+    .flatMap(({ children }) => children)
+    .filter((member) => member.kindOf(ReflectionKind.Method) && !member.inheritedFrom);
+  for (const signature of [...exports, ...methods].flatMap(({ signatures = [] }) => signatures)) {
+    if (signature.kindOf(ReflectionKind.CallSignature) && !signature.comment?.getTag("@example"))
+      app.logger.warn(`${signature.getFriendlyFullName()} has no example`);
   }
 }

@@ -2,6 +2,7 @@
 // time, so the result does not depend on the machine.
 
 import assert from "node:assert/strict";
+import type { ManualClock } from "tidegate";
 import { InMemory, type StoreProtocol, shareStore } from "tidegate/internal";
 import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer, settled } from "../../packages/tidegate/test/support/manual-timer.ts";
@@ -22,7 +23,7 @@ export type PacedStore = ReturnType<typeof createPacedStore>;
  * @param slots with 2, it decides the parts of a list apart, as a Cluster does, and is twice as fast.
  */
 export function createPacedStore({ slots = 1 } = {}) {
-  const clock = createManualClock();
+  const clock: ManualClock = createManualClock();
   const timer = createManualTimer(clock);
   const memory = new InMemory({ clock });
   const calls: (() => void)[] = [];

@@ -25,6 +25,9 @@ import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
  * The service owns the policies: `setPolicy`, `setOverride` and `deletePolicy` throw. To have the compiler check
  * policy names, list them: `createClient<"api" | "login">(…)`.
  * @throws TidegateError INVALID_OPTION naming the option and the expected value.
+ * @example
+ * const limiter = createClient({ url: "http://127.0.0.1:8080" });
+ * const { allowed } = await limiter.check({ policy: "api", key: "user:42" });
  */
 export function createClient<Name extends string = string>(options: ClientOptions): Limiter<Name> {
   const { timer = systemTimer } = options?.internal ?? {};

@@ -33,6 +33,16 @@ const REST_US = 5_000_000;
 /**
  * Simulates a scenario. The same scenario and seed always give the same report.
  * @throws TidegateError INVALID_OPTION for the first invalid option. `validateScenario` returns all of them.
+ * @example
+ * const limits = [tokenBucket({ capacity: 20, refill: "20/s" })];
+ * const report = await simulate({
+ *   name: "leases",
+ *   duration: "10s",
+ *   nodes: { count: 5 },
+ *   traffic: [{ rate: 2_000, keys: { count: 50 } }],
+ *   configurations: { central: { limits }, hybrid: { limits, coordination: "hybrid" } },
+ * });
+ * @experimental
  */
 export async function simulate(scenario: Scenario): Promise<Report> {
   const result = validateScenario(scenario);

@@ -37,7 +37,11 @@ export type Source =
   | "fallback"
   | "overload";
 
-/** Whether a decision comes from a count or an override. If not, its numbers describe nothing. */
+/**
+ * Whether a decision comes from a count or an override. If not, its numbers describe nothing.
+ * @example
+ * if (isCounted(decision)) console.log(`${decision.remaining} left`);
+ */
 export function isCounted({ source }: Pick<Decision, "source">): boolean {
   return source !== "fail-open" && source !== "fail-closed" && source !== "overload";
 }

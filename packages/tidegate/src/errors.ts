@@ -21,6 +21,7 @@ export type FieldPath = readonly (string | number)[];
 /**
  * An invalid option or field, as data. It has one of `expected`, `wrong`, `unknown` and `sentence`. The message is
  * built from it: "capacity must be EXPECTED, got GOT (REMARK); REMEDY".
+ * @experimental
  */
 export interface FieldProblem {
   readonly path: FieldPath;
@@ -46,7 +47,15 @@ export interface FieldProblem {
 
 const BRAND = Symbol.for("tidegate.error");
 
-/** An error with a `code` from a closed list. If it is `transient`, a retry may succeed. */
+/**
+ * An error with a `code` from a closed list. If it is `transient`, a retry may succeed.
+ * @example
+ * try {
+ *   await limiter.reset({ policy: "api", key: "user:42" });
+ * } catch (error) {
+ *   if (!(error instanceof TidegateError && error.code === "STORE_UNAVAILABLE")) throw error;
+ * }
+ */
 export class TidegateError extends Error {
   /** The cause. Test it instead of the message. */
   readonly code: ErrorCode;
@@ -54,7 +63,10 @@ export class TidegateError extends Error {
   readonly transient: boolean;
   /** Name of the option or request field at fault, e.g. "cost" or "policies.api.limits[0]". */
   readonly field: string | undefined;
-  /** The parts of the message. Every error with a `field` has them. */
+  /**
+   * The parts of the message. Every error with a `field` has them.
+   * @experimental
+   */
   readonly problem: FieldProblem | undefined;
 
   constructor(

@@ -24,7 +24,10 @@ import { type LoadLog, streamWithLog } from "./replayed-logs.ts";
 /** Bounds the keys and values that YAML aliases can multiply. A real scenario has far fewer. */
 const MAX_VALUES = 400_000;
 
-/** A valid scenario, and remarks about the logs that it replays. */
+/**
+ * A valid scenario, and remarks about the logs that it replays.
+ * @internal
+ */
 export interface ReadScenario {
   readonly scenario: Scenario;
   readonly notes: readonly string[];
@@ -47,6 +50,7 @@ export function scenarioFile(load: LoadLog, note: (text: string) => void) {
  * Reads the scenario in `bytes`. Returns all problems if it is invalid.
  * @param name name of the file, for messages.
  * @param load loads the logs that the scenario replays; by default from the file system.
+ * @internal
  */
 export function readScenario(
   name: string,

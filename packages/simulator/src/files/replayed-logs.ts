@@ -14,7 +14,10 @@ import { type Log, type LogFields, readLog } from "../logs/read-log.ts";
 import { REQUESTS_EXPECTED, replayedRequest } from "../scenario/replay.ts";
 import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/streams.ts";
 
-/** Returns the bytes of a log, by its path in the scenario. Throws if the log cannot be read. */
+/**
+ * Returns the bytes of a log, by its path in the scenario. Throws if the log cannot be read.
+ * @internal
+ */
 export type LoadLog = (path: string) => Uint8Array;
 
 /** A log with more requests than this usually has several callers. */
@@ -61,7 +64,10 @@ export function streamWithLog(load: LoadLog, note: (text: string) => void): Sche
   );
 }
 
-/** Loads and reads a log, plain or packed with gzip. If that fails, `wrong` is the reason. */
+/**
+ * Loads and reads a log, plain or packed with gzip. If that fails, `wrong` is the reason.
+ * @internal
+ */
 export function loadLog(
   load: () => Uint8Array,
   fields?: LogFields,
@@ -75,7 +81,10 @@ export function loadLog(
   return readLog(bytes, fields);
 }
 
-/** Yields a warning if lines were skipped, or if all requests seem to come from proxies. */
+/**
+ * Yields a warning if lines were skipped, or if all requests seem to come from proxies.
+ * @internal
+ */
 export function* remarksOn(log: Log, name: string): Generator<string> {
   if (log.unreadable > 0) {
     const left = `${log.unreadable} of ${log.lines} lines of ${name} are skipped`;

@@ -6,7 +6,10 @@ import { join } from "node:path";
 
 const ENDING = ".yaml";
 
-/** Returns the names of all scenarios, sorted. */
+/**
+ * Returns the names of all scenarios, sorted.
+ * @internal
+ */
 export function listScenarios(): readonly string[] {
   return readdirSync(folder())
     .filter((file) => file.endsWith(ENDING))
@@ -14,7 +17,10 @@ export function listScenarios(): readonly string[] {
     .sort();
 }
 
-/** Returns the YAML file of a scenario, by its name in `listScenarios`. */
+/**
+ * Returns the YAML file of a scenario, by its name in `listScenarios`.
+ * @internal
+ */
 export function loadShippedScenario(name: string): Uint8Array {
   return readFileSync(join(folder(), name + ENDING));
 }

@@ -14,7 +14,10 @@ import type { ReplayedRequest } from "../scenario/replay.ts";
 import { createLineReader, type LineFields } from "./log-lines.ts";
 import { INSTANTS, parseInstant } from "./parse-instant.ts";
 
-/** Names of the fields to read from each line. */
+/**
+ * Names of the fields to read from each line.
+ * @internal
+ */
 export interface LogFields {
   readonly time?: string;
   /** If it is absent: "key" if the line has it, or else the client's IP address. */
@@ -23,7 +26,10 @@ export interface LogFields {
   readonly cost?: string;
 }
 
-/** The requests of a log, in the order of time. */
+/**
+ * The requests of a log, in the order of time.
+ * @internal
+ */
 export interface Log {
   /** Time of the first request, in milliseconds since the epoch. */
   readonly startMs: number;

@@ -74,7 +74,11 @@ const KEY = [
   [AREA("fault"), "a fault"],
 ] as const;
 
-/** Returns the HTML of the page. */
+/**
+ * Returns the HTML of the page.
+ * @example
+ * writeFileSync("report.html", writePage(report));
+ */
 export function writePage(report: Report): string {
   const { scenario, seed, faults, configurations } = report;
   const most = highestRate(report);

@@ -11,6 +11,8 @@ const MARGIN = "  ";
 /**
  * Returns the report as text.
  * @param columns width of the terminal. A table always has at least one configuration, even if that is wider.
+ * @example
+ * console.log(sayReport(report));
  */
 export function sayReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
   const { scenario, nodes, durationMs, seed, faults } = report;

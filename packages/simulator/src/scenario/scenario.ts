@@ -85,7 +85,10 @@ export const scenarioEntries = {
 /** A scenario for `simulate`. Durations are strings such as "10s", or numbers in milliseconds. @interface */
 export type Scenario = SectionOf<typeof scenarioEntries>;
 
-/** A valid scenario with all defaults filled in. */
+/**
+ * A valid scenario with all defaults filled in.
+ * @internal
+ */
 export interface CheckedScenario extends Readonly<ReturnType<typeof completeScenario>> {}
 
 /** Checks the parts of a scenario against each other, and fills in their defaults. */
@@ -140,7 +143,10 @@ const checkedScenario = convert(
   (scenario, report, isWrong) => completeScenario(scenario, { report, isWrong }),
 );
 
-/** An invalid option of a scenario, as data and in words. */
+/**
+ * An invalid option of a scenario, as data and in words.
+ * @internal
+ */
 export interface ScenarioProblem extends FieldProblem {
   /** Path of the option, such as "traffic[0].rate". */
   readonly field: string;
@@ -148,7 +154,10 @@ export interface ScenarioProblem extends FieldProblem {
   readonly message: string;
 }
 
-/** Returns the checked scenario, or all problems in it. */
+/**
+ * Returns the checked scenario, or all problems in it.
+ * @internal
+ */
 export function validateScenario(
   scenario: Scenario,
 ): { readonly checked: CheckedScenario } | { readonly problems: readonly ScenarioProblem[] } {

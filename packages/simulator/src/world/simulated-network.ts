@@ -11,7 +11,10 @@ import type { VirtualTime } from "./virtual-time.ts";
 /** Direction in which messages between a node and the store are lost: "questions" to it, "answers" from it. */
 export type Cut = "both" | "questions" | "answers";
 
-/** A partition: messages between nodes on different sides are lost. */
+/**
+ * A partition: messages between nodes on different sides are lost.
+ * @internal
+ */
 export interface NetworkPartition {
   /** Side of each node, from 0; undefined if the node reaches all sides. */
   readonly sideOf: readonly (number | undefined)[];
@@ -21,7 +24,10 @@ export interface NetworkPartition {
   readonly lost: "both" | "forward" | "back";
 }
 
-/** Number and size of the messages between nodes. */
+/**
+ * Number and size of the messages between nodes.
+ * @internal
+ */
 export interface MessageCounts {
   /** A duplicated message counts once. */
   sent: number;
@@ -31,7 +37,10 @@ export interface MessageCounts {
   arrivedBytes: number;
 }
 
-/** Options of a `SimulatedNetwork`. */
+/**
+ * Options of a `SimulatedNetwork`.
+ * @internal
+ */
 export interface SimulatedNetworkOptions extends NetworkOptions {
   /** The virtual time in which messages travel. */
   readonly time: VirtualTime;
@@ -44,7 +53,10 @@ export interface SimulatedNetworkOptions extends NetworkOptions {
 /** Handles a message that arrives at a node. */
 export type MessageReceiver = (message: Uint8Array) => void;
 
-/** A network in virtual time. Nodes are numbered from 0. */
+/**
+ * A network in virtual time. Nodes are numbered from 0.
+ * @internal
+ */
 export class SimulatedNetwork {
   /** Current latencies, loss and so on. Can be replaced at any time. */
   options: CheckedNetwork;

@@ -3,7 +3,10 @@
 import type { Transport } from "tidegate/gossip";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 
-/** Options of a `SimulatedTransport`. */
+/**
+ * Options of a `SimulatedTransport`.
+ * @internal
+ */
 export interface SimulatedTransportOptions {
   /** Carries the messages. All nodes use the same one. */
   readonly network: SimulatedNetwork;
@@ -17,7 +20,10 @@ export interface SimulatedTransportOptions {
   readonly run?: (callback: () => void) => void;
 }
 
-/** A `Transport` over a `SimulatedNetwork`. */
+/**
+ * A `Transport` over a `SimulatedNetwork`.
+ * @internal
+ */
 export class SimulatedTransport implements Transport {
   readonly address: string;
   readonly #options: SimulatedTransportOptions;

@@ -11,7 +11,10 @@ interface Event {
   cancelled: boolean;
 }
 
-/** A virtual clock with an event queue. Events of the same time run in the order in which they were added. */
+/**
+ * A virtual clock with an event queue. Events of the same time run in the order in which they were added.
+ * @internal
+ */
 export class VirtualTime {
   nowUs: number;
   readonly #events: Event[] = [];
@@ -95,6 +98,7 @@ function isBefore(one: Event, other: Event): boolean {
 /**
  * Creates the timer and the scheduler of a simulated process.
  * @param run runs the callbacks: later if the process is paused, never if it has crashed.
+ * @internal
  */
 export function createLoop(
   time: VirtualTime,

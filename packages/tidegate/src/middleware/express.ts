@@ -7,10 +7,7 @@ import type { CommonOptions, HeaderOptions } from "./core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { EXPRESS } from "./express-framework.ts";
 
-export type { Decision } from "../decision.ts";
-export type { Warning } from "../runtime/warnings.ts";
 export type { KeyFunction } from "./core/options.ts";
-export type { HeaderVersion } from "./core/rate-limit-headers.ts";
 
 declare global {
   namespace Express {
@@ -50,6 +47,8 @@ export interface RateLimitOptions<Name extends string = string>
  *   `onStoreFailure` is "deny".
  * - Errors go to `next(error)`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * app.use(rateLimit({ limiter, policy: "api" }));
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): RequestHandler {
   const guard = new Guard(EXPRESS, options);
@@ -69,6 +68,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It reads `req.ip`, and so follows the setting "trust proxy".
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * app.use(rateLimit({ limiter, policy: "api", key: (req) => `${clientIp(req)} ${req.method}` }));
  */
 export function clientIp(req: Request): string {
   return EXPRESS.clientIp(req);

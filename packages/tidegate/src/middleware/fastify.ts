@@ -54,6 +54,8 @@ export interface PluginOptions<Name extends string = string>
  * Creates a plugin that limits all routes of the instance that registers it, and sets `request.rateLimit`:
  * `app.register(rateLimit({ limiter, policy: "api" }))`. A denial is a 429 or 503; errors go to the error handler.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * await app.register(rateLimit({ limiter, policy: "api" }));
  */
 export function rateLimit<Name extends string>(
   options: PluginOptions<Name>,
@@ -88,6 +90,8 @@ export function rateLimit<Name extends string>(
  * Creates a hook for a limit that must run after other hooks of a route:
  * `preHandler: [authenticate, rateLimitHook({ limiter, policy: "user", key })]`. It works without the plugin.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * app.post("/login", { onRequest: rateLimitHook({ limiter, policy: "login" }) }, async () => "Hello");
  */
 export function rateLimitHook<Name extends string>(
   options: RateLimitOptions<Name>,
@@ -105,6 +109,9 @@ export function rateLimitHook<Name extends string>(
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It reads `request.ip`, and so follows Fastify's option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * const key = (request: FastifyRequest) => `${clientIp(request)} ${request.method}`;
+ * await app.register(rateLimit({ limiter, policy: "api", key }));
  */
 export function clientIp(request: FastifyRequest): string {
   return FASTIFY.clientIp(request);

@@ -11,6 +11,8 @@ export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.
  * Returns a handler that limits its requests and adds the headers to its responses. Call it once, at start. A denial is
  * a 429 or 503; errors reject the promise. Further arguments reach the handler unchanged.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * export default { fetch: withRateLimit(() => new Response("Hello"), { limiter, policy: "api" }) };
  */
 export function withRateLimit<Name extends string, Input extends Request, Rest extends unknown[]>(
   handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,

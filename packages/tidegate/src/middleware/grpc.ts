@@ -64,6 +64,8 @@ const calls = new WeakMap<Metadata, GrpcCall>();
  * Creates an interceptor that limits calls: `new Server({ interceptors: [rateLimit(options)] })`. A stream counts once,
  * and holds its permit until it ends. A denial is RESOURCE_EXHAUSTED, or UNAVAILABLE if the store did not answer.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * const server = new grpc.Server({ interceptors: [rateLimit({ limiter, policy: "api" })] });
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): ServerInterceptor {
   const { methods, ...defaults } = { ...options };
@@ -141,6 +143,8 @@ function pushbackMs({ retryAfterMs }: Denial, deadline: Deadline): number {
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * const interceptor = rateLimit({ limiter, policy: "api", key: (call) => `grpc ${clientIp(call)}` });
  */
 export function clientIp(call: GrpcCall): string {
   // grpc-js appends the port to an IPv6 address without brackets.
@@ -151,7 +155,12 @@ export function clientIp(call: GrpcCall): string {
   );
 }
 
-/** Returns the decision for the call that a handler has received. Undefined if it was skipped. */
+/**
+ * Returns the decision for the call that a handler has received. Undefined if it was skipped.
+ * @example
+ * const hello: grpc.handleUnaryCall<object, object> = (call, reply) =>
+ *   reply(null, { remaining: decisionOf(call)?.remaining });
+ */
 export function decisionOf({ metadata }: { readonly metadata: Metadata }): Decision | undefined {
   return lastDecision(calls.get(metadata) ?? {});
 }

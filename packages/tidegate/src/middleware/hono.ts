@@ -56,6 +56,8 @@ const addresses = new WeakMap<Context, () => unknown>();
  * Creates a middleware that limits requests and sets `c.var.rateLimit`. Call it once, at start. A denial is a 429 or
  * 503; errors go to `app.onError`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * app.use(rateLimit({ limiter, policy: "api" }));
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): MiddlewareHandler {
   const guard = new Guard(HONO, options);
@@ -100,6 +102,8 @@ function workerContextOf(c: Context): unknown {
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It follows the options `trustProxy` and `ip` of the middleware.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * app.use(rateLimit({ limiter, policy: "api", key: (c) => `${clientIp(c)} ${c.req.method}` }));
  */
 export function clientIp(c: Context): string {
   return webKey(c, {

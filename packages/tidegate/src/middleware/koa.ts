@@ -35,6 +35,8 @@ const KOA: Framework<Context, undefined> = {
  * Creates a middleware that limits requests and sets `ctx.state.rateLimit`. Call it once, at start. A denial is a 429
  * or 503; errors are thrown to the middlewares before it.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * app.use(rateLimit({ limiter, policy: "api" }));
  */
 export function rateLimit<Name extends string>(
   options: RateLimitOptions<Name>,
@@ -68,6 +70,8 @@ function restoreHeadersAtEnd(ctx: Context): void {
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It reads `ctx.ip`, and so follows Koa's options `proxy` and `maxIpsCount`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * app.use(rateLimit({ limiter, policy: "api", key: (ctx) => `${clientIp(ctx)} ${ctx.method}` }));
  */
 export function clientIp(ctx: Context): string {
   const { proxy, maxIpsCount, proxyIpHeader } = ctx.app;

@@ -55,6 +55,10 @@ const LIMITS = "tidegate:limits";
 /**
  * Replaces options of the module for a controller or a method; false exempts it. A method's decorator is used instead
  * of its controller's. The options are checked when the application starts.
+ * @example
+ * ```ts
+ * class LoginController { @RateLimit({ policy: "login" }) logIn() {} }
+ * ```
  */
 export function RateLimit<Name extends string = string>(
   options: RouteOverride<RateLimitOptions<Name>>,
@@ -62,7 +66,13 @@ export function RateLimit<Name extends string = string>(
   return SetMetadata(ROUTE, options);
 }
 
-/** Limits HTTP requests and sets `request.rateLimit`. A denial is an HttpException with a problem document. */
+/**
+ * Limits HTTP requests and sets `request.rateLimit`. A denial is an HttpException with a problem document.
+ * @example
+ * ```ts
+ * class OrdersController { @UseGuards(RateLimitGuard) list() {} }
+ * ```
+ */
 export class RateLimitGuard implements CanActivate {
   readonly #limits: CanActivate;
 
@@ -81,7 +91,11 @@ Inject(LIMITS)(RateLimitGuard, undefined, 0);
 /** Import it once, in the root module. It does not close the limiter. */
 // biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies modules by class.
 export class RateLimitModule {
-  /** Invalid options end the start of the application with INVALID_OPTION or UNKNOWN_POLICY. */
+  /**
+   * Invalid options end the start of the application with INVALID_OPTION or UNKNOWN_POLICY.
+   * @example
+   * const imports = [RateLimitModule.forRoot({ limiter, policy: "api" })];
+   */
   static forRoot<Name extends string>(
     options: ModuleOptions<Name> & GuardPlacement,
   ): DynamicModule {
@@ -89,7 +103,12 @@ export class RateLimitModule {
     return RateLimitModule.forRootAsync({ globalGuard, useFactory: () => defaults });
   }
 
-  /** Like `forRoot`, with options from other providers. */
+  /**
+   * Like `forRoot`, with options from other providers.
+   * @example
+   * const useFactory = (limiter: Limiter) => ({ limiter, policy: "api" });
+   * const imports = [RateLimitModule.forRootAsync({ inject: ["LIMITER"], useFactory })];
+   */
   static forRootAsync(
     options: Pick<FactoryProvider<ModuleOptions>, "useFactory" | "inject"> &
       Pick<ModuleMetadata, "imports"> &
@@ -121,6 +140,8 @@ export class RateLimitModule {
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It reads `request.ip`, and so follows the proxy setting of Express or Fastify.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * RateLimitModule.forRoot({ limiter, policy: "api", key: (request) => request.user?.id ?? clientIp(request) });
  */
 export function clientIp(request: object): string {
   return platformOf(request).clientIp(request);

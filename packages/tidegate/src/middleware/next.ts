@@ -14,6 +14,8 @@ export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.
  * Next.js does not reveal the client's IP address, so set `trustProxy`, `ip` or `key`. Permits and refunds work only
  * in route handlers, because a proxy ends before the route runs.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * export const GET = withRateLimit(() => new Response("Hello"), { limiter, policy: "api", trustProxy: 1 });
  */
 export function withRateLimit<Name extends string, Input extends Request, Rest extends unknown[]>(
   handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,

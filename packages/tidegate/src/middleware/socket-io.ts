@@ -58,6 +58,8 @@ const MAX_UNSENT = 10_000;
  * Limits new connections: `io.use(limitConnections(options))`. A denied client receives "connect_error" with a Denial
  * in `error.data`. A permit is held until the socket disconnects.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * io.use(limitConnections({ limiter, policy: "connections" }));
  */
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
@@ -93,6 +95,8 @@ export function limitConnections<Name extends string>(
  * receives `{ error: Denial, event }`: in its acknowledgement, or as the event "rate-limited". Permits and refunds
  * wait until the handler calls the acknowledgement, which it then receives even if the client asked for none.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * io.on("connection", limitMessages({ limiter, policy: "api" }));
  */
 export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
@@ -152,13 +156,19 @@ function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOu
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * io.use(limitConnections({ limiter, policy: "api", key: (socket) => socket.data.userId ?? clientIp(socket) }));
  */
 export function clientIp(source: Socket | SocketIoMessage): string {
   const { address, headers } = ("handshake" in source ? source : source.socket).handshake;
   return forwardedKey(source, address, headers["x-forwarded-for"]);
 }
 
-/** Returns the decision of `limitConnections()` for a socket. Undefined if it was skipped. */
+/**
+ * Returns the decision of `limitConnections()` for a socket. Undefined if it was skipped.
+ * @example
+ * io.on("connection", (socket) => socket.emit("remaining", decisionOf(socket)?.remaining));
+ */
 export function decisionOf(socket: Socket): Decision | undefined {
   return lastDecision(socket);
 }

@@ -64,6 +64,8 @@ const MAX_UNSENT_BYTES = 1 << 20;
  * Limits new connections: `new WebSocketServer({ verifyClient: limitConnections(options) })`. A denied upgrade gets a
  * 429 or 503 with the headers and a Denial. A permit is held until the connection closes.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * new WebSocketServer({ port: 3000, verifyClient: limitConnections({ limiter, policy: "connections" }) });
  */
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
@@ -100,6 +102,8 @@ export function limitConnections<Name extends string>(
  * sender of a denied message receives `{ "error": Denial }` as JSON. Permits and refunds wait for the handler's
  * promise. Its errors go to `onError`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * server.on("connection", limitMessages(({ socket, data }) => socket.send(data), { limiter, policy: "api" }));
  */
 export function limitMessages<Name extends string>(
   handler: (message: WsMessage) => unknown,
@@ -141,13 +145,19 @@ export function limitMessages<Name extends string>(
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * const verifyClient = limitConnections({ limiter, policy: "api", key: (request) => `ws ${clientIp(request)}` });
  */
 export function clientIp(source: IncomingMessage | WsMessage): string {
   const { socket, headers } = "headers" in source ? source : source.request;
   return forwardedKey(source, socket.remoteAddress, headers["x-forwarded-for"]);
 }
 
-/** Returns the decision for the request of a connection, or for a message. Undefined if it was skipped. */
+/**
+ * Returns the decision for the request of a connection, or for a message. Undefined if it was skipped.
+ * @example
+ * server.on("connection", (socket, request) => socket.send(`${decisionOf(request)?.remaining} left`));
+ */
 export function decisionOf(source: IncomingMessage | WsMessage): Decision | undefined {
   return lastDecision(source);
 }

@@ -78,6 +78,7 @@ export type KnownRequest<
   readonly priority?: CheckRequest["priority"];
 };
 
+/** A value, or a list of such values. */
 export type OneOrMany<T> = T | readonly T[];
 
 /** Lets the compiler infer `T` from a value, but adds no member to its type. So a misspelt option stays an error. */

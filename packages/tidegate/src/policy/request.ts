@@ -44,7 +44,10 @@ export interface CheckRequest<Name extends string = string> extends KeyRequest<N
   readonly priority?: Priority | undefined;
 }
 
-/** The priority of a request under an adaptive limit. */
+/**
+ * The priority of a request under an adaptive limit.
+ * @experimental
+ */
 export type Priority = "normal" | "high";
 
 /** One request, or 1 to 256 that are decided as one: if one is denied, nothing is taken from any. */

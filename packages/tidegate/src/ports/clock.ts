@@ -1,10 +1,16 @@
 /** A source of time. Only runtime/ reads the real clock; tests advance one by hand. */
 export interface Clock {
-  /** Returns the wall-clock time in whole microseconds since the Unix epoch. It jumps if the machine's clock is set. */
+  /**
+   * Returns the wall-clock time in whole microseconds since the Unix epoch. It jumps if the machine's clock is set.
+   * @example
+   * const clock: Clock = { now: () => 1_000 * Date.now() };
+   */
   now(): number;
   /**
    * Returns whole microseconds since an arbitrary instant, to measure durations. It ignores changes of the wall clock,
    * and never steps back. Default: now() without its steps back.
+   * @example
+   * const clock: Clock = { now: () => 1_000 * Date.now(), steady: () => Math.round(1_000 * performance.now()) };
    */
   steady?(): number;
 }

@@ -3,6 +3,7 @@
 /**
  * Carries messages. It may lose, repeat, reorder and delay them: no count depends on a single message. It must not
  * deliver those of another cluster that has the same secret.
+ * @experimental
  */
 export interface Transport {
   /** The address under which other nodes reach this one. */

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import express, { type RequestHandler } from "express";
-import { rateLimit, type Warning } from "tidegate/express";
+import type { Warning } from "tidegate";
+import { rateLimit } from "tidegate/express";
 import { answerError } from "./express-adapter.ts";
 import { createTestLimiter, serve } from "./express-setup.ts";
 

@@ -69,6 +69,9 @@ export const ADAPTIVE_WORDS: AlgorithmWords<typeof ADAPTIVE> = {
  * Creates an adaptive limit: a concurrency limit that follows the latency and the overload of a backend. Use it with
  * `schedule`, a middleware, or `reserve` and `settle`. Each node counts it alone, whatever the policy's coordination.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [adaptive({ target: "200ms", max: 100 })] };
+ * @experimental
  */
 export function adaptive(
   options: AdaptiveOptions,

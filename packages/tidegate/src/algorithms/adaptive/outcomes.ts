@@ -9,13 +9,25 @@ const HTTP_OVERLOAD: readonly unknown[] = [429, 503, 504, 529];
 /** DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
 const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
 
-/** Returns the outcome of an HTTP status: "overload" for 429, 503, 504 and 529, "other" for other errors. */
+/**
+ * Returns the outcome of an HTTP status: "overload" for 429, 503, 504 and 529, "other" for other errors.
+ * @example
+ * const { status } = await fetch(url);
+ * await limiter.settle(reservation, undefined, { outcome: outcomeOfStatus(status) });
+ * @experimental
+ */
 export function outcomeOfStatus(status: number): WorkOutcome {
   if (HTTP_OVERLOAD.includes(status)) return "overload";
   return status < 400 ? "success" : "other";
 }
 
-/** Returns "overload" if an error or its cause is a timeout, or has such an HTTP or gRPC status; else "other". */
+/**
+ * Returns "overload" if an error or its cause is a timeout, or has such an HTTP or gRPC status; else "other".
+ * @example
+ * const outcome = await fetch(url).then(({ status }) => outcomeOfStatus(status), outcomeOfError);
+ * await limiter.settle(reservation, undefined, { outcome });
+ * @experimental
+ */
 export function outcomeOfError(error: unknown): WorkOutcome {
   for (
     let current = Object(error), depth = 0;

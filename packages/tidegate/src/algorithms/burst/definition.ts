@@ -37,10 +37,11 @@ export const BURST_WORDS = {
 } as const;
 
 /**
- * Creates two token buckets for a policy: `limits: burst({ rate: "100/s", upTo: "150/s", for: "5s" })`. One is refilled
- * at `rate` and holds one second of it plus the burst, here 100 + 5 × 50 units. The other is refilled at `upTo` and
- * holds one second of it, here 150 units.
+ * Creates two token buckets for a policy. One is refilled at `rate`, and holds one second of it plus the burst: in the
+ * example, 100 + 5 × 50 units. The other is refilled at `upTo`, and holds one second of it: 150 units.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: burst({ rate: "100/s", upTo: "150/s", for: "5s" }) };
  */
 export function burst<Unit extends string = never>(
   options: BurstOptions<Unit>,

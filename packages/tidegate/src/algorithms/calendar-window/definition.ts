@@ -132,6 +132,8 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
  * Creates a calendar window: at most `limit` units per day, week, month or year, in the local time of a time zone.
  * Bursts on both sides of a boundary can take 2 × limit within one window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [calendarWindow({ limit: 10_000, per: "month", timeZone: "Europe/Paris" })] };
  */
 export function calendarWindow<Unit extends string = never>(
   options: CalendarWindowOptions<Unit>,

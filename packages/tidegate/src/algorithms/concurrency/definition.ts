@@ -46,6 +46,8 @@ export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {
  * Creates a concurrency limit: at most `limit` units held at once, by permits that callers reserve and settle. A
  * permit that is neither settled nor extended expires after its `ttl`.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [concurrency({ limit: 5, ttl: "30s" })] };
  */
 export function concurrency<Unit extends string = never>(
   options: ConcurrencyOptions<Unit>,

@@ -90,6 +90,8 @@ export const FAIR_SHARE_WORDS: AlgorithmWords<typeof FAIR_SHARE> = {
  * Creates a fair share: all keys of the policy take from one bucket. A lone key gets the whole rate, and busy keys
  * share it by their weights. Keys must be authenticated, because each new key gets a share.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [fairShare({ capacity: 1_000, refill: "100/s" })] };
  */
 export function fairShare<Unit extends string = never>(
   options: FairShareOptions<Unit>,

@@ -30,6 +30,8 @@ export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
  * Thursdays; calendarWindow() has weeks and months. Bursts on both sides of a boundary can take 2 × limit within one
  * window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [fixedWindow({ limit: 100, window: "1m" })] };
  */
 export function fixedWindow<Unit extends string = never>(
   options: WindowOptions<Unit>,

@@ -56,6 +56,8 @@ export const LEAKY_BUCKET_WORDS: AlgorithmWords<typeof LEAKY_BUCKET> = {
  * Creates a leaky bucket that works as a queue: units pass evenly spaced at `rate`. An early request is allowed with
  * the time to wait in `decision.delayMs`; if `queue` units are waiting already, it is denied.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [leakyBucket({ rate: "5/s", queue: 20 })] };
  */
 export function leakyBucket<Unit extends string = never>(
   options: LeakyBucketOptions<Unit>,

@@ -33,6 +33,8 @@ export const SLIDING_LOG_WORDS: AlgorithmWords<typeof SLIDING_LOG> = {
  * Creates a sliding window log: at most `limit` units in any span of one window's length, exactly. It stores one entry
  * for each instant at which units were taken, so a key needs memory for up to `limit` entries.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [slidingLog({ limit: 5, window: "15m" })] };
  */
 export function slidingLog<Unit extends string = never>(
   options: WindowOptions<Unit>,

@@ -23,6 +23,8 @@ export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
  * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length allows less
  * than 2 × limit.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [slidingWindow({ limit: 100, window: "1m" })] };
  */
 export function slidingWindow<Unit extends string = never>(
   options: WindowOptions<Unit>,

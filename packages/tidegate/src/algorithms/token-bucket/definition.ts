@@ -49,6 +49,8 @@ export const TOKEN_BUCKET_WORDS: AlgorithmWords<typeof TOKEN_BUCKET> = {
  * Creates a token bucket: bursts of up to `capacity` units, and the rate `refill` in the long run. In any span of
  * length t it allows at most capacity + rate × t.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const policy = { limits: [tokenBucket({ capacity: 100, refill: "10/s" })] };
  */
 export function tokenBucket<Unit extends string = never>(
   options: TokenBucketOptions<Unit>,

@@ -30,6 +30,10 @@ const PART_BYTES = 64;
  * Creates a middleware with a budget: `wrapLanguageModel({ model, middleware: limitLanguageModel(options) })`. A denial
  * is thrown as an APICallError with status 429, which the SDK retries after its wait.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * const middleware = limitLanguageModel({ limiter, budgets: { policy: "chat", key: "user:42" } });
+ * const model = wrapLanguageModel({ model: openai("my-model"), middleware });
+ * @experimental
  */
 export function limitLanguageModel<Name extends string>(
   options: BudgetOptions<Name>,

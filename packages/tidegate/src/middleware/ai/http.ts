@@ -37,6 +37,9 @@ const DONE = "[DONE]";
  * Creates a `fetch` with a budget: `new OpenAI({ fetch: limitFetch(options) })`. It counts Chat Completions, Responses,
  * embeddings, Anthropic's Messages and Ollama's own API. A denial is a response with status 429.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * const openai = new OpenAI({ fetch: limitFetch({ limiter, budgets: { policy: "chat", key: "user:42" } }) });
+ * @experimental
  */
 export function limitFetch<Name extends string>(options: FetchOptions<Name>): typeof fetch {
   const exchange = createExchange("limitFetch", options, ["fetch"]);
@@ -62,6 +65,10 @@ export function limitFetch<Name extends string>(options: FetchOptions<Name>): ty
 /**
  * Creates a middleware with a budget: `new Anthropic({ middleware: [limitAnthropic(options)] })`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * const budget = limitAnthropic({ limiter, budgets: { policy: "chat", key: "user:42" } });
+ * const client = new Anthropic({ middleware: [budget] });
+ * @experimental
  */
 export function limitAnthropic<Name extends string>(
   options: HttpBudgetOptions<Name>,

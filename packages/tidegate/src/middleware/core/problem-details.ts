@@ -26,7 +26,12 @@ export interface ReducedCapacityProblem {
   readonly detail: string;
 }
 
-/** Describes a denial: an exceeded quota, or reduced capacity if nothing was counted and a retry may succeed. */
+/**
+ * Describes a denial: an exceeded quota, or reduced capacity if nothing was counted and a retry may succeed.
+ * @example
+ * const problem = denialProblem(decision);
+ * const response = Response.json(problem, { status: problem.status });
+ */
 export function denialProblem(decision: Decision): QuotaExceededProblem | ReducedCapacityProblem {
   const { retryAfterMs } = decision;
   // A denial is "fail-open" only if another part of its request was, so a limit has denied it.

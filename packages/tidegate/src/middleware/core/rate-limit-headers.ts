@@ -38,6 +38,8 @@ export interface RateLimitHeaders {
  * Formats the header fields for a decision: all limits of its policy, the most restrictive one, and the time to retry.
  * @param description result of `limiter.describe(decision.policy, key)`, with the key of the request.
  * @param version of the draft; default "draft-11", the newest. "legacy" writes `X-RateLimit-*` instead.
+ * @example
+ * const headers = rateLimitHeaders(decision, limiter.describe("api", "user:42"));
  */
 export function rateLimitHeaders(
   decision: Decision,

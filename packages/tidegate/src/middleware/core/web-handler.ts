@@ -87,12 +87,18 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
  * anonymous callers. It follows the options `trustProxy` and `ip` of `withRateLimit()`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ * @example
+ * const key = (request: Request) => `${clientIp(request)} ${request.method}`;
  */
 export function clientIp(request: Request): string {
   return webKey(request, clients.get(request) ?? { request, server: undefined, ip: undefined });
 }
 
-/** Returns the decision of the last rate limiter that ran. Undefined if the request was skipped. */
+/**
+ * Returns the decision of the last rate limiter that ran. Undefined if the request was skipped.
+ * @example
+ * const handler = (request: Request) => Response.json({ remaining: decisionOf(request)?.remaining });
+ */
 export function decisionOf(request: Request): Decision | undefined {
   return lastDecision(request);
 }

@@ -25,6 +25,10 @@ export interface ExpressRateLimitStore {
  * Creates the option `store` of express-rate-limit; one for each middleware. Middlewares with the same `windowMs`,
  * `limit` and `prefix` share their counts.
  * @throws TidegateError INVALID_OPTION
+ * @example
+ * import { rateLimit } from "express-rate-limit";
+ * const store = expressRateLimitStore({ store: redisStore({ url }) });
+ * app.use(rateLimit({ windowMs: 60_000, limit: 100, store }));
  */
 export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitStore {
   const counter = new Counter("express-rate-limit", options);

@@ -19,7 +19,12 @@ interface Counts {
 /** The class that @fastify/rate-limit takes as its `store`. */
 export interface FastifyRateLimitStore {
   new (settings: object): Counts;
-  /** Closes the connection, unless another limiter uses it. */
+  /**
+   * Closes the connection, unless another limiter uses it.
+   * @example
+   * const store = fastifyRateLimitStore({ store: redisStore({ url }) });
+   * app.addHook("onClose", () => store.close());
+   */
   close(): Promise<void>;
 }
 
@@ -37,6 +42,9 @@ interface PluginSettings {
  * Creates the option `store` of @fastify/rate-limit. GET and HEAD of a route share a count, and so do the routes of a
  * `groupId`. `continueExceeding` and `exponentialBackoff` are rejected at start.
  * @throws TidegateError INVALID_OPTION
+ * @example
+ * const store = fastifyRateLimitStore({ store: redisStore({ url }) });
+ * await app.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store });
  */
 export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
   const counter = new Counter("fastify-rate-limit", options);

@@ -24,6 +24,9 @@ export interface NestThrottlerStorage {
 /**
  * Creates the option `storage` of @nestjs/throttler. A denial blocks its key for `blockDuration`, on all nodes.
  * @throws TidegateError INVALID_OPTION
+ * @example
+ * const storage = nestThrottlerStorage({ store: redisStore({ url }) });
+ * const imports = [ThrottlerModule.forRoot({ throttlers: [{ ttl: 60_000, limit: 100 }], storage })];
  */
 export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStorage {
   const counter = new Counter("nest-throttler", options);

@@ -16,7 +16,10 @@ export interface GossipOptions {
   readonly transport: Transport;
   /** How often a node exchanges counts with others of its region, "10ms" to "1m"; default "100ms". */
   readonly interval?: string | number;
-  /** Number of nodes to exchange counts with in each round, 1 to 16; default 2. */
+  /**
+   * Number of nodes to exchange counts with in each round, 1 to 16; default 2.
+   * @experimental
+   */
   readonly fanout?: number;
   /** How often regions exchange counts, through two nodes of each; at least `interval`, default "1s". */
   readonly regionInterval?: string | number;
@@ -25,7 +28,10 @@ export interface GossipOptions {
    * left out, every message is accepted, which is safe only in a private network.
    */
   readonly secret?: string | undefined;
-  /** The largest message in bytes, 1,024 to 4,000,000; default 1,048,576. Later messages carry the rest. */
+  /**
+   * The largest message in bytes, 1,024 to 4,000,000; default 1,048,576. Later messages carry the rest.
+   * @experimental
+   */
   readonly maxMessageBytes?: number;
 }
 

@@ -47,6 +47,7 @@ export interface RedisStoreOptions {
   /**
    * Maximum number of checks in one script call, 1 to 1,000; default 128. Redis runs one script at a time, so a large
    * batch delays its other clients.
+   * @experimental
    */
   readonly maxBatch?: number;
   /**
@@ -73,6 +74,9 @@ const MAX_REPLICAS = 16;
 /**
  * Creates a store on Redis 6 or later, or Valkey. Limiters with the same Redis, prefix and policies share counts.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const store = redisStore({ url: "redis://127.0.0.1:6379" });
+ * const limiter = createLimiter({ store, policies });
  */
 export function redisStore(options: RedisStoreOptions): Store {
   validateOptions("redisStore", options, [

@@ -31,7 +31,13 @@ export interface ObjectStorage {
   transactionSync<Result>(work: () => Result): Result;
 }
 
-/** The Durable Object that keeps the counts of durableObjectStore(). Export it from your Worker. */
+/**
+ * The Durable Object that keeps the counts of durableObjectStore(). Export it from your Worker.
+ * @example
+ * // In the main module of the Worker:
+ * export { TidegateCounts } from "tidegate/cloudflare";
+ * @experimental
+ */
 export class TidegateCounts {
   readonly #storage: ObjectStorage;
   readonly #clock = createWallClock();

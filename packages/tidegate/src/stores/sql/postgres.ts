@@ -28,6 +28,9 @@ const DEFAULT_TABLE = "tidegate_counts";
  * Creates a store in PostgreSQL. Limiters with the same database, table and policies share counts. The default
  * `timeout` of its policies is 250 ms.
  * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const store = postgresStore({ pool: new pg.Pool({ connectionString: url }) });
+ * const limiter = createLimiter({ store, policies });
  */
 export function postgresStore(options: PostgresStoreOptions): Store {
   validateOptions("postgresStore", options, ["pool", "table"]);
@@ -44,6 +47,8 @@ export function postgresStore(options: PostgresStoreOptions): Store {
  * Returns the SQL that creates the table and its index, for a migration. The store's role then needs only SELECT,
  * INSERT, UPDATE and DELETE on the table.
  * @throws TidegateError INVALID_OPTION if the name is malformed.
+ * @example
+ * console.log(postgresSchema("app.limits"));
  */
 export function postgresSchema(table: string = DEFAULT_TABLE): string {
   return schemaOf(validateTable(table));

@@ -22,6 +22,9 @@ export interface SqliteStoreOptions {
  * Creates a store in a file of SQLite. Limiters with the same file and policies share counts, also across processes
  * and restarts. The default `timeout` of its policies is 250 ms. The file closes with the last limiter.
  * @throws TidegateError INVALID_OPTION if the file is no database, or cannot be opened for writing.
+ * @example
+ * const store = sqliteStore({ file: "limits.db" });
+ * const limiter = createLimiter({ store, policies });
  */
 export function sqliteStore(options: SqliteStoreOptions): Store {
   validateOptions("sqliteStore", options, ["file"]);

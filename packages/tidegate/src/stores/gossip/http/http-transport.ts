@@ -92,17 +92,27 @@ export interface HttpTransport extends Transport {
   /**
    * Replaces the certificate, key and authority of `tls` for new connections. Requests in flight finish.
    * @throws TidegateError INVALID_OPTION; the old ones then stay in use.
+   * @example
+   * const read = (name: string) => readFileSync(`/etc/tls/${name}`, "utf8");
+   * transport.setTls({ cert: read("tls.crt"), key: read("tls.key"), ca: read("ca.crt") });
    */
   setTls(tls: Omit<PeerTls, "name">): void;
   readonly port: number;
-  /** Returns why nothing comes from an unreachable peer; undefined if nothing was sent to it yet. */
+  /**
+   * Returns why nothing comes from an unreachable peer; undefined if nothing was sent to it yet.
+   * @internal
+   */
   whyUnreachable(address: string): string | undefined;
   /**
    * Sends a request of the application to the `serve` handler of a peer, and returns the response; 16 MiB each at most.
    * Rejects after 2 s. The secret of gossip does not sign these requests: without TLS, sign them yourself.
+   * @internal
    */
   request(address: string, body: Uint8Array): Promise<Uint8Array>;
-  /** Sets the handler for the requests of peers. */
+  /**
+   * Sets the handler for the requests of peers.
+   * @internal
+   */
   serve(handler: RequestHandler): void;
 }
 
@@ -111,6 +121,8 @@ const OPTIONS = ["listen", "members", "advertise", "tls", "internal"];
 /**
  * Creates the transport of `gossip()` for nodes that reach each other over a network, and starts to listen.
  * @throws TidegateError INVALID_OPTION naming the option, also if `listen` is not available.
+ * @example
+ * const transport = await httpTransport({ listen: "0.0.0.0:8083", members: { dns: "tidegate-peers:8083" } });
  */
 export async function httpTransport(options: HttpTransportOptions): Promise<HttpTransport> {
   validateOptions("httpTransport", options, OPTIONS);

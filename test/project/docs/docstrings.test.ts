@@ -1,0 +1,90 @@
+// Compiles the example of each docstring. The build of the site checks that each public function has one.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
+import { compile, type Program } from "./programs.ts";
+
+/** Names that an example may use without an import, besides the functions of its own file. */
+const IMPORTS = {
+  tidegate: "createLimiter, tokenBucket, type Clock, type Limiter, type Telemetry",
+  "tidegate/gossip": "httpTransport",
+  "tidegate/redis": "redisStore",
+  "tidegate-client": "createClient",
+  "node:fs": "readFileSync, writeFileSync",
+  "@ai-sdk/openai": "openai",
+  "@anthropic-ai/sdk": "Anthropic",
+  "@fastify/rate-limit": "fastifyRateLimit",
+  "@nestjs/common": "UseGuards",
+  "@nestjs/throttler": "ThrottlerModule",
+  ai: "wrapLanguageModel",
+  fastify: "type FastifyRequest",
+  openai: "OpenAI",
+  ws: "WebSocketServer",
+};
+
+/** Values that the application has already. */
+const GLOBALS = `declare global {
+  const url: string, secret: string;
+  const limiter: import("tidegate").Limiter;
+  const policies: Record<string, import("tidegate").PolicyOptions>;
+  const decision: import("tidegate").Decision;
+  const reservation: import("tidegate").Reservation;
+  const transport: import("tidegate/gossip").HttpTransport;
+  const report: import("tidegate-simulator").Report;
+  const provider: { getMeter(name: string): import("tidegate/opentelemetry").OpenTelemetryMeter };
+  const env: { COUNTS: import("tidegate/cloudflare").ObjectBinding };
+  const waitUntil: (work: Promise<unknown>) => void;
+  const io: import("socket.io").Server;
+  const server: import("ws").WebSocketServer;
+  const pg: typeof import("pg");
+}`;
+
+/** By a part of the file's path. */
+const FRAMEWORKS = {
+  express: 'declare const app: import("express").Express;',
+  fastify: 'declare const app: import("fastify").FastifyInstance;',
+  hono: 'declare const app: import("hono").Hono;',
+  koa: 'import Koa from "koa"; const app = new Koa();',
+  grpc: 'import * as grpc from "@grpc/grpc-js";',
+};
+
+function examplesOf(path: string, source: string): Program[] {
+  const exported = source.match(/(?<=^export (async )?(function|class|const) )\w+/gm) ?? [];
+  const examples = source.match(/(?<=@example\n)( +\* (?!@).*\n)+/g) ?? [];
+  return examples.map((example, index) => {
+    const code = example.replace(/^ +\* (```.*)?/gm, "");
+    const isFree = (name: string) =>
+      !exported.some((other) => other === name) && !code.includes(`const ${name} `);
+    const lines = [
+      `import { ${[...new Set(exported)]} } from ${JSON.stringify(join(ROOT, path.replace(/ts$/, "js")))};`,
+      ...Object.entries(IMPORTS).map(
+        ([from, names]) => `import { ${names.split(", ").filter(isFree)} } from "${from}";`,
+      ),
+      ...Object.entries(FRAMEWORKS).flatMap(([name, line]) => (path.includes(name) ? [line] : [])),
+    ];
+    return { file: `${path}/example-${index + 1}.ts`, code: `${lines.join("")}\n${code}` };
+  });
+}
+
+test("the examples of all docstrings compile", () => {
+  const sources = allFiles().filter((path) => /^packages\/\w+\/src\/.*\.ts$/.test(path));
+  const errors = compile(temporaryFolder("docstrings"), [
+    { file: "globals.ts", code: GLOBALS },
+    ...sources.flatMap((path) => examplesOf(path, read(path))),
+    ...examplesOf("packages/tidegate/src/index.ts", " * @example\n * limiter.nope();\n"),
+  ]);
+  // The one mistake shows that the examples are found and checked.
+  assert.equal(errors.length, 1, errors.join("\n"));
+  assert.match(errors[0]!, /'nope' does not exist/);
+});
+
+test("the compiler's message for a wrong policy lists only the valid names", () => {
+  const code = `import { createLimiter } from "tidegate";
+    const limiter = createLimiter({ policies: { api: { limits: [] }, login: { limits: [] } } });
+    limiter.check({ policy: "apo", key: "ada" });`;
+  const [error] = compile(temporaryFolder("names"), [{ file: "typo.ts", code }]);
+  assert.match(error!, /'"apo"' is not assignable to type '"api" \| "login" \| undefined'/);
+});
