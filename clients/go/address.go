@@ -27,7 +27,7 @@ func addressKey(text string, ipv6Prefix int) (string, error) {
 		address = withPort.Addr()
 	} else if err != nil {
 		return "", mistake("key must come from an IPv4 or IPv6 address, got %.60q; behind a proxy, set TrustProxy; "+
-			"without an address, set Key", text)
+			"without an IP address, set Key", text)
 	}
 	address = ipv4Inside(address.WithZone(""))
 	if address.Is4() || ipv6Prefix == 128 {

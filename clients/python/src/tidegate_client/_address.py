@@ -13,7 +13,7 @@ def address_key(text: str, ipv6_prefix: int) -> str:
     try:
         address = ip_address(((match[1] or match[2] or "") if match else text.strip()).partition("%")[0])
     except ValueError:
-        remedy = "behind a proxy, set trust_proxy; without an address, pass a key function"
+        remedy = "behind a proxy, set trust_proxy; without an IP address, pass a key function"
         raise TidegateError(f"key must come from an IPv4 or IPv6 address, got {text[:60]!r}; {remedy}") from None
     if ipv4 := address if isinstance(address, IPv4Address) else ipv4_inside(address):
         return str(ipv4)

@@ -56,7 +56,9 @@ export function readLog(
 ): Log | { readonly wrong: string } {
   const plain = unpack(bytes);
   if (plain === undefined || plain.length > MAX_LOG_BYTES) {
-    return { wrong: `must be a text of at most ${MAX_LOG_BYTES} bytes, or a gzip file of one` };
+    return {
+      wrong: `must be a text file of at most ${MAX_LOG_BYTES} bytes, or a gzip file of one`,
+    };
   }
   const readLine = createLineReader(fields.time);
   const entries: LoggedRequest[] = [];

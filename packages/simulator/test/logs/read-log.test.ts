@@ -216,7 +216,7 @@ test("a gzip file is unpacked, and text that is not UTF-8 is read", () => {
   const broken = readLog(Uint8Array.of(0x1f, 0x8b, 1, 2));
   assert.match(
     "wrong" in broken ? broken.wrong : "",
-    /^must be a text of at most .* or a gzip file of one$/,
+    /^must be a text file of at most .* or a gzip file of one$/,
   );
 });
 

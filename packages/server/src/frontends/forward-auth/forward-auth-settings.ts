@@ -50,7 +50,7 @@ const endpoint = section(
     trustedHops: optional(whole(0, 16), {
       default: 0,
       description:
-        "number of addresses at the end of X-Forwarded-For that belong to load balancers",
+        "number of IP addresses at the end of X-Forwarded-For that belong to load balancers",
     }),
   },
   EXAMPLE,

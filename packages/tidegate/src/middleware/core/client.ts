@@ -28,7 +28,7 @@ export function clientKey(request: object, client: Client): string {
   const { address, example } = client;
   if (client.trustsAll) {
     const message =
-      "The application trusts X-Forwarded-For from everybody, so clients can choose their own address and bypass " +
+      "The application trusts X-Forwarded-For from everybody, so clients can choose their own IP address and bypass " +
       `every limit. Trust only your own proxies, as in ${example}.`;
     reportOnce(warn, "TIDEGATE_TRUST_PROXY_TRUE", message);
   } else if (client.ignoresProxy) {
@@ -43,7 +43,7 @@ export function clientKey(request: object, client: Client): string {
   const wrong = "must come from an IPv4 or IPv6 address";
   const remedy =
     `behind a proxy, trust it, as in ${example}; ` +
-    "without an address, as in a test that opens no connection, pass a key function";
+    "without an IP address, as in a test that opens no connection, pass a key function";
   throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
 }
 

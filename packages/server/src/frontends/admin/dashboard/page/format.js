@@ -69,5 +69,5 @@ export function linkTo(page, query = {}, range = undefined) {
 export function otherMatches(key) {
   if (key.includes("*")) return "every key that matches this pattern; * stands for any text";
   const isNetwork = /^(\d+(\.\d+){3}|[\da-f]*:[\da-f]*:[^/]*)\/\d+$/i.test(key);
-  return isNetwork ? "every address in this range" : undefined;
+  return isNetwork ? "every IP address in this range" : undefined;
 }
