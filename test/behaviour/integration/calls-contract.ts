@@ -205,11 +205,11 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     }
   });
 
-  test("a peek shows the limits of a charge that was denied", async () => {
+  test("usage shows the limits of a charge that was denied", async () => {
     const { limiter, request } = limiterOf(limitsOf(1_000).slice(0, 1));
     const limits = limitsOf(5).slice(0, 1);
     await limiter.check({ ...request, limits, cost: 6 }, { chargeDenied: true });
-    assert.equal((await limiter.peek(request)).limit, 5);
+    assert.equal((await limiter.usage(request)).limits[0]!.limit, 5);
   });
 
   test("a reservation settles once, at a lower, equal or higher cost; and refunds", async () => {

@@ -97,10 +97,13 @@ test("a request that waits in schedule starts no block", async () => {
   assert.equal(once.limitName, "blocked");
 });
 
-test("a peek finds a plan that shares no unit with the policy's limits", async () => {
+test("usage finds a plan that shares no unit with the policy's limits", async () => {
   const { limiter } = create({ limits: [requests], plans: { metered: [tokens] } });
   await limiter.check({ ...ann, plan: "metered", cost: { tokens: 30 } });
-  assert.partialDeepStrictEqual(await limiter.peek(ann), { plan: "metered", remaining: 70 });
+  assert.partialDeepStrictEqual(await limiter.usage(ann), {
+    plan: "metered",
+    limits: [{ remaining: 70 }],
+  });
 });
 
 test("a check with a cost of 0 for several units writes nothing", async () => {

@@ -126,5 +126,5 @@ test("a misspelt option or field still does not compile", async () => {
   // @ts-expect-error A typo.
   assert.throws(() => createLimiter({ policies: { api: { ...api, shadwo: true } } }), /shadwo/);
   // @ts-expect-error A typo.
-  await assert.rejects(createWithPlans().check({ policy: "api", key, cots: 2 }), /cots/);
+  await assert.rejects(createWithPlans().peek({ policy: "api", key, cots: 2 }), /cots/);
 });

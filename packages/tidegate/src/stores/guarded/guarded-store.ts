@@ -1,6 +1,4 @@
-// Wraps the store that nodes share, so that every call ends in time. If the store exceeds a check's timeout, the
-// policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache. Overload
-// is no failure: calls wait in the queue of their server, and are denied if they find no turn.
+// The coordination "central": a timeout, a circuit breaker and a denial cache around the store that nodes share.
 
 import { type Decision, withCrossed } from "../../decision.ts";
 import { OVERLOADED, TidegateError, unavailable } from "../../errors.ts";
@@ -53,6 +51,20 @@ interface RoutedTake {
   wasSent?: boolean;
 }
 
+/**
+ * Gives each check an answer in time. The first of these that applies decides it:
+ * 1. The denial cache, if the store has just denied this key. The cache never allows a request.
+ * 2. The policy's `onStoreFailure`, if the circuit is open.
+ * 3. The store, through the queue of its server. If it fails or the timeout ends, `onStoreFailure` decides.
+ *
+ * Overload is no failure: a call that waits too long in the queue is denied. Otherwise, a flood would switch its own
+ * limit off.
+ *
+ * For example, Redis freezes under a policy with a timeout of 50 ms and `onStoreFailure: "allow"`. Checks wait 50 ms,
+ * and are allowed with the source "fail-open". Five failures in a row open the circuit, and later checks are allowed at
+ * once. A timer probes Redis, and closes the circuit when it answers. Redis may then still execute the calls that timed
+ * out, so they are never repeated.
+ */
 export class GuardedStore implements StoreProtocol {
   readonly #options: GuardOptions;
   readonly #store: StoreProtocol;

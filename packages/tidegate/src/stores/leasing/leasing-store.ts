@@ -1,6 +1,4 @@
-// The coordination "hybrid": this node decides in its own memory, with units that the shared store has leased to it.
-// All nodes together keep the limit. Calls to the store are rare, and each serves many keys.
-// docs/coordination.md describes the protocol.
+// The coordination "hybrid": this node decides in its memory, with units that the shared store has leased to it.
 
 import type { Decision } from "../../decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
@@ -20,6 +18,18 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
   readonly clock: SteadyClock;
 }
 
+/**
+ * Takes units from the shared store in advance, and spends them from memory. The store debits a lease when it grants
+ * it, so all nodes together cannot exceed the limit, unless `maxOvershoot` allows that. The price is the opposite
+ * error: a node may deny a request while another node holds units that it does not need.
+ *
+ * For example, a key has 100 units left, and its first check on node A waits for a lease. Suppose that the store grants
+ * 25 (algorithms/lease.ts has the rule), which leaves 75 for all nodes. A decides the next checks by subtraction, and
+ * requests more before its units run out. If the traffic ends after 10 checks, A returns the other 15. If A crashes
+ * instead, they stay taken until the limit restores them.
+ *
+ * Calls that a lease cannot decide go to the GuardedStore below. docs/coordination.md describes the protocol.
+ */
 export class LeasingStore implements StoreProtocol {
   readonly #store: GuardedStore;
   readonly #clock: Clock;

@@ -1,6 +1,4 @@
-// Implements the store with Redis commands. The commands of one tick of the event loop go out as one or two script
-// calls, for each group of keys if Redis has shards. Commands for one key keep their order. A call that Redis may
-// have executed is never sent again.
+// The store in Redis. lua/main.lua documents the call of its script.
 
 import type { Decision } from "../../decision.ts";
 import { OVERLOADED } from "../../errors.ts";
@@ -71,7 +69,19 @@ export interface InRedisOptions {
   readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
-/** The store over given commands. Tests pass their own script. */
+/**
+ * Redis keeps one string for each policy and key, with the numbers of all its limits. One Lua script reads, decides and
+ * writes, atomically and by the clock of Redis. It returns the new numbers, and this node calculates the waits and the
+ * decision from them. The commands of one tick of the event loop share a script call; with shards, one for each slot.
+ *
+ * For example, ann has one unit left, and checks for ann, bob and ann arrive in one tick:
+ * 1. `decide` adds each to a ScriptBatch. At the end of the tick, one EVALSHA carries two keys and three costs.
+ * 2. The script reads both keys with one MGET, takes a unit from each, and denies ann's second check.
+ * 3. The batch reads three answers from the reply, and resolves each check.
+ *
+ * Invariants: the commands for one key keep their order, and a call that Redis may have executed is never sent again.
+ * If Redis fails, the checks reject. The GuardedStore around this one has the policy's timeout and the fallback.
+ */
 export class InRedis implements StoreProtocol {
   readonly isServerless: boolean;
   readonly #commands: RedisCommands;

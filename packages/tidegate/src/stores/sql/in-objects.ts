@@ -15,6 +15,13 @@ type SendToObject = (object: string, body: string) => Promise<string>;
 
 const OBJECT_PREFIX = "tidegate-";
 
+/**
+ * A hash spreads the keys over a fixed number of Durable Objects. Each object (counts-object.ts) runs one request at a
+ * time on its own rows, so its decisions are atomic without a lock.
+ *
+ * For example, a list checks a user in object 3 and an organisation in object 11. `split` makes two groups of it, and
+ * each is a fetch. If the organisation is denied after the user's unit was taken, calls/take-groups.ts gives it back.
+ */
 export class InObjects implements StoreProtocol {
   readonly isServerless = true;
   readonly #objects: number;

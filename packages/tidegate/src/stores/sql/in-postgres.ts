@@ -88,7 +88,8 @@ export class InPostgres implements RowDatabase {
   /** Repeats a transaction only if it is certain that the server has committed nothing. */
   async transact(transaction: RowTransaction): Promise<void> {
     this.#newest = transaction;
-    for (let [creates, isFirst] = [false, true]; !transaction.isOver; isFirst = false) {
+    let creates = false;
+    for (let isFirst = true; !transaction.isOver; isFirst = false) {
       const session = await this.#open(transaction);
       if (session === undefined) return;
       try {
@@ -103,7 +104,7 @@ export class InPostgres implements RowDatabase {
         const isStale = isFirst && !session.commits && !/^(?!57P|08)\d\w{4}$/.test(code ?? "");
         if (code === HELD_TOO_LONG) this.#holdMs = Math.min(2 * this.#holdMs, MOST_HOLD_MS);
         else if (code === NO_TABLE && !creates) creates = true;
-        else if (code === NO_PERMISSION) throw this.#lacksRight(error);
+        else if (code === NO_PERMISSION) throw this.#lacksPermission(error);
         else if (!isStale) throw error;
       }
     }
@@ -187,7 +188,7 @@ export class InPostgres implements RowDatabase {
     await session.query(statements.filter(Boolean).join("; "));
   }
 
-  #lacksRight(cause: unknown): Error {
+  #lacksPermission(cause: unknown): Error {
     const remedy = `GRANT SELECT, INSERT, UPDATE, DELETE ON ${this.#table} to the role, and USAGE on its schema`;
     return new Error(`${messageOf(cause)}; ${remedy}`, { cause });
   }
