@@ -19,6 +19,7 @@ const OPAQUE = {
     "Choice",
     "Done",
     "Field",
+    "Named",
     "Keys",
     "Item",
     "LimitLists",

@@ -73,7 +73,11 @@ export function limiterOf(limits: readonly Limit[], options?: Partial<PolicyOpti
 /** Creates a limiter on a Redis, with a timeout that a busy machine meets. */
 export function sharedLimiterOf(t: TestContext, url: string, api: PolicyOptions): Limiter {
   const policies = { api: { timeout: "1s", ...api } };
-  const limiter = createLimiter<string>({ store: redisStore({ url }), policies, telemetry: {} });
+  const limiter = createLimiter<string>({
+    store: redisStore({ url }),
+    policies,
+    telemetry: { onWarning() {} },
+  });
   t.after(() => limiter.close());
   return limiter;
 }

@@ -34,6 +34,7 @@ export function createChecks(remote: Remote) {
     },
     checkEach: (all, options) =>
       abortable(options?.signal, async () => {
+        validateCallOptions("checkEach", options);
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
           Promise.all(

@@ -256,7 +256,12 @@ test("schedule() takes no slot that is later than maxWait in a queue that the cl
   const { url } = await serve(t, { access, policies });
   // With a local fallback, a client describes the limits of a request by itself.
   const open = () => {
-    const client = createClient({ url, token: "root", timeout: "1m", telemetry: {} });
+    const client = createClient({
+      url,
+      token: "root",
+      timeout: "1m",
+      telemetry: { onWarning() {} },
+    });
     t.after(() => client.close());
     return client;
   };

@@ -10,6 +10,10 @@ const work = () => assert.fail("the work ran");
 
 const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][] = [
   [
+    (limiter) => limiter.checkEach([request], { id: "a" } as never),
+    'unknown option "id" of checkEach; known are signal',
+  ],
+  [
     (limiter) => limiter.check(request, { plan: "pro" } as never),
     'unknown option "plan" of check; known are id, chargeDenied, signal',
   ],

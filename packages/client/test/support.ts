@@ -50,7 +50,12 @@ export async function serve(
 
 /** Creates a silent client with a timeout that a busy machine meets. */
 export function connect(t: TestContext, options: ClientOptions): Limiter {
-  const client = createClient({ timeout: "1m", telemetry: {}, localFallback, ...options });
+  const client = createClient({
+    timeout: "1m",
+    telemetry: { onWarning() {} },
+    localFallback,
+    ...options,
+  });
   t.after(() => client.close());
   return client;
 }

@@ -202,7 +202,7 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
       url,
       onServiceFailure: onStoreFailure,
       localFallback,
-      telemetry: {},
+      telemetry: { onWarning() {} },
       async fetch(to, init) {
         fetching += 1;
         const response = await fetch(to, init);

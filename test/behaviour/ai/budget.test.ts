@@ -363,7 +363,7 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
 it("an adaptive limit falls if the provider is overloaded, and takes a priority", async (t) => {
   const limiter: Limiter = createLimiter<string>({
     policies: { model: { limits: [adaptive({ target: "1m" })] } },
-    telemetry: {},
+    telemetry: { onWarning() {} },
   });
   const provider = { policy: "model", key: "main", priority: "high" } as const;
   const { call, reports } = setUp(t, { limiter, budgets: [], provider });

@@ -87,7 +87,12 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     await service.ready();
     const admin = adminOf(service.addresses.admin.port, TOKEN);
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
-    const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: {} });
+    const client = createClient({
+      url,
+      token: TOKEN,
+      timeout: "1m",
+      telemetry: { onWarning() {} },
+    });
     const opened = openFrontends(service, TOKEN);
     const file = { ...first };
     let last = { id: "" };

@@ -193,7 +193,7 @@ async function openService(context: TestContext, coordination: CoordinationName)
   // Before that, a gossip node has no usage to show.
   assert.ok(await service.ready());
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
-  const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: {} });
+  const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: { onWarning() {} } });
   const { frontends, close } = openFrontends(service, TOKEN);
   const own = frontends.filter(({ name }) => name !== "forward auth" && name !== "Envoy");
   const closeAll = () => client.close().finally(close);

@@ -52,7 +52,7 @@ export function ioredisOptions(
     const limiter = createLimiter({
       store: redisStore({ client, maxBatch }),
       policies: { api: patiently(api) },
-      telemetry: {},
+      telemetry: { onWarning() {} },
     });
     t.after(() => limiter.close().then(() => client.disconnect()));
     return limiter;

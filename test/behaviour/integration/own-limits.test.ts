@@ -61,7 +61,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
 test("each part has a decision while the store is down", async (context) => {
   const limiter = createLimiter({
     store: redisStore({ url: "redis://127.0.0.1:1" }),
-    telemetry: {},
+    telemetry: { onWarning() {} },
     policies: { open: { limits: FIVE }, own: { limits: TWO, onStoreFailure: "local" } },
   });
   context.after(() => limiter.close());

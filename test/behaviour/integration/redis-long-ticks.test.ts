@@ -15,7 +15,7 @@ test("a long tick leaves time to send a lost script again", {
 }, async (context) => {
   const server = await startRedis();
   const store = redisStore({ url: server.url });
-  const limiter = createLimiter({ store, policies: { api }, telemetry: {} });
+  const limiter = createLimiter({ store, policies: { api }, telemetry: { onWarning() {} } });
   context.after(() => limiter.close().then(() => server.stop()));
   const check = async () => (await limiter.check({ policy: "api", key: "k" })).source;
   // A busy machine may time out, so it tries again. Without the store's care, every try fails.

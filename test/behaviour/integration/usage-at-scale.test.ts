@@ -61,7 +61,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
       const store = redisStore({ url: server.url, prefix: onStoreFailure });
       const coordination = onStoreFailure === "deny" ? "hybrid" : "central";
       const policies = patient({ api: { ...quota, onStoreFailure } });
-      return createLimiter({ store, coordination, policies, telemetry: {} });
+      return createLimiter({ store, coordination, policies, telemetry: { onWarning() {} } });
     });
     context.after(() => Promise.all(limiters.map((one) => one.close())));
     const request = { policy: "api", key: "k" };
@@ -78,7 +78,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
 test("trap 44: a client reads 20,000 customers at once, and rejects without the service", async (context) => {
   const { service } = await startTestService(context, { policies: { api: quota } });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
-  const client = createClient({ url, timeout: "5s", telemetry: {} });
+  const client = createClient({ url, timeout: "5s", telemetry: { onWarning() {} } });
   context.after(() => client.close());
   await charge(client);
   await readAll(client);

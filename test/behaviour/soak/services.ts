@@ -102,7 +102,12 @@ export class Services {
     };
     const { frontends, close } = openFrontends({ addresses }, TOKEN);
     const url = `http://127.0.0.1:${http}`;
-    const client = createClient({ url, token: TOKEN, timeout: "10s", telemetry: {} });
+    const client = createClient({
+      url,
+      token: TOKEN,
+      timeout: "10s",
+      telemetry: { onWarning() {} },
+    });
     this.#members.set(position, {
       position,
       process: started,

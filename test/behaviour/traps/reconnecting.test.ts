@@ -124,7 +124,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     const server = await startRedis();
     const client = new Redis({ port: server.port, retryStrategy: () => 60_000 });
     const store = redisStore({ client });
-    const limiter = createLimiter({ store, policies: POLICIES, telemetry: {} });
+    const limiter = createLimiter({ store, policies: POLICIES, telemetry: { onWarning() {} } });
     context.after(() => limiter.close().then(() => client.disconnect()));
     context.after(() => server.stop());
     assert.equal((await limiter.check(request)).source, "store");
@@ -139,7 +139,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     const client = new Cluster([cluster.nodes[0]!.port], { clusterRetryStrategy });
     client.on("error", () => {});
     const store = redisStore({ client });
-    const limiter = createLimiter({ store, policies: POLICIES, telemetry: {} });
+    const limiter = createLimiter({ store, policies: POLICIES, telemetry: { onWarning() {} } });
     context.after(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
     const lost = new Promise((resolve) => client.once("reconnecting", resolve));

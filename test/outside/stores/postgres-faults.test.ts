@@ -25,7 +25,7 @@ function open(context: TestContext, more: { role?: string; table?: string; api?:
   const pool = createPool(server.url.replace("postgres@", `${more.role ?? "postgres"}@`));
   const store = postgresStore({ pool, table: more.table });
   const policies = { api: more.api ?? patiently(api) };
-  const limiter = createLimiter<string>({ store, policies, telemetry: {} });
+  const limiter = createLimiter<string>({ store, policies, telemetry: { onWarning() {} } });
   context.after(() => limiter.close().then(() => pool.end()));
   return { limiter, pool };
 }

@@ -3,8 +3,7 @@
 // One rule holds throughout: a literal must be a known name, and a value of the type `string` is checked at run time.
 // To tell the two apart, each call infers the types of its request. `string extends Given` is true only for `string`.
 
-import type { Limit } from "../algorithms/algorithms.ts";
-import type { CheckRequest, Cost } from "./request.ts";
+import type { CheckRequest, Cost, KeyRequest } from "./request.ts";
 
 /** One policy, as the compiler knows it: `{ policy: "chat"; plan: "pro"; cost: number | { tokens?: number } }`. */
 export interface KnownNames<Name extends string = string> {
@@ -39,10 +38,17 @@ type Item<T> = T extends readonly (infer Element)[] ? Element : never;
 /** The known names if `Given` is a literal; otherwise any string. */
 export type OneOf<Known extends string, Given> = string extends Given ? Given : Known;
 
-/** The plans and units of a policy; of all policies if its name is a `string`, or is left out. */
-export type NamesIn<Names extends KnownNames, Policy extends string> = [Policy] extends [never]
+/** The plans and units of a policy; of all policies if its name is a `string`, is misspelt or is left out. */
+export type NamesIn<Names extends KnownNames, Policy extends string> = [
+  Named<Names, Policy>,
+] extends [never]
   ? Names
-  : Names & { readonly policy: Policy };
+  : Named<Names, Policy>;
+
+// The template turns the member of an enum into its string.
+type Named<Names, Policy extends string> = Policy extends string
+  ? Names & { readonly policy: `${Policy}` }
+  : never;
 
 /** A cost in these units. Without any, a literal must be a number. */
 export type CostIn<Unit extends string> = string extends Unit
@@ -58,12 +64,13 @@ export type KnownKey<
   Default,
   Policy extends string,
   Plan extends string,
-> = {
+> = KeyRequest & {
   readonly policy?: Names["policy"] | OneOf<never, Policy> | undefined;
-  readonly key: string;
   readonly plan?: OneOf<NamesIn<Names, Policy>["plan"], Plan> | undefined;
-  readonly limits?: readonly Limit[] | undefined;
-} & ([Default | OneOf<never, Policy>] extends [never] ? { readonly policy: unknown } : unknown);
+} & (
+    | { readonly policy: string }
+    | ([Default | OneOf<never, Policy>] extends [never] ? never : unknown)
+  );
 
 /** A {@link CheckRequest} with known names. If it has `Limits` of its own, its cost may have any unit. */
 export type KnownRequest<
@@ -74,12 +81,12 @@ export type KnownRequest<
   Limits,
 > = KnownKey<Names, Default, Policy, Plan> & {
   readonly limits?: Inferred<Limits> | undefined;
+  /** Units to take: a number, or one for each unit. Default 1. */
   readonly cost?: ([Limits] extends [never] ? NamesIn<Names, Policy>["cost"] : Cost) | undefined;
-  readonly priority?: CheckRequest["priority"];
-};
+} & Pick<CheckRequest, "priority">;
 
 /** A value, or a list of such values. */
 export type OneOrMany<T> = T | readonly T[];
 
 /** Lets the compiler infer `T` from a value, but adds no member to its type. So a misspelt option stays an error. */
-export type Inferred<T> = [T] extends [never] ? T : NonNullable<unknown>;
+export type Inferred<T> = ([T] extends [never] ? T : never) | NonNullable<unknown>;

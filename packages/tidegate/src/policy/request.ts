@@ -134,6 +134,7 @@ export function rejectOtherFields(request: KeyRequest): void {
 
 const CALL_OPTIONS = {
   check: ["id", "chargeDenied", "signal"],
+  checkEach: ["signal"],
   reserve: ["id", "ttl", "signal"],
   settle: ["outcome", "latencyMs", "signal"],
   schedule: ["maxWait", "retry", "ttl", "signal"],

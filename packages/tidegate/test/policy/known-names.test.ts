@@ -9,6 +9,7 @@ import {
   createLimiter,
   fixedWindow,
   type Limiter,
+  type LimiterOptions,
   type PolicyOptions,
 } from "tidegate";
 
@@ -127,4 +128,11 @@ test("a misspelt option or field still does not compile", async () => {
   assert.throws(() => createLimiter({ policies: { api: { ...api, shadwo: true } } }), /shadwo/);
   // @ts-expect-error A typo.
   await assert.rejects(createWithPlans().peek({ policy: "api", key, cots: 2 }), /cots/);
+});
+
+test("generic functions can create and call a limiter", async () => {
+  const create = <Name extends string>(options: LimiterOptions<Name>) => createLimiter(options);
+  const check = <Name extends string>(limiter: Limiter<Name>, policy: Name) =>
+    limiter.check({ policy, key });
+  assert.ok((await check(create({ policies: { api } }), "api")).allowed);
 });

@@ -1,6 +1,7 @@
 // One version of a policy, from the file or from a change. It is filled with overrides first, and put in force then.
 
 import type { CoordinationName, Limiter, OverrideOptions } from "tidegate";
+import { setCompiledPolicy } from "tidegate/internal/service";
 import { type CompiledPolicy, compilePolicy } from "tidegate/validation";
 import type { Steps } from "../../base/timers.ts";
 import type { PolicyDefinition } from "../resources.ts";
@@ -74,7 +75,7 @@ export class LivePolicy {
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
   putInForce(limiter: Limiter): void {
-    limiter.setPolicy(this.name, this.compiled);
+    setCompiledPolicy(limiter, this.name, this.compiled);
     this.#limiter = limiter;
   }
 

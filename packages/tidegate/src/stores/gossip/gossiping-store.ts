@@ -55,14 +55,16 @@ const RETENTION_US = 30_000_000;
  * 3. The key falls idle. Both nodes have both registers, so they compact them. Only the 45 in each store remain, and a
  *    low watermark for each writer: the version up to which its registers are gone.
  * 4. B restarts without files, as a new instance with an empty store. It asks A for all writes after version 0. That is
- *    below the watermarks, so B needs a state transfer: it copies A's store, page by page.
- * 5. Meanwhile A allows 2 more, in a new register. Its page has "47, including A: 2". If B has received A: 3 by then,
- *    it stores 48. So a transfer needs no pause, and counts no unit twice.
- * 6. After the last page B has joined, and `ping()` resolves. If A is down, B joins without the counts after 2 s. If A
- *    is running but sends nothing, B waits for 30 s.
+ *    below the watermarks, so B needs a state transfer: it copies A's store, page by page. (An empty node copies
+ *    even if nothing is compacted, because totals do not show how far a bucket has refilled.)
+ * 5. Meanwhile A allows 2 more, in a new register. Its page has "47, including A: 2". If A allows one more, and A: 3
+ *    reaches B before the page, B stores 47 + (3 − 2) = 48. So a transfer needs no pause, and counts no unit twice.
+ * 6. After the last page B has joined, and `ping()` resolves. Until then it decides from the counts that it has, with
+ *    at most an equal share, and `usage` rejects. If A is down, B joins without the counts after 2 s. If A is running,
+ *    B gives up after 30 s without progress.
  *
- * With files, B first loads its old store and versions. It then needs only the later writes, unless A has compacted
- * some of them already.
+ * With files, which only the service has, B first loads its old store and versions. It then needs only the later
+ * writes, unless A has compacted some of them already.
  */
 export class GossipingStore implements StoreProtocol {
   readonly #policies: KeyPolicies;

@@ -20,7 +20,7 @@ import {
   withinTimeout,
 } from "./timeout.ts";
 
-/** Consecutive failures that open the circuit, and late answers that are worth a warning. */
+/** Consecutive ticks with failures that open the circuit, and late answers that are worth a warning. */
 const CONSECUTIVE = 5;
 /** Share of failed calls that opens it too, among at least CALLS_MIN calls in the last 5 to 10 s. */
 const SHARE = 0.5;

@@ -61,9 +61,9 @@ interface RoutedTake {
  * limit off.
  *
  * For example, Redis freezes under a policy with a timeout of 50 ms and `onStoreFailure: "allow"`. Checks wait 50 ms,
- * and are allowed with the source "fail-open". Five failures in a row open the circuit, and later checks are allowed at
- * once. A timer probes Redis, and closes the circuit when it answers. Redis may then still execute the calls that timed
- * out, so they are never repeated.
+ * and are allowed with the source "fail-open". Five failures in a row open the circuit; the calls of one tick count as
+ * one. Later checks are allowed at once. A timer probes Redis, and closes the circuit when it answers in time. Redis
+ * may then still execute the calls that timed out, so they are never repeated.
  */
 export class GuardedStore implements StoreProtocol {
   readonly #options: GuardOptions;

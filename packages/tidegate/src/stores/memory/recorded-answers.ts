@@ -9,10 +9,10 @@ import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
 import { recordName } from "./records.ts";
 
 /**
- * Rows and files store these strings. "admitted": the request was allowed. "undone": its units were given back, and the
+ * Rows and files store these strings. "undone": its units were given back, and the
  * id then answers a denial.
  */
-type RecordStatus = "admitted" | "denied" | "settled" | "undone";
+type RecordStatus = "allowed" | "denied" | "settled" | "undone";
 
 /** A request other than a take of one part. */
 interface RecordedRequest {
@@ -47,7 +47,7 @@ export class Recorded {
   readonly name: string;
   before: Recorded | undefined;
   after: Recorded | undefined;
-  status: RecordStatus = "admitted";
+  status: RecordStatus = "allowed";
   /** For a take of one part, its policy. */
   readonly #request: Policy | RecordedRequest;
   /** The expiry, the ttl, the instant of the answer, and for each part its cost and its answer. */

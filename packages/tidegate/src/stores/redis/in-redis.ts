@@ -70,9 +70,11 @@ export interface InRedisOptions {
 }
 
 /**
- * Redis keeps one string for each policy and key, with the numbers of all its limits. One Lua script reads, decides and
- * writes, atomically and by the clock of Redis. It returns the new numbers, and this node calculates the waits and the
- * decision from them. The commands of one tick of the event loop share a script call; with shards, one for each slot.
+ * Redis keeps one string for each policy and key, with the numbers of all its limits. Logs, permits and request ids
+ * have Redis keys of their own. One Lua script reads, decides and writes, atomically and by the clock of Redis. It
+ * returns the new numbers, and this node calculates the waits and the decision from them. The commands of one tick of
+ * the event loop share a script call; with shards, one for each slot. A full batch, or half of a busy tick, leaves
+ * earlier.
  *
  * For example, ann has one unit left, and checks for ann, bob and ann arrive in one tick:
  * 1. `decide` adds each to a ScriptBatch. At the end of the tick, one EVALSHA carries two keys and three costs.

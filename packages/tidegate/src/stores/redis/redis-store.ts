@@ -26,7 +26,7 @@ export interface RedisStoreOptions {
    * URL of Redis or Valkey. ioredis connects to it: redis://, rediss:// (TLS), unix:///path,
    * redis+cluster://host,host or redis+sentinel://host,host/master-name.
    */
-  readonly url?: string;
+  readonly url?: string | undefined;
   /** Certificates for a `rediss://` url: an authority of your own, or a certificate of this client. */
   readonly tls?: RedisTls | undefined;
   /** The application's own client, of ioredis, redis or @upstash/redis. The store never closes it. */

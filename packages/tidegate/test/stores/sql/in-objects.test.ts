@@ -131,7 +131,11 @@ test("wrong options are rejected, and a failing object gives the policy's answer
   const store = durableObjectStore(options);
   const overshooting = { limits, coordination: "hybrid", maxOvershoot: 0.1 } as const;
   assert.throws(() => createLimiter({ store, policies: { api: overshooting } }), /isolates/);
-  const limiter = createLimiter({ store, policies: { api: { limits } }, telemetry: {} });
+  const limiter = createLimiter({
+    store,
+    policies: { api: { limits } },
+    telemetry: { onWarning() {} },
+  });
   assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fail-open");
   await assert.rejects(limiter.ping(), /status is 404/);
 });

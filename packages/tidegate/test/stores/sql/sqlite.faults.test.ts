@@ -27,7 +27,11 @@ function createFile(): string {
 }
 
 function open(context: TestContext, store: Store) {
-  const limiter = createLimiter({ store, policies: patient({ api: { limits } }), telemetry: {} });
+  const limiter = createLimiter({
+    store,
+    policies: patient({ api: { limits } }),
+    telemetry: { onWarning() {} },
+  });
   context.after(() => limiter.close());
   return limiter;
 }
@@ -164,7 +168,8 @@ test("a full disk fails calls with its reason, and counts only those that were a
     import { createLimiter } from "tidegate";
     import { sqliteStore } from "tidegate/sqlite";
     const policies = { api: { limits: ${JSON.stringify(limits)}, timeout: "1s", onStoreFailure: "deny" } };
-    const limiter = createLimiter({ store: sqliteStore({ file: process.argv[1] }), policies, telemetry: {} });
+    const store = sqliteStore({ file: process.argv[1] });
+    const limiter = createLimiter({ store, policies, telemetry: { onWarning() {} } });
     let allowed = 0;
     while ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;
     console.log(JSON.stringify([allowed, await limiter.ping().catch(String)]));

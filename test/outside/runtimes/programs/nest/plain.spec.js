@@ -9,7 +9,7 @@ it("decides with the library and with the client", async () => {
     localFallback,
     initialPolicies: policies,
     onServiceFailure: "local",
-    telemetry: {},
+    telemetry: { onWarning() {} },
   };
   for (const limiter of [
     createLimiter({ policies }),

@@ -22,7 +22,7 @@ export interface NodeContext {
   readonly steady: () => number;
   /** Time between two rounds. */
   readonly intervalUs: number;
-  /** Time over which demand is averaged. */
+  /** Four rounds, at least 500 ms. Demand is averaged over it, and transfers and compaction wait multiples of it. */
   readonly horizonUs: number;
   /** An idle register is kept for this time if there are few. */
   readonly retentionUs: number;

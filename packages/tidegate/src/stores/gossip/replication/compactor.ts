@@ -29,7 +29,7 @@ interface NextWatermark {
   readonly at: number;
 }
 
-/** Most watermarks that wait for their time. Nothing is compacted while a peer is unreachable. */
+/** Most watermarks that wait for their time. They pile up while a peer is unreachable. */
 const MAX_WATERMARKS = 64;
 
 export class Compactor {
@@ -82,7 +82,8 @@ export class Compactor {
   }
 
   /**
-   * While a peer is unreachable, nothing is compacted. But it will not need the registers whose units have expired.
+   * While a peer is unreachable, only a lack of memory forces compaction. But that peer will not need the registers
+   * whose units have expired.
    * @param asOf the registers have no later writes up to this time.
    * @param unusedAsOf the same for the registers of policies that this node does not have.
    */

@@ -30,7 +30,7 @@ export type OnUpdate = (register: Register, previous: PreviousCount) => unknown;
 
 /** The parts of a message that its answer depends on. */
 export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "page"> {
-  /** Whether it answers a message of this node. Counts in other messages are ignored: they may be recorded ones. */
+  /** Whether it answers a message of this node. Counts in other messages are ignored: they may be a replay. */
   readonly isAnswer: boolean;
   /** Microseconds since this node wrote the message that it answers. */
   readonly roundTripUs: number;

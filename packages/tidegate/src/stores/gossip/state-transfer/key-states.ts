@@ -127,6 +127,7 @@ export class KeyStates {
       assignToWindows(limits, windows, units, moment, this.#units);
       addRemoteUnits(limits, stateOfCount(count, moment.now), this.#units);
     };
+    // Units in the page that will reach this node later, in registers. They are subtracted, so that they count once.
     let surplus = state.unpublished;
     for (const { node, id, units } of state.registers) {
       if (id > (this.#replica.find(digest[node]?.instance ?? "")?.version ?? 0)) surplus += units;

@@ -28,7 +28,7 @@ const PATIENCE = 4;
 /** Most peers that may copy from this node at once. A listing takes 8 bytes for each key. */
 const MAX_LISTINGS = 8;
 
-/** A new node waits this long for a peer that answers but sends no page, as while many nodes copy from it. */
+/** For this long, an answer without a page counts as progress, since many nodes may be copying from that peer. */
 const BUSY_US = 30_000_000;
 
 const INEXACT: Warning = {

@@ -8,6 +8,7 @@
 --       The policies follow, with "" between them. For each policy:
 --         the number of its values, from this one up to those of its keys;
 --         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
+--           (a choice is the plan, or the list of limits, that the request has chosen)
 --         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
 --           tb, lb  period in us; units, or false  fw  window in us; 1 if a key's first request starts it, or false
 --           sw      window in us                   cw, cp  start and end in us; the next window's end, or false
@@ -42,8 +43,8 @@
 --       Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order, those of the list last.
 --       A check of plain limits, a lease request and usage may begin with a reply prefix, which is a string: "!", the
---       rest of
---         the key's block in us, the held units, and for usage the choice of its last charge, separated by spaces.
+--         rest of the key's block in us, the held units, and for usage the choice of its last charge, with spaces
+--         between them.
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
 --         taken, 1 is added in the first limit. The others are as stored, and left out for buckets whose units return
 --         after whole microseconds.
