@@ -80,7 +80,7 @@ for (const [name, edit, message] of NEWER_PAGES) {
 }
 
 test("a Worker and a Durable Object of different versions reject each other", async () => {
-  const newer: Edit = (text) => text.replace(/^\[1,/, "[2,");
+  const newer: Edit = (text) => text.replace(/^\[2,/, "[3,");
   const objects = openObjects();
   const stores = [
     new InObjects(1, async (_, body) => objects.answer(0, newer(body))),

@@ -1,6 +1,6 @@
 // The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
-// string of JSON. Each of its rows replaces one key, ledger, record or common bucket as a
-// whole, so the last row wins, and a row that is read twice counts nothing twice.
+// string of JSON. Each of its rows replaces one key, ledger, record or common bucket as a whole, so the last row wins,
+// and a row that is read twice counts nothing twice.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
@@ -78,11 +78,16 @@ export type SavedExtras = [
 /** Without `ledger`, it was removed. */
 export type LedgerRow = [kind: "h", name: string, ledger?: SavedLedger];
 
+/** Refunds, under the names of format 1. */
+interface SavedRefunds extends Omit<Refunds, "positions"> {
+  readonly places: number[];
+}
+
 export type SavedLedger = [
   expiresAt: number,
   resetAt: number,
   rules: string,
-  refunds: readonly Refunds[],
+  refunds: readonly SavedRefunds[],
   holds: readonly KeyHold[],
 ];
 

@@ -157,7 +157,12 @@ export class RowWriter {
   }
 
   ledger({ name, expiresAt, resetAt, rules, refunds, holds }: KeyLedger): void {
-    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds]], 8);
+    const saved = refunds.map(({ passed, positions, sizes }) => ({
+      passed,
+      places: positions,
+      sizes,
+    }));
+    this.#add(["h", name, [expiresAt, resetAt, rules, saved, holds]], 8);
   }
 
   /** Adds a record, or its absence. */
