@@ -4,8 +4,8 @@
 import { spawnSync } from "node:child_process";
 import { root } from "./setup/packages.mjs";
 
-/** The first working commit whose saved rows and answers to peers have the field names of 0.1. */
-const BEFORE_RELEASES = "db1da4f8";
+/** The first commit whose settings, rows and answers to peers all have the names of 0.1. */
+const BEFORE_RELEASES = "e38a945b";
 
 const git = (...args) => spawnSync("git", args, { cwd: root, encoding: "utf8" }).stdout?.trim();
 const [given, ...rest] = process.argv.slice(2);

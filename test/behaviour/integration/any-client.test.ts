@@ -214,8 +214,9 @@ describe("any client", { skip: withoutRedis }, () => {
     for (let times = 0; times < 30; times += 1) assert.notEqual((await check()).source, "store");
     await limiter.reserve({ ...request, key: "other" });
     await assert.rejects(limiter.settle(reservation, 0), { code: "STORE_UNAVAILABLE" });
-    assert.equal(warnings.length, 1);
+    assert.equal(warnings.length, 2);
     assert.match(warnings[0]!, /^1 call to the shared store failed \(down\)/);
+    assert.match(warnings[1]!, /^Limits are not enforced as configured/);
     assert.equal(timers.size, 0);
     assert.ok(rejected < 30, "the circuit opens");
     isDown = false;
