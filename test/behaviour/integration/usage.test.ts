@@ -44,6 +44,15 @@ inEveryWorld("usage", (world) => {
     assert.deepEqual(await numbersOf(limiter), [0, 0, 10]);
   });
 
+  test("after an upgrade, the spent quota of before does not hide a plan that is idle", async () => {
+    const pro = [tokenBucket({ name: "rate", capacity: 100, refill: "100/s" })];
+    const limiter = world.open({ api: { limits: [month(10)], plans: { pro } } });
+    await limiter.check({ ...key, cost: 10 });
+    await limiter.check({ ...key, plan: "pro" });
+    await world.pass(5_000);
+    assert.equal((await limiter.usage(key)).plan, "pro");
+  });
+
   test("an expired plan does not hide a plan in another unit", async () => {
     const daily = [calendarWindow({ name: "day", limit: 5, per: "day" })];
     const tokens = [{ ...month(900), name: "tokens", unit: "tokens" }];

@@ -114,7 +114,7 @@ export const requestWithId = resource("RequestWithId", {
   id: v.optional(id),
 });
 
-export const checkEachRequest = resource("CheckAllRequest", {
+export const checkEachRequest = resource("CheckEachRequest", {
   requests: boundedList(requestWithId, MAX_BATCH, "requests"),
 });
 

@@ -108,7 +108,7 @@ export const decision = resource(
   "All numbers come from one limit, read at one instant of one clock.",
 );
 
-export const decisions = resource("CheckAllResponse", { decisions: listOf(decision) });
+export const decisions = resource("CheckEachResponse", { decisions: listOf(decision) });
 
 export const status = resource("Status", {
   ...decisionEntries,

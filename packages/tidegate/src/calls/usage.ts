@@ -1,7 +1,7 @@
 // Reads the usage of a key. If the request chooses no plan or limits, those of the key's last charge apply.
 //
 // A store keeps that choice beside the counts, and each store deletes expired counts at another moment. So a choice
-// applies only while one of its limits has units in use. All stores then give the same answer.
+// applies only while its limits, or the policy's own, have units in use. All stores then give the same answer.
 
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../limiter.ts";
 import { inOrderOf } from "../policy/limit-set.ts";
@@ -79,13 +79,14 @@ async function readUnderChoice(
   asked: PartList,
   found: readonly PartReading[],
 ): Promise<KeyReading | undefined> {
-  for (const { part, chosen } of found) {
+  for (const first of found) {
+    const { part, chosen } = first;
     const list = chosen === "" ? undefined : withChoice(asked, chosen);
     if (list === undefined) continue;
     const readings = await readParts(list.parts);
     const same = readings.find((reading) => reading.part.policy.name === part.policy.name);
-    if (same && (isInUse(same) || same.limits.some(({ previous }) => previous)))
-      return { list, readings };
+    // After an upgrade, only the count of the policy's own limits may be left.
+    if (hasCount(first) || (same && hasCount(same))) return { list, readings };
   }
   return undefined;
 }
@@ -110,6 +111,10 @@ function readParts(parts: readonly CallPart[]): Promise<PartReading[]> {
 
 function isInUse({ limits }: PartReading): boolean {
   return limits.some(({ used, held }) => used + held > 0);
+}
+
+function hasCount(reading: PartReading): boolean {
+  return isInUse(reading) || reading.limits.some(({ previous }) => previous);
 }
 
 function isOnlyAdaptive({ requests }: PartList, choice: string): boolean {

@@ -59,7 +59,10 @@ test("the service has each route of the document, with its method", async (conte
 
 test("the document has the limits of the service", () => {
   const most = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
-  assert.deepEqual([most("CheckAllRequest"), most("CheckRequest")], [MAX_BATCH, MAX_LIST_REQUESTS]);
+  assert.deepEqual(
+    [most("CheckEachRequest"), most("CheckRequest")],
+    [MAX_BATCH, MAX_LIST_REQUESTS],
+  );
 });
 
 test("every reference resolves, and every example matches its schema", () => {
