@@ -49,6 +49,8 @@ export async function demo(options: DemoOptions, stopped: Promise<void>): Promis
       { redis: redis.url, shownAs: given, nodes },
       { ...SHARED, ...policiesFor(nodes) },
       (node) => ({
+        // The demo breaks its Redis on purpose, and shows the effects itself.
+        onWarning() {},
         onCircuitChange({ state }) {
           circuits[node] = state;
         },

@@ -176,5 +176,5 @@ test("wrong options are rejected by name", () => {
     () => openTelemetry({ meter, onWarning: 1 as never }),
     /onWarning must be a function/,
   );
-  assert.throws(() => openTelemetry({ meter, onWarn: 1 } as never), /did you mean "onWarning"/);
+  assert.throws(() => openTelemetry({ meter, onWarnng: 1 } as never), /did you mean "onWarning"/);
 });

@@ -26,7 +26,7 @@ function createNode(
     policies: { api: policy },
     store,
     clock,
-    timer,
+    internal: { timer },
     coordination: "hybrid",
   } as const;
   const limiter = createLimiter(options);
