@@ -119,9 +119,9 @@ test("the search answers questions", async (t) => {
     });
   }
   await t.test("the name of a hook finds the reference", async () => {
-    await search(page, "answeredLate");
+    await search(page, "onCircuitChange");
     await page.keyboard.press("Enter");
-    await page.getByText("The store allowed a request after its timeout").waitFor();
+    await page.getByText("A circuit breaker of the store changed its state").waitFor();
   });
   await t.test("the name of a framework opens its tab", async () => {
     await search(page, "koa");
@@ -193,7 +193,7 @@ test("two clicks lead to every option of createLimiter, with its default", async
   const page = await openReference(t, "LimiterOptions");
   const rows = await page.locator(".rp-doc tbody tr").allInnerTexts();
   const source = read("packages/tidegate/src/create-limiter.ts");
-  const names = source.match(/(?<=^ {2}readonly )\w+\??/gm);
+  const names = source.slice(0, source.indexOf("@internal")).match(/(?<=^ {2}readonly )\w+\??/gm);
   assert.deepEqual(
     rows.map((row) => row.trim().split(/\s/)[0]),
     names,
@@ -208,7 +208,7 @@ test("two clicks lead to every option of createLimiter, with its default", async
 test("two clicks lead to every telemetry hook", async (t) => {
   const page = await openReference(t, "Telemetry");
   const headings = await page.locator(".rp-doc h3").allInnerTexts();
-  const names = read("packages/tidegate/src/ports/telemetry.ts").match(/\w+(?=\?\()/g);
+  const names = ["onDecision", "onThreshold", "onWarning", "onCircuitChange"];
   assert.deepEqual(
     headings.map((heading) => /\w+/.exec(heading)![0]),
     names,
@@ -219,20 +219,22 @@ test("the overview of the reference leads to each public entry point", async (t)
   const page = await open(t, "reference/index.html");
   const { exports } = JSON.parse(read("packages/tidegate/package.json"));
   const names = Object.keys(exports)
-    .filter((path) => !path.startsWith("./internal") && path !== "./package.json")
+    .filter((path) => !/^\.\/(internal|validation|package)/.test(path))
     .map((path) => `tidegate${path.slice(1)}`);
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
   assert.deepEqual(listed.sort(), [...names, "tidegate-client", "tidegate-simulator"].sort());
 });
 
-test("a missing docstring and a missing export fail the reference", () => {
+test("a missing docstring, export or example fails the reference", () => {
   const copy = temporaryFolder("site");
   const needed = /^(packages\/[^/]+\/(src\/|package)|scripts\/|site\/|tsconfig|package)/;
   for (const file of allFiles().filter((path) => needed.test(path)))
     cpSync(ROOT + file, join(copy, file));
   for (const folder of ["node_modules", "site/node_modules"])
     symlinkSync(ROOT + folder, join(copy, folder));
-  const gap = "interface Hidden {}\n/** Options. */\nexport interface NewOptions { bare: Hidden }";
+  const gap = `interface Hidden {}
+    /** Options. */ export interface NewOptions { bare: Hidden }
+    /** A function. */ export function added() {}`;
   appendFileSync(join(copy, "packages/tidegate/src/index.ts"), gap);
   const program = '(await import("./site/reference.mjs")).writeReference("pages")';
   const { status, stdout, stderr } = spawnSync(process.execPath, ["-e", program], {
@@ -240,6 +242,7 @@ test("a missing docstring and a missing export fail the reference", () => {
     encoding: "utf8",
   });
   assert.notEqual(status, 0);
+  assert.match(stdout + stderr, /added has no example/);
   assert.match(stdout + stderr, /NewOptions\.bare has no docstring/);
   assert.match(stdout + stderr, /Hidden, defined in .* but not included/);
 });

@@ -62,6 +62,8 @@ async function startServers(t: TestContext, behind: Setup["behind"]) {
     const proxy = await startFaultProxy({ target: (front ?? server).port });
     t.after(() => Promise.all([proxy.stop(), front?.stop(), server.stop()]));
     await server.client.config("SET", "cluster-announce-port", proxy.port);
+    // Otherwise the store warns, because some counts last a day.
+    await server.client.config("SET", "appendonly", "yes");
     return proxy;
   };
   const proxies = await Promise.all(servers.map(proxyOf));
