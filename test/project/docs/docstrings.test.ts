@@ -86,5 +86,5 @@ test("the compiler's message for a wrong policy lists only the valid names", () 
     const limiter = createLimiter({ policies: { api: { limits: [] }, login: { limits: [] } } });
     limiter.check({ policy: "apo", key: "ada" });`;
   const [error] = compile(temporaryFolder("names"), [{ file: "typo.ts", code }]);
-  assert.match(error!, /'"apo"' is not assignable to type '"api" \| "login" \| undefined'/);
+  assert.match(error!, /'"apo"' is not assignable to type '"api" \| "login"'/);
 });
