@@ -79,7 +79,7 @@ export function useFleet(receive: (started: { redis: RedisServer; fleet: Fleet }
   });
 }
 
-/** A database for a fleet. Its `url` is that of PostgreSQL, or the path of a file of SQLite. */
+/** A database for a fleet. Its `url` is that of PostgreSQL, or the directory of SQLite. */
 export interface FleetDatabase {
   readonly url: string;
   clear(): Promise<unknown>;

@@ -24,7 +24,7 @@ extendTimeouts();
 
 function withTidegate(limit: Limit): Send {
   const limiter = createLimiter({
-    store: pool ? postgresStore({ pool }) : sqliteStore({ file }),
+    store: pool ? postgresStore({ pool }) : sqliteStore({ directory: join(address, policy) }),
     coordination: name.includes("hybrid") ? "hybrid" : "central",
     policies: patient({ [policy]: { limits: [limit] } }),
   });

@@ -28,7 +28,7 @@ async function openStore(url: string): Promise<Store> {
     const { createPool } = await import("../../support/postgres-server.ts");
     return (await import("tidegate/postgres")).postgresStore({ pool: createPool(url) });
   }
-  return (await import("tidegate/sqlite")).sqliteStore({ file: url });
+  return (await import("tidegate/sqlite")).sqliteStore({ directory: url });
 }
 
 /** Returns a limiter that is connected, so that all calls of a race are in flight at once. */

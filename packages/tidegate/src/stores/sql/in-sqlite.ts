@@ -3,9 +3,11 @@
 
 import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
+import { messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import type { RowDatabase, RowTransaction } from "./sql-store.ts";
+import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
 import {
   READ_ROW,
   REMOVE_ROW,
@@ -28,30 +30,32 @@ const SET_UP = `
   ${SQLITE_TABLE}`;
 
 const SQLITE_BUSY = 5;
-/** SQLITE_READONLY, SQLITE_CANTOPEN and SQLITE_NOTADB. Unlike a busy file or a full disk, they do not pass. */
-const WRONG_FILE = [8, 14, 26];
+/** Shortest time between two checks for deleted files. A new process needs longer to create them again. */
+const INSPECT_US = 1_000;
+
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/^ENOSPC|disk is full|disk I\/O/, "check that the disk is local and has room"],
+  [/not a database|malformed/, `delete ${COUNTS_FILE}* in the directory, which resets all counts`],
+  [
+    /^E[A-Z]+:|readonly|unable to open/,
+    "let this process write to the directory and its files, or choose another directory",
+  ],
+];
 
 export class InSqlite implements RowDatabase {
   readonly name = "SQLite";
   readonly timeoutMs = 250;
-  readonly #file: string;
+  readonly #files: SqliteFiles | undefined;
   readonly #clock: Clock;
   #database: DatabaseSync | undefined;
   #statements: ReturnType<typeof prepare> | undefined;
   #writes = 0;
+  #inspectedAt = 0;
 
-  /** @throws if the file is no database, or this process cannot write to it. */
-  constructor(file: string, clock: Clock) {
-    this.#file = file;
+  /** @param directory is created on first use. Tests pass ":memory:". */
+  constructor(directory: string, clock: Clock) {
+    this.#files = directory === ":memory:" ? undefined : new SqliteFiles(directory);
     this.#clock = clock;
-    const database = new DatabaseSync(file);
-    try {
-      database.exec(`${SET_UP}; DELETE FROM tidegate_counts WHERE false`);
-    } catch (error) {
-      if (WRONG_FILE.includes(codeOf(error))) throw error;
-    } finally {
-      database.close();
-    }
   }
 
   /** Returns a promise only if the file is busy. */
@@ -61,15 +65,19 @@ export class InSqlite implements RowDatabase {
       return undefined;
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-      if (codeOf(error) !== SQLITE_BUSY) throw error;
+      if (codeOf(error) !== SQLITE_BUSY) {
+        // A new connection creates a dropped table, and can write to a file that was read-only.
+        if (this.#files !== undefined) this.close();
+        throw withRemedy(error);
+      }
       const pause = new Promise<void>((resolve) => systemTimer.after(1, resolve));
       return pause.then(() => this.transact(transaction));
     }
   }
 
   #run({ names, locked, work }: RowTransaction): void {
-    this.#database ??= new DatabaseSync(this.#file);
-    this.#statements ??= prepare(this.#database);
+    const database = this.#connect();
+    this.#statements ??= prepare(database);
     const sql = this.#statements;
     (locked.length > 0 ? sql.beginWriting : sql.beginReading).run();
     const stored = new Map<string, string>();
@@ -86,7 +94,24 @@ export class InSqlite implements RowDatabase {
     }
     if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);
     sql.commit.run();
-    if (changes.length > 0 && this.#writes++ % WRITES_PER_READING === 0) restartLog(this.#database);
+    if (changes.length > 0 && this.#writes++ % WRITES_PER_READING === 0) restartLog(database);
+  }
+
+  #connect(): DatabaseSync {
+    if (this.#database !== undefined && !this.#haveFilesMoved()) return this.#database;
+    const database = this.#files?.open(SET_UP, this.#database) ?? new DatabaseSync(":memory:");
+    if (this.#files === undefined) database.exec(SET_UP);
+    this.close();
+    this.#database = database;
+    return database;
+  }
+
+  #haveFilesMoved(): boolean {
+    const now = this.#clock.now();
+    if (Math.abs(now - this.#inspectedAt) < INSPECT_US) return false;
+    if (this.#files?.haveMoved()) return true;
+    this.#inspectedAt = now;
+    return false;
   }
 
   close(): void {
@@ -114,8 +139,13 @@ function codeOf(error: unknown): number {
   return (error as { errcode: number }).errcode & 255;
 }
 
+function withRemedy(cause: unknown): unknown {
+  const reason = messageOf(cause);
+  const remedy = REMEDIES.find(([pattern]) => pattern.test(reason))?.[1];
+  return remedy === undefined ? cause : new Error(`${reason}; ${remedy}`, { cause });
+}
+
 function prepare(database: DatabaseSync) {
-  database.exec(SET_UP);
   return {
     beginWriting: database.prepare("BEGIN IMMEDIATE"),
     beginReading: database.prepare("BEGIN"),

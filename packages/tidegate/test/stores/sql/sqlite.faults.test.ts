@@ -3,9 +3,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { existsSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from "tidegate";
@@ -23,7 +22,7 @@ extendTimeouts();
 
 function createFile(): string {
   const folder = temporaryFolder("sqlite");
-  return join(folder, "limits.db");
+  return join(folder, "tidegate-counts.db");
 }
 
 function open(context: TestContext, store: Store) {
@@ -56,38 +55,18 @@ async function startWriter(context: TestContext, file: string) {
   return writer;
 }
 
-test("a wrong file is rejected at once", () => {
-  for (const file of ["", ":memory:", join(tmpdir(), "no", "such", "folder.db"), undefined])
-    assert.throws(() => sqliteStore({ file: file! }), { code: "INVALID_OPTION", field: "file" });
-});
-
-test("a file that is no database, or is read-only, is rejected at once", async (context) => {
-  const text = createFile();
-  writeFileSync(text, "These are no counts, and they must stay as they are.");
-  assert.throws(() => sqliteStore({ file: text }), { field: "file", message: /not a database/ });
-  assert.match(readFileSync(text, "utf8"), /^These are no counts/);
-
-  const file = createFile();
-  const limiter = open(context, sqliteStore({ file }));
-  await limiter.check(request);
-  await limiter.close();
-  // Root may write to any file. But SQLite only reads one whose header names a later version for writers.
-  writeFileSync(file, readFileSync(file).fill(3, 18, 19));
-  assert.throws(() => sqliteStore({ file }), { field: "file", message: /readonly/ });
-});
-
 test("a store can be created while another process writes", async (context) => {
   const file = createFile();
-  await open(context, sqliteStore({ file })).check(request);
+  await open(context, sqliteStore({ directory: dirname(file) })).check(request);
   const writer = await startWriter(context, file);
-  const limiter = open(context, sqliteStore({ file }));
+  const limiter = open(context, sqliteStore({ directory: dirname(file) }));
   writer.kill("SIGKILL");
   assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 98 });
 });
 
 test("the file closes with its last limiter, and a later limiter finds the counts", async (context) => {
   const file = createFile();
-  const store = sqliteStore({ file });
+  const store = sqliteStore({ directory: dirname(file) });
   for (const remaining of [99, 98]) {
     const limiter = open(context, store);
     assert.equal((await limiter.check(request)).remaining, remaining);
@@ -98,7 +77,9 @@ test("the file closes with its last limiter, and a later limiter finds the count
 
 test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
   const file = createFile();
-  const [limiter, looker] = [1, 2].map(() => open(context, sqliteStore({ file })));
+  const [limiter, looker] = [1, 2].map(() =>
+    open(context, sqliteStore({ directory: dirname(file) })),
+  );
   await limiter!.check(request);
   await looker!.peek(request);
   const writer = await startWriter(context, file);
@@ -114,7 +95,7 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
   const file = createFile();
   const reasons: unknown[] = [];
   const limiter = createLimiter({
-    store: sqliteStore({ file }),
+    store: sqliteStore({ directory: dirname(file) }),
     policies: { api: { limits } },
     telemetry: { onCircuitChange: ({ reason }) => reasons.push(reason) },
   });
@@ -128,39 +109,6 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
   await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
 });
 
-test("the default timeout is 250 ms, and local policies get none", async (context) => {
-  const file = createFile();
-  const timeouts: number[] = [];
-  const limiter = createLimiter({
-    store: sqliteStore({ file }),
-    policies: { api: { limits }, own: { limits, coordination: "local" } },
-    telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs) },
-  });
-  context.after(() => limiter.close());
-  await limiter.check(request);
-  query(file, "DROP TABLE tidegate_counts");
-  await eventually(async () => {
-    assert.equal((await limiter.check(request)).source, "fail-open");
-    assert.equal(timeouts[0], 250);
-  });
-});
-
-test("the warning about an outage names the file, and no password", async (context) => {
-  const file = createFile();
-  const warned = context.mock.method(process, "emitWarning", () => {});
-  const limiter = createLimiter({ store: sqliteStore({ file }), policies: { api: { limits } } });
-  context.after(() => limiter.close());
-  await limiter.check(request);
-  query(file, "DROP TABLE tidegate_counts");
-  const message = await eventually(async () => {
-    await limiter.check(request);
-    const messages = warned.mock.calls.map((call) => `${call.arguments[0]}`);
-    return messages.find((text) => text.includes("is unavailable")) ?? assert.fail("no warning");
-  });
-  assert.ok(message.includes(`${file} is unavailable (no such table`), message);
-  assert.doesNotMatch(message, /password/);
-});
-
 test("a full disk fails calls with its reason, and counts only those that were answered", async (context) => {
   const file = createFile();
   // No file of the process can grow beyond the limit, as on a full disk.
@@ -168,25 +116,28 @@ test("a full disk fails calls with its reason, and counts only those that were a
     import { createLimiter } from "tidegate";
     import { sqliteStore } from "tidegate/sqlite";
     const policies = { api: { limits: ${JSON.stringify(limits)}, timeout: "1s", onStoreFailure: "deny" } };
-    const store = sqliteStore({ file: process.argv[1] });
-    const limiter = createLimiter({ store, policies, telemetry: { onWarning() {} } });
+    const store = sqliteStore({ directory: process.argv[1] });
+    let warnings = "";
+    const limiter = createLimiter({ store, policies, telemetry: { onWarning: ({ message }) => warnings += message } });
     let allowed = 0;
     while ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;
-    console.log(JSON.stringify([allowed, await limiter.ping().catch(String)]));
-    process.exit();`;
+    await limiter.close();
+    console.log(JSON.stringify([allowed, warnings]));`;
   const node = [process.execPath, "--conditions=@tidegate/source", "--input-type=module"];
   const script = 'trap "" XFSZ; ulimit -f 200; exec "$@"';
-  const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, file]);
+  const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, dirname(file)]);
   const [allowed, reason] = JSON.parse((await child.stdout.toArray()).join(""));
   assert.ok(allowed > 0 && allowed < 100, `${allowed} allowed`);
   assert.match(reason, /disk I\/O error|database or disk is full/);
-  const { remaining } = await open(context, sqliteStore({ file })).check(request);
+  const { remaining } = await open(context, sqliteStore({ directory: dirname(file) })).check(
+    request,
+  );
   assert.equal(remaining, 99 - allowed);
 });
 
 test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
   const file = createFile();
-  const store = new InRows(new InSqlite(file, manualClock()));
+  const store = new InRows(new InSqlite(dirname(file), manualClock()));
   context.after(() => store.detach());
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
   const logBytes = () => statSync(`${file}-wal`).size;
@@ -205,7 +156,7 @@ test("a write-ahead log that other connections have kept from restarting returns
 
 test("a damaged row fails only the calls that need it", async (context) => {
   const file = createFile();
-  const limiter = open(context, sqliteStore({ file }));
+  const limiter = open(context, sqliteStore({ directory: dirname(file) }));
   await limiter.check(request);
   query(file, "UPDATE tidegate_counts SET state = '[99,[],[]]' WHERE name = 'k:api:k'");
   const both = await Promise.all(["k", "other"].map((key) => limiter.check({ ...request, key })));
@@ -216,7 +167,7 @@ test("a damaged row fails only the calls that need it", async (context) => {
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {
   const file = createFile();
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new InRows(new InSqlite(file, clock));
+  const store = new InRows(new InSqlite(dirname(file), clock));
   context.after(() => store.detach());
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
   const lasting = createPolicy("api", { limits });
@@ -235,7 +186,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
 
 test("a long log stays whole, and limiters count each other", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new InRows(new InSqlite(createFile(), clock));
+  const store = new InRows(new InSqlite(temporaryFolder("sqlite"), clock));
   context.after(() => store.detach());
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
   for (let left = 1_099; left >= 0; left -= 1) {

@@ -22,7 +22,7 @@ extendTimeouts();
 storeContract(
   "SQLite",
   async () => ({
-    createStore: () => unwrapStore(sqliteStore({ file: join(folder, "contract.db") })),
+    createStore: () => unwrapStore(sqliteStore({ directory: folder })),
     close: async () => {},
   }),
   { skip: false },
@@ -34,9 +34,9 @@ equalsMemory(
 );
 
 test("8 processes count exactly, although some are killed", { skip: onlyLong }, async () => {
-  const url = join(folder, "race.db");
+  const url = join(folder, "race");
   async function clear() {
-    const database = new DatabaseSync(url, { timeout: 30_000 });
+    const database = new DatabaseSync(join(url, "tidegate-counts.db"), { timeout: 30_000 });
     database.exec("DELETE FROM tidegate_counts");
     database.close();
   }

@@ -1,0 +1,118 @@
+// The directory of the SQLite store, and files that are deleted or replaced while processes run.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow } from "tidegate";
+import { sqliteStore } from "tidegate/sqlite";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { extendTimeouts, patient } from "../../../../../test/support/patient.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
+
+const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
+const request = { policy: "api", key: "k" } as const;
+extendTimeouts();
+
+function open(context: TestContext, directory = temporaryFolder("sqlite")) {
+  const warnings: string[] = [];
+  const limiter = createLimiter({
+    store: sqliteStore({ directory }),
+    policies,
+    telemetry: { onWarning: ({ message }) => warnings.push(message) },
+  });
+  context.after(() => limiter.close());
+  const take = async (cost: number) => (await limiter.check({ ...request, cost })).remaining;
+  return { limiter, take, warnings, directory, file: join(directory, COUNTS_FILE) };
+}
+
+/** Takes one unit in a new process, and returns the rest. */
+function takeElsewhere(directory: string): number {
+  const program = `
+    import { createLimiter } from "tidegate";
+    import { sqliteStore } from "tidegate/sqlite";
+    const store = sqliteStore({ directory: process.argv[1] });
+    const limiter = createLimiter({ store, policies: ${JSON.stringify(policies)} });
+    console.log(String((await limiter.check(${JSON.stringify(request)})).remaining));
+    await limiter.close();`;
+  const options = ["--conditions=@tidegate/source", "--input-type=module"];
+  return Number(execFileSync(process.execPath, [...options, "--eval", program, directory]));
+}
+
+test("the path of a file is rejected at once", () => {
+  const file = import.meta.filename;
+  for (const directory of ["", ":memory:", file, undefined])
+    assert.throws(() => sqliteStore({ directory: directory! }), {
+      code: "INVALID_OPTION",
+      field: "directory",
+    });
+  assert.throws(() => sqliteStore({ file } as never), { field: "file", message: /directory/ });
+});
+
+test("the first call creates the directory, and other users cannot read the counts", async (context) => {
+  const { take, directory, file } = open(context, join(temporaryFolder("sqlite"), "a", "b"));
+  for (let tick = 0; tick < 5; tick += 1) await new Promise(setImmediate);
+  assert.equal(existsSync(dirname(directory)), false);
+  assert.equal(await take(1), 99);
+  for (const path of [directory, file, `${file}-wal`]) assert.equal(statSync(path).mode & 0o77, 0);
+});
+
+test("a file that is no database stays as it is, and the warning has the path and the remedy", async (context) => {
+  const { take, warnings, directory, file } = open(context);
+  writeFileSync(file, "These are no counts, and they must stay as they are.");
+  const expected = `${directory} is unavailable (file is not a database; delete ${COUNTS_FILE}*`;
+  await eventually(async () => {
+    await take(1);
+    assert.ok(warnings.join().includes(expected), warnings.join());
+  });
+  assert.match(readFileSync(file, "utf8"), /^These are no counts/);
+});
+
+const DELETIONS: Record<string, (file: string) => string[]> = {
+  file: (file) => [file],
+  directory: (file) => [dirname(file)],
+  log: (file) => [`${file}-wal`, `${file}-shm`],
+};
+
+for (const [name, pathsOf] of Object.entries(DELETIONS)) {
+  const skip = name !== "file" && onlyLong;
+
+  test(`the ${name} is deleted: a running process keeps the counts, and shares them`, {
+    skip,
+  }, async (context) => {
+    const { limiter, take, directory, file } = open(context);
+    const [idle, closing] = [open(context, directory), open(context, directory)];
+    assert.deepEqual([await take(78), await idle.take(1), await closing.take(1)], [22, 21, 20]);
+    for (const path of pathsOf(file)) rmSync(path, { recursive: true });
+    await eventually(async () => {
+      await limiter.peek(request);
+      assert.ok(pathsOf(file).every(existsSync));
+    });
+    assert.equal(await take(1), 19);
+    await closing.limiter.close();
+    assert.deepEqual([takeElsewhere(directory), await idle.take(1), await take(1)], [18, 17, 16]);
+  });
+
+  test(`the ${name} is deleted, and a new process comes first: both count together`, {
+    skip,
+  }, async (context) => {
+    const { take, directory, file } = open(context);
+    await take(80);
+    for (const path of pathsOf(file)) rmSync(path, { recursive: true });
+    assert.equal(takeElsewhere(directory), 99);
+    const left = await take(1);
+    assert.deepEqual([takeElsewhere(directory), await take(1)], [left - 1, left - 2]);
+  });
+}
+
+test("a file that replaces the database does not get the old log", async (context) => {
+  const [backup, { take, directory, file }] = [open(context), open(context)];
+  await backup.take(30);
+  await backup.limiter.close();
+  await take(80);
+  renameSync(backup.file, file);
+  assert.deepEqual([takeElsewhere(directory), await take(1)], [69, 68]);
+});
