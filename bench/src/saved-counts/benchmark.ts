@@ -138,6 +138,8 @@ async function killAfterSnapshot(node: Node, folder: string, keys: number): Prom
   while (existsSync(earlier)) await node.turn(keys, 500);
   await node.stop();
   renameSync(`${folder}.kept`, earlier);
+  // Without its list of files, a start reads all of them.
+  rmSync(join(folder, "owner"));
 }
 
 function describeWrites(readings: readonly LongestTimes[], keys: number): Section {

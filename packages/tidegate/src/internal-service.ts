@@ -7,4 +7,6 @@ export { awaitPermit } from "./calls/permit-wait.ts";
 export { rememberedChoice } from "./calls/usage.ts";
 export type { SavedLines } from "./ports/gossip-context.ts";
 export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "./ports/handles.ts";
+export { withSteady } from "./runtime/steady-clock.ts";
+export { createSystemClock } from "./runtime/system-clock.ts";
 export { SavedStore } from "./stores/rows/saved-store.ts";

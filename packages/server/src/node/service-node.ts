@@ -67,10 +67,13 @@ export async function openNode(
 ): Promise<ServiceNode> {
   const configuration = withChangesFile(settings);
   const counts = await openData(settings, around);
-  const opened = await openLimiter(configuration, around, counts).catch(async (error) => {
-    await counts?.close();
-    throw error;
-  });
+  const clock = counts?.clock ?? around.clock;
+  const opened = await openLimiter(configuration, { ...around, clock }, counts).catch(
+    async (error) => {
+      await counts?.close();
+      throw error;
+    },
+  );
   const watched = { ...opened, close: () => opened.close().finally(() => counts?.close()) };
   try {
     const control = await openControl({ ...around, ...watched, configuration }, rules);

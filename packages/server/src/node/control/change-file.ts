@@ -6,7 +6,7 @@
 // whose changes it has. If the path is taken, its file is `PATH.part-ID`. A start merges all of them.
 
 import type { Stats } from "node:fs";
-import { type FileHandle, link, open, rename, rm, stat } from "node:fs/promises";
+import { type FileHandle, link, mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/validation";
@@ -21,6 +21,7 @@ const MAX_READS = 10;
 
 export class ChangeFile {
   readonly #path: string;
+  readonly #rewritten: (() => void) | undefined;
   /** By path: the state of each file whose changes the log has. After a save, that is only its own. */
   #stamps = new Map<string, string>();
   /** The file's first line; undefined if the file must be replaced. */
@@ -29,7 +30,9 @@ export class ChangeFile {
   #changes: readonly Change[] = [];
   #count = 0;
 
-  constructor(path: string) {
+  /** @param rewritten called after a file that was deleted or replaced is written again. */
+  constructor(path: string, rewritten?: () => void) {
+    this.#rewritten = rewritten;
     this.#path = path;
   }
 
@@ -40,6 +43,7 @@ export class ChangeFile {
   async read(attempt = 1): Promise<ChangeLog | undefined> {
     const logs: ChangeLog[] = [];
     let path = this.#path;
+    this.#stamps.clear();
     try {
       for (path of await this.#list()) {
         this.#stamps.set(path, stampOf(await stat(path)));
@@ -72,18 +76,27 @@ export class ChangeFile {
     const head = JSON.stringify({ format: FORMAT, secret, compactedAt });
     const isSame = changes === this.#changes;
     const added = [...changes.slice(isSame ? this.#count : 0), ...coming];
+    const isGone = await this.#isGone();
     if (
+      !isGone &&
       added.length === 0 &&
       (this.#stamps.size === 0 || (isSame && head === (this.#head ?? head)))
     )
       return;
-    const canAppend = isSame && head === this.#head;
+    const canAppend = !isGone && isSame && head === this.#head;
     this.#head = undefined;
     const isAppended = canAppend && (await this.#append(added).catch(() => false));
     if (!isAppended) await this.#replace(head, [...changes, ...coming]);
     this.#head = head;
     this.#changes = changes;
     this.#count = changes.length + coming.length;
+    if (isGone) this.#rewritten?.();
+  }
+
+  async #isGone(): Promise<boolean> {
+    for (const [path, stamp] of this.#stamps)
+      if (!(await isAt(path, stamp).catch(() => false))) return true;
+    return false;
   }
 
   async #list(): Promise<string[]> {
@@ -106,6 +119,8 @@ export class ChangeFile {
     const part = this.#newPath("part");
     let stamp: string;
     try {
+      // If this fails, the write has the more useful error.
+      await mkdir(dirname(draft), { recursive: true, mode: 0o700 }).catch(() => undefined);
       stamp = await writeLines(draft, undefined, `${startOf(0)}${head.slice(1)}\n`, changes);
       await rename(draft, part);
     } catch (cause) {

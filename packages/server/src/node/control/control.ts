@@ -34,7 +34,12 @@ const MAX_LINES = 20;
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
   const { configuration, timers, sharedClock, logger } = options;
   const path = configuration.changes?.file;
-  const file = path === undefined ? undefined : new ChangeFile(path);
+  const rewritten = () =>
+    logger.warn(
+      { file: path },
+      "the file of changes was deleted, or changed by another process; the changes are saved again",
+    );
+  const file = path === undefined ? undefined : new ChangeFile(path, rewritten);
   const problems = new Problems(logger, timers);
   const batches = new RecentBatches();
   let isStopped = false;

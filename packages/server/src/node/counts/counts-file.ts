@@ -1,17 +1,22 @@
 // A file of counts. Each line has a checksum and a page of the store's rows. Files are numbered: a later file overrides
 // the earlier ones, as a later line does. The first line has the file's size at the last save, so a loss of whole lines
-// shows too.
+// shows too, and the times of that save.
 
 import { type FileHandle, open, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/validation";
 import { namesIn } from "../../base/names-in.ts";
+import type { SaveTimes } from "./counts-clock.ts";
 
 /** The page after the last one of a snapshot. */
 export const SNAPSHOT_END = "end";
 const SUM_CHARACTERS = 8;
 const SIZE = "size ";
+const NO_TIMES = { savedMs: 0, latestMs: 0 };
+const HEAD_BYTES = headOf(0, NO_TIMES).length;
+/** An idle service records the time this often. */
+const IDLE_MS = 60_000;
 
 /** Returns the paths of a folder's files, the oldest first, and the path of the next one. */
 export async function listFiles(folder: string): Promise<{ paths: string[]; next: string }> {
@@ -29,6 +34,19 @@ export async function removeUnwritten(folder: string): Promise<void> {
   const { paths } = await listFiles(folder);
   const last = paths.length > 1 ? paths.at(-1)! : join(folder, "1.rows");
   if ((await stat(last)).size === 0) await rm(last);
+}
+
+/** Returns the times of the last save in some files; undefined if no first line has them. */
+export async function readTimes(paths: readonly string[]): Promise<SaveTimes | undefined> {
+  for (const path of paths.toReversed()) {
+    const head = await open(path)
+      .then((handle) => readHead(handle).finally(() => handle.close()))
+      .catch(() => Buffer.of());
+    const [, , size = 0, savedMs = 0, latestMs = 0] = head.toString().split(" ").map(Number);
+    const times = { savedMs, latestMs };
+    if (latestMs > 0 && head.equals(headOf(size, times))) return times;
+  }
+  return undefined;
 }
 
 /** Passes on each page that is intact. Returns the first fault of the file, if it has one. */
@@ -49,7 +67,7 @@ export async function readFile(
       if (line.toString("latin1", 0, SUM_CHARACTERS) !== sumOf(page))
         throw new Error("its checksum is wrong");
       const text = page.toString();
-      if (text.startsWith(SIZE)) missing += Number(text.slice(SIZE.length));
+      if (text.startsWith(SIZE)) missing += Number.parseInt(text.slice(SIZE.length), 10);
       else read(text);
     } catch (error) {
       fault ??= `line ${count} cannot be read: ${messageOf(error)}`;
@@ -83,8 +101,9 @@ export class CountsFile {
   /** Its size in bytes, without the lines that are pending. */
   size = 0;
   #handle: FileHandle | undefined;
-  #pending = [sizeLine(0)];
+  #pending = [headOf(0, NO_TIMES)];
   #recordedSize = 0;
+  #recordedTimes = NO_TIMES;
 
   constructor(path: string) {
     this.path = path;
@@ -100,7 +119,7 @@ export class CountsFile {
   /** Writes the pending lines. If that fails, the next call goes on where this one has ended. */
   async write(): Promise<void> {
     while (this.#pending.length > 0) {
-      this.#handle ??= await open(this.path, "wx", 0o600);
+      this.#handle ??= await open(this.path, "wx+", 0o600);
       const bytes = Buffer.concat(this.#pending);
       const { bytesWritten } = await this.#handle.write(bytes, 0, bytes.length, this.size);
       this.size += bytesWritten;
@@ -108,16 +127,25 @@ export class CountsFile {
     }
   }
 
-  /** Puts the size into the first line. Call it after write(), so that the line never states too much. */
-  async recordSize(): Promise<void> {
-    if (this.#recordedSize === this.size) return;
-    await this.#handle!.writev([sizeLine(this.size)], 0);
+  /** Updates the first line. Call it after write(), so that the line never states too much. */
+  async recordSave(times: SaveTimes): Promise<void> {
+    const isRecent = Math.abs(times.savedMs - this.#recordedTimes.savedMs) < IDLE_MS;
+    if (this.#recordedSize === this.size && isRecent) return;
+    await this.#handle!.writev([headOf(this.size, times)], 0);
+    this.#recordedTimes = times;
     this.#recordedSize = this.size;
   }
 
-  /** Writes to a deleted file succeed, but nobody can read them. */
-  async isDeleted(): Promise<boolean> {
-    return (await this.#handle?.stat())?.nlink === 0;
+  /** Whether the file was deleted, moved or overwritten: writes still succeed then. Not during recordSave(). */
+  async isGone(): Promise<boolean> {
+    const handle = this.#handle;
+    if (handle === undefined) return false;
+    const hasHead = this.size >= HEAD_BYTES;
+    const expected = headOf(this.#recordedSize, this.#recordedTimes);
+    return Promise.all([handle.stat(), stat(this.path), readHead(handle)]).then(
+      ([own, found, head]) => own.ino !== found.ino || (hasHead && !head.equals(expected)),
+      (error) => error.code === "ENOENT" || error.code === "ESTALE",
+    );
   }
 
   async sync(): Promise<void> {
@@ -129,9 +157,15 @@ export class CountsFile {
   }
 }
 
-/** Has the same length for each size. */
-function sizeLine(size: number): Buffer {
-  const page = SIZE + String(size).padStart(15, "0");
+async function readHead(handle: FileHandle): Promise<Buffer> {
+  const head = Buffer.alloc(HEAD_BYTES);
+  await handle.read(head, { offset: 0, position: 0 });
+  return head;
+}
+
+/** Returns a first line. All have the same length. */
+function headOf(size: number, { savedMs, latestMs }: SaveTimes): Buffer {
+  const page = SIZE + [size, savedMs, latestMs].map((n) => String(n).padStart(15, "0")).join(" ");
   return Buffer.from(`${sumOf(Buffer.from(page))} ${page}\n`);
 }
 

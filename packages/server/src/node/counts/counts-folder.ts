@@ -2,17 +2,29 @@
 // a volume and a port. Node has no file locks, and containers cannot see each other's processes. So the owner of a
 // folder touches a file in it.
 
-import { mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from "node:fs/promises";
+import {
+  cp,
+  mkdir,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  utimes,
+  writeFile,
+} from "node:fs/promises";
 import { hostname } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { toMs } from "../../base/dates.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
 
-/** The content of the file `owner`. After an orderly stop, it has only the name. */
+/** The content of the file `owner`. After an orderly stop, it has only the name and the files. */
 interface Owner {
   /** A service prefers the folder that has its name. */
   readonly name?: string;
+  /** The files of counts that belong together. A backup that is copied over the folder brings its own list. */
+  readonly files?: readonly string[] | undefined;
   readonly id?: string;
   readonly host?: string;
   readonly pid?: number;
@@ -29,7 +41,9 @@ export class CountsFolder {
   path = "";
   readonly #directory: string;
   readonly #timers: Timers;
-  readonly #own: Owner;
+  #own: Owner;
+  /** The list that the file `owner` had at the last hold(). */
+  #heldFiles: Owner["files"];
   /** The owner that this service replaces. Undefined if the folder is new. */
   #former: Owner | undefined;
   #isClaimed = false;
@@ -57,16 +71,47 @@ export class CountsFolder {
       if (!(await areFree[index])) continue;
       this.path = folder.path;
       this.#former = folder;
+      this.#own = { ...this.#own, files: folder.files };
       return false;
     }
     this.path = await this.#unused();
     return folders.length > 0;
   }
 
+  /** Sets the list of files. The next hold() writes it. */
+  setFiles(paths: readonly string[]): void {
+    this.#own = { ...this.#own, files: paths.map((path) => basename(path)) };
+  }
+
+  dropFiles(paths: readonly string[]): void {
+    this.setFiles(this.#own.files!.filter((name) => !paths.includes(join(this.path, name))));
+  }
+
+  get hasWrittenFiles(): boolean {
+    return String(this.#heldFiles) === String(this.#own.files);
+  }
+
+  /** Returns the paths that are not on the list. A list is ignored if none of its files exists. */
+  unlisted(paths: readonly string[]): string[] {
+    const others = paths.filter((path) => !this.#own.files?.includes(basename(path)));
+    return others.length < paths.length ? others : [];
+  }
+
+  /** Replaces the folder's backup with a copy of some files. Returns its path. */
+  async backUp(paths: readonly string[]): Promise<string> {
+    const backup = `${this.path}.backup`;
+    await rm(backup, { recursive: true, force: true });
+    await mkdir(backup, 0o700);
+    for (const path of paths) await cp(path, join(backup, basename(path)));
+    const owner = { name: this.#own.name, files: await readdir(backup) };
+    await writeFile(join(backup, "owner"), JSON.stringify(owner));
+    return backup;
+  }
+
   /**
    * Shows that this service is alive. Call it every 500 ms, once at a time. If another service has taken the folder, as
    * while this process was frozen, it moves to a new one.
-   * @returns whether the files of this service are gone: it has moved, or the folder was deleted.
+   * @returns whether the files of this service are gone: it has moved, or the folder was deleted or replaced.
    */
   async hold(isStopping: boolean): Promise<boolean> {
     const found = await readOwner(this.path);
@@ -75,10 +120,16 @@ export class CountsFolder {
       // In this order: after a touch without `isStopping`, a new service would not wait for this one.
       if (isStopping && !found.isStopping) await this.#write({ ...this.#own, isStopping });
       await utimes(join(this.path, "owner"), seconds, seconds);
+      this.#heldFiles = found.files;
+      if (!this.hasWrittenFiles) await this.#write({ ...this.#own, isStopping });
       return false;
     }
     const wasClaimed = this.#isClaimed;
-    const isTaken = wasClaimed ? found.touchedMs > 0 : found.id && found.id !== this.#former?.id;
+    // An earlier run of this service is no rival: its file comes from a backup.
+    const isBackup = found.name === this.#own.name && (found.id === undefined || hasEnded(found));
+    const isTaken = wasClaimed
+      ? found.touchedMs > 0 && !isBackup
+      : found.id && found.id !== this.#former?.id;
     if (isTaken) {
       this.path = await this.#unused();
       this.#former = undefined;
@@ -97,13 +148,14 @@ export class CountsFolder {
     if ((await readOwner(this.path)).id !== this.#own.id) return;
     const owner = hasServed ? this.#own : this.#former;
     if (owner === undefined && isEmpty) await rm(this.path, { recursive: true });
-    else await this.#write({ name: (owner ?? this.#own).name! });
+    else await this.#write({ name: (owner ?? this.#own).name!, files: this.#own.files });
   }
 
   async #write(owner: Owner): Promise<void> {
     const draft = join(this.path, `owner.${this.#own.id}`);
     await writeFile(draft, JSON.stringify(owner), { mode: 0o600 });
     await rename(draft, join(this.path, "owner"));
+    this.#heldFiles = owner.files;
   }
 
   async #becomesFree(first: Awaited<ReturnType<typeof readOwner>>): Promise<boolean> {

@@ -8,7 +8,15 @@ import { messageOf } from "tidegate/validation";
 import { createPause, nextTick, type Timers, within } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Logger } from "../../telemetry/logger.ts";
-import { CountsFile, listFiles, readFile, removeUnwritten, SNAPSHOT_END } from "./counts-file.ts";
+import { CountsClock } from "./counts-clock.ts";
+import {
+  CountsFile,
+  listFiles,
+  readFile,
+  readTimes,
+  removeUnwritten,
+  SNAPSHOT_END,
+} from "./counts-file.ts";
 import { CountsFolder } from "./counts-folder.ts";
 
 export interface CountsOptions {
@@ -41,7 +49,7 @@ const LATE_SHARES = 6;
 const LEAST_GROWTH_BYTES = 8 * 2 ** 20;
 /** A disk that hangs must not keep the service from stopping. */
 const CLOSE_TIMEOUT_MS = 4_000;
-/** A damaged file is shown as a problem for this long. */
+/** A damaged file or a wrong clock is shown as a problem for this long. */
 const DAMAGE_SHOWN_MS = 3_600_000;
 
 /** Starts the lines of gossip. Those of the store are JSON. */
@@ -49,6 +57,7 @@ const GOSSIP = "g";
 
 export class SavedCounts {
   readonly store: SavedStore;
+  readonly clock: CountsClock;
   readonly #options: CountsOptions;
   readonly #folder: CountsFolder;
   readonly #pause: () => Promise<number>;
@@ -83,7 +92,8 @@ export class SavedCounts {
     this.#options = options;
     this.#folder = new CountsFolder(directory, name, timers);
     this.#pause = createPause(timers);
-    this.store = new SavedStore(clock ? { maxBytes, clock } : { maxBytes });
+    this.clock = new CountsClock(clock);
+    this.store = new SavedStore({ maxBytes, clock: this.clock });
   }
 
   /** Loads all that can be read. No fault of the disk makes it fail. */
@@ -103,9 +113,14 @@ export class SavedCounts {
     const listed = await listFiles(folder).catch((error) => {
       this.#faults.set(folder, messageOf(error));
     });
-    if (!listed?.paths.length) return;
+    if (listed === undefined) return;
+    const paths = await this.#withoutReplaced(listed.paths);
+    // Now, because each call to the disk is slow once a flood of requests has begun.
+    await this.#list([...paths, listed.next]).catch(() => undefined);
+    if (paths.length === 0) return;
+    await this.#compareClock(paths);
     let hasSnapshot = false;
-    for (const path of listed.paths) {
+    for (const path of paths) {
       const fault = await readFile(path, (page) => {
         if (page === SNAPSHOT_END) hasSnapshot = true;
         else if (page.startsWith(GOSSIP)) this.#gossipLines.push(page.slice(GOSSIP.length));
@@ -116,10 +131,40 @@ export class SavedCounts {
     this.#hasGossipLines = this.#gossipLines.length > 0;
     // A crash may cut a snapshot short, but then the file before it is still there.
     if (!hasSnapshot && this.#faults.size === 0)
-      this.#faults.set(listed.paths[0]!, "the end of its snapshot is missing");
+      this.#faults.set(paths[0]!, "the end of its snapshot is missing");
     // The keys of gossip are read later.
     const keys = this.#hasGossipLines ? undefined : this.store.size;
     logger.info({ folder, keys }, "loaded the counts");
+  }
+
+  /** Sets aside the files that were in the folder before a backup was copied over it. Returns the others. */
+  async #withoutReplaced(paths: readonly string[]): Promise<string[]> {
+    const replaced = this.#folder.unlisted(paths);
+    for (const path of replaced) await rename(path, `${path}.replaced`).catch(() => undefined);
+    const loaded = paths.filter((path) => !replaced.includes(path));
+    if (replaced.length > 0)
+      this.#options.logger.warn(
+        { loaded: loaded.join(), replaced: replaced.join() },
+        'a backup was copied over the counts: loading the files listed in "owner"; others get the ending .replaced',
+      );
+    return loaded;
+  }
+
+  /** A date that is too late looks like a long stop, and the next snapshot drops the counts that have expired. */
+  async #compareClock(paths: readonly string[]): Promise<void> {
+    const times = await readTimes(paths);
+    const longStop = times && this.clock.beginLoad(times);
+    if (longStop === undefined) return;
+    const remedy = await this.#folder.backUp(paths).then(
+      (backup) =>
+        `stop the service, correct it, and copy all files of ${backup} into ${this.#folder.path}`,
+      (error) =>
+        `correct it, and restore a backup; the service could not make one (${messageOf(error)})`,
+    );
+    this.#options.logger.warn(
+      {},
+      `${longStop}, so some may have expired; if the clock is wrong, ${remedy}`,
+    );
   }
 
   /** Saves the counts of gossip too. Returns those that were loaded. */
@@ -131,6 +176,7 @@ export class SavedCounts {
   /** Begins to save. */
   start(watcher: CountsWatcher): void {
     this.#gossipLines = [];
+    this.clock.endLoad();
     this.#watcher = watcher;
     this.#startMs = this.#options.timers.now();
     this.#report();
@@ -149,9 +195,7 @@ export class SavedCounts {
       () => this.#report(),
       async (error) => {
         // Another service has taken the name, or the file was deleted to make room.
-        const isGone =
-          error.code === "EEXIST" || (await this.#file?.isDeleted().catch(() => false));
-        if (isGone) this.#isFileGone = true;
+        if (error.code === "EEXIST" || (await this.#file?.isGone())) this.#fileIsGone();
         this.#report(error);
       },
     ),
@@ -183,7 +227,7 @@ export class SavedCounts {
 
   readonly #hold = withoutOverlap(async () => {
     try {
-      if (await this.#folder.hold(this.#watcher?.isStopping() ?? false)) this.#isFileGone = true;
+      if (await this.#folder.hold(this.#watcher?.isStopping() ?? false)) this.#fileIsGone();
       this.#hasHoldFailed = false;
     } catch (error) {
       this.#hasHoldFailed = true;
@@ -191,18 +235,33 @@ export class SavedCounts {
     }
   });
 
+  #fileIsGone(): void {
+    if (!this.#isFileGone)
+      this.#options.logger.warn(
+        { folder: this.#folder.path },
+        "the files of counts were deleted or replaced; writing them again. To restore a backup, stop the service first",
+      );
+    this.#isFileGone = true;
+  }
+
+  /** Records the files that the next start will load. */
+  async #list(paths: readonly string[]): Promise<void> {
+    this.#folder.setFiles(paths);
+    while (!this.#folder.hasWrittenFiles) await this.#hold();
+  }
+
   /** Each call to the disk takes a tick of the event loop, which is long under overload. So it makes few in a row. */
   async #write(): Promise<void> {
     if (this.#hasHoldFailed) await this.#hold();
     const file = await this.#currentFile();
     // The changes take turns with the snapshot, so that a crash during a long one loses no more.
     do {
+      const isGone = file.isGone();
       await this.#writeChanges(file);
       const endMs = this.#options.timers.now() + SAVE_EVERY_MS / 2;
       while (this.#snapshot && this.#options.timers.now() < endMs) await this.#writeSnapshot(file);
-      const isDeleted = file.isDeleted();
-      await this.#pauseFor(Promise.all([isDeleted, file.recordSize()]));
-      if (await isDeleted) this.#isFileGone = true;
+      if (await isGone) this.#fileIsGone();
+      else await this.#pauseFor(file.recordSave(this.clock.stamp()));
     } while (this.#snapshot && !this.#isFileGone);
   }
 
@@ -238,6 +297,7 @@ export class SavedCounts {
     await this.#replacing;
     await this.#hold();
     const { paths, next } = await listFiles(this.#folder.path);
+    await this.#list([...paths, next]);
     const file = new CountsFile(next);
     // A service that began without files has no earlier counts, so a crash during its first snapshot damages nothing.
     if (paths.length === 0 && this.#file === undefined) file.add(SNAPSHOT_END);
@@ -306,10 +366,12 @@ export class SavedCounts {
     await this.#hold();
     if (this.#isFileGone) return;
     const { paths } = await listFiles(this.#folder.path);
-    for (const path of paths.slice(0, Math.max(paths.indexOf(file.path), 0))) {
+    const earlier = paths.slice(0, Math.max(paths.indexOf(file.path), 0));
+    for (const path of earlier) {
       const isDamaged = this.#faults.has(path) || this.#faults.has(this.#folder.path);
       await (isDamaged ? rename(path, `${path}.damaged`) : rm(path));
     }
+    this.#folder.dropFiles(earlier);
   }
 
   #report(failure?: unknown): void {
@@ -319,6 +381,7 @@ export class SavedCounts {
       const rest = "the rest is loaded, and the file gets the ending .damaged";
       return `some counts may be lost, because ${path} is damaged (${fault}); ${rest}`;
     });
+    if (isRecent && this.clock.problem) problems.push(this.clock.problem);
     if (failure !== undefined) {
       const reason = (failure as NodeJS.ErrnoException).code ?? messageOf(failure);
       problems.unshift(

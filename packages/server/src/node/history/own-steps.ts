@@ -1,5 +1,6 @@
 // Where a node without Redis keeps its steps: one file for each, or its memory if it has no file of changes either.
 
+import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { namesIn } from "../../base/names-in.ts";
@@ -30,14 +31,24 @@ export function stepsInMemory(isExpired: IsExpired): StepStore {
   };
 }
 
-/** Nodes that share the directory may lose a write if they rename at the same moment, but never mix up steps. */
-export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore {
+/**
+ * Nodes that share the directory may lose a write if they rename at the same moment, but never mix up steps.
+ * @param lost called if the directory was deleted. No copy of its steps is in memory.
+ */
+export function stepsInFiles(
+  directory: string,
+  isExpired: IsExpired,
+  lost?: () => void,
+): StepStore {
+  let hasExisted = existsSync(directory);
   const writer = drawBytes(4).toString("hex");
   const read = (name: string) => readFile(join(directory, name), "utf8").catch(ignoring("ENOENT"));
   return {
     get: (names) => Promise.all(names.map(read)),
     async swap(name, { before, after }) {
-      if (before === null) await mkdir(directory, 0o700).catch(ignoring("EEXIST"));
+      const created = before === null && (await mkdir(directory, { recursive: true, mode: 0o700 }));
+      if (created && hasExisted) lost?.();
+      hasExisted = true;
       // A draft that a crash leaves expires with its step.
       const draft = join(directory, `${name}.${writer}`);
       await writeFile(draft, after, { mode: 0o600 });

@@ -39,7 +39,11 @@ export class MemoryDisk {
       readdir: (path: string) => this.#call(path, () => this.namesIn(path)),
       readFile: (path: string) => this.#call(path, () => this.#find(path).content),
       stat: (path: string) =>
-        this.#call(path, () => ({ size: this.#find(path).content.length, mtimeMs: 1 })),
+        this.#call(path, () => ({
+          size: this.#find(path).content.length,
+          mtimeMs: 1,
+          ino: this.#find(path),
+        })),
       writeFile: (path: string, content: string) =>
         this.#call(path, () => files.set(path, { content, synced: content })),
       rm: (path: string) => this.#change(path, () => files.delete(path)),
@@ -80,7 +84,7 @@ export class MemoryDisk {
   }
 
   async #open(path: string, flags: string | undefined) {
-    if (flags === "wx") {
+    if (flags === "wx+") {
       await this.#change(path, () => {
         if (this.#files.has(path)) throw errorOf("EEXIST");
         this.#files.set(path, { content: "", synced: "" });
@@ -94,8 +98,11 @@ export class MemoryDisk {
       return { bytesWritten: bytes.length };
     };
     return {
-      async read(buffer: Buffer, { offset }: { offset: number }) {
-        const bytesRead = buffer.write(file.content.slice(cursor), offset, "latin1");
+      async read(
+        buffer: Buffer,
+        { offset, position = cursor }: { offset: number; position?: number },
+      ) {
+        const bytesRead = buffer.write(file.content.slice(position), offset, "latin1");
         cursor += bytesRead;
         return { bytesRead };
       },
@@ -111,7 +118,7 @@ export class MemoryDisk {
         this.#change(path, () => {
           file.synced = file.content;
         }),
-      stat: () => this.#call(path, () => ({ nlink: Number(this.#files.get(path) === file) })),
+      stat: () => this.#call(path, () => ({ ino: file })),
       async close() {},
     };
   }

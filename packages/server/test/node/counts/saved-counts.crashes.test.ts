@@ -185,7 +185,8 @@ class CrashHistory {
         assertAtLeast(moment.counts, loaded, `${place}, counts are invented`);
         if (kind === "crashed")
           assert.equal(
-            problems.length > 0,
+            // These histories do set the clock back.
+            problems.some((problem) => !problem.startsWith("the clock showed")),
             this.#disk.hasCutLine(directory),
             `${place}, the report is [${problems}]`,
           );

@@ -1,7 +1,7 @@
 // Real processes of the service keep their counts over a restart.
 
 import assert from "node:assert/strict";
-import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
@@ -16,12 +16,27 @@ const policies = (limit: number, window = "36500d") => `policies:
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
 `;
 
-async function serve(context: TestContext, directory: string, yaml: string, port = 0) {
+/** Options of Node for a date that is some days after 15 June 2027. SIGUSR2 corrects it. */
+const wrongBy = (days: number) => [
+  `--import=data:text/javascript,let days = ${days}; const { now } = Date;
+  Date.now = () => now() + ${TO_JUNE_MS} + days * 864e5; process.on("SIGUSR2", () => { days = 0; });`,
+];
+const TO_JUNE_MS = Date.UTC(2027, 5, 15) - Date.now();
+
+async function serve(
+  context: TestContext,
+  directory: string,
+  yaml: string,
+  { port = 0, days = 0 } = {},
+) {
   writeFileSync(
     join(directory, "tidegate.yaml"),
     `ports: { http: ${port}, grpc: 0, admin: 0 }\n${yaml}`,
   );
-  const { child, ended, stdout, stderr } = start(["serve", "--banner"], { directory });
+  const { child, ended, stdout, stderr } = start(["serve", "--banner"], {
+    directory,
+    nodeOptions: wrongBy(days),
+  });
   const stop = (signal: NodeJS.Signals) => {
     child.kill(signal);
     return ended;
@@ -34,15 +49,16 @@ async function serve(context: TestContext, directory: string, yaml: string, port
   const take = async (cost: number, more = {}) =>
     (await call("check", { policy: "quota", key: "ann", cost, ...more })).remaining;
   const admin = createHttpClient(Number(/Admin +http:.*:(\d+)/.exec(stdout())![1]));
-  const block = async (key: string) => {
-    const body = { key, blocked: true, reason: "a test" };
+  const block = async (key: string, until?: string) => {
+    const body = { key, until, blocked: true, reason: "a test" };
     assert.equal((await admin("PUT", "/admin/v1/policies/quota/overrides", body)).status, 200);
   };
   const blocked = async () => {
     const { json } = await admin("GET", "/admin/v1/policies/quota/overrides");
     return (json as { overrides: { key: string }[] }).overrides.map(({ key }) => key).join("");
   };
-  return { banner: stdout(), log: stderr, stop, call, take, block, blocked };
+  const correctDate = () => child.kill("SIGUSR2");
+  return { banner: stdout(), log: stderr, correctDate, stop, call, take, block, blocked };
 }
 
 test("counts, ids and permits outlast a stop, a kill, and a change of the limit", async (t) => {
@@ -73,7 +89,7 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
 test("services in one directory find their own counts, blocks and history again", async (t) => {
   const directory = temporaryFolder("admin");
   const ports = [await freePort(), await freePort()];
-  const open = (at: number) => serve(t, directory, policies(1_000), ports[at]);
+  const open = (at: number) => serve(t, directory, policies(1_000), { port: ports[at]! });
   const stopped = await open(0);
   await stopped.take(100);
   await stopped.block("a");
@@ -155,4 +171,95 @@ peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of th
     await service.take(10, { policy: "shared" });
     await service.stop("SIGTERM");
   }
+});
+
+/** Returns a function that starts a service with monthly quotas, of which 500 are left, and a block until July. */
+async function withMonthlyQuotas(context: TestContext) {
+  const directory = temporaryFolder("admin");
+  const port = await freePort();
+  const limits = "limits: [{ algorithm: calendar-window, limit: 1000, per: month }]";
+  const yaml = `policies: { quota: { ${limits} }, shared: { coordination: gossip, ${limits} } }
+peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of these peers }`;
+  async function open(days = 0) {
+    const service = await serve(context, directory, yaml, { days });
+    async function assertLeaves(cost: number, left: number) {
+      for (const policy of ["quota", "shared"]) {
+        await eventually(async () =>
+          assert.equal(await service.take(0, { policy }), left + cost, policy),
+        );
+        await service.take(cost, { policy });
+      }
+    }
+    const logs = (text: RegExp) => eventually(() => assert.match(service.log(), text));
+    return { ...service, assertLeaves, logs };
+  }
+  const first = await open();
+  await first.assertLeaves(500, 500);
+  await first.block("a", "2027-07-01T00:00:00Z");
+  await first.stop("SIGTERM");
+  return { open, data: join(directory, "tidegate.data") };
+}
+
+for (const correction of ["while the service runs", "between two runs"]) {
+  test(`a date that is too early, and is corrected ${correction}, frees no units`, async (t) => {
+    const { open } = await withMonthlyQuotas(t);
+    for (const left of [490, 480]) {
+      const early = await open(-60);
+      await early.assertLeaves(10, left);
+      if (left === 480 && correction === "while the service runs") {
+        early.correctDate();
+        await early.logs(/the problem has ended/);
+        await early.assertLeaves(0, left);
+      }
+      await early.logs(/the clock showed 2027-04-16.* saved at 2027-06-15/);
+      await early.stop("SIGTERM");
+    }
+    const right = await open();
+    await right.assertLeaves(0, 480);
+    assert.equal(await right.blocked(), "a");
+    assert.doesNotMatch(right.log(), /the clock/);
+  });
+}
+
+test("a date that is too late is reported, and the counts before it can be restored", async (t) => {
+  const { open, data } = await withMonthlyQuotas(t);
+  const late = await open(60);
+  await late.assertLeaves(10, 990);
+  await late.logs(/saved at 2027-06-15.* the clock shows 2027-08-14.*counts\.backup/);
+  await late.stop("SIGTERM");
+  cpSync(join(data, "port-0/counts.backup"), join(data, "port-0/counts"), { recursive: true });
+  const right = await open();
+  await right.assertLeaves(0, 500);
+  assert.equal(await right.blocked(), "a");
+});
+
+test("a directory that is deleted under a service is written again", async (t) => {
+  const { open, data } = await withMonthlyQuotas(t);
+  const running = await open();
+  rmSync(data, { recursive: true, maxRetries: 10 });
+  await running.stop("SIGTERM");
+  const next = await open();
+  await next.assertLeaves(0, 500);
+  assert.equal(await next.blocked(), "a");
+  for (const name of ["counts", "changes", "history"])
+    assert.match(running.log(), new RegExp(`${name} (was|were) deleted`));
+});
+
+test("a backup that is copied over the directory restores counts and changes", async (t) => {
+  const { open, data } = await withMonthlyQuotas(t);
+  const backup = temporaryFolder("admin");
+  cpSync(data, backup, { recursive: true });
+  const later = await open();
+  await later.assertLeaves(100, 400);
+  await later.take(1, { key: "bob" });
+  await later.block("b");
+  await later.stop("SIGTERM");
+  cpSync(backup, data, { recursive: true });
+  const restored = await open();
+  await restored.assertLeaves(0, 500);
+  assert.deepEqual(
+    [await restored.take(0, { key: "bob" }), await restored.blocked()],
+    [1_000, "a"],
+  );
+  await restored.logs(/a backup .* the ending \.replaced/);
 });

@@ -13,86 +13,10 @@ import {
 import { open as openFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { createLimiter, fixedWindow, manualClock } from "tidegate";
-import { wrapStore } from "tidegate/internal";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
-import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { CountsFile, readFile } from "../../../src/node/counts/counts-file.ts";
-import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
-import { createLogLines } from "../../service-support.ts";
-
-/** Nothing is saved unless the test asks for it. Time passes only while a service waits for another. */
-function timersWith(whileWaiting: () => unknown): Timers {
-  let nowMs = 0;
-  return {
-    ...systemTimers,
-    now: () => nowMs,
-    every: () => () => undefined,
-    after(ms, work) {
-      if (ms > 1_000) return () => undefined;
-      nowMs += ms;
-      Promise.resolve(whileWaiting()).then(work);
-      return () => undefined;
-    },
-  };
-}
-
-async function open(directory: string, host = 0, whileWaiting = (): unknown => undefined) {
-  const clock = manualClock();
-  const timers = timersWith(whileWaiting);
-  const logger = createLogLines();
-  const counts = new SavedCounts({
-    directory,
-    name: `host-${host}`,
-    maxBytes: 2 ** 27,
-    clock,
-    timers,
-    logger,
-  });
-  await counts.load();
-  const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
-  const limiter = createLimiter({
-    policies: { api: { limits } },
-    store: wrapStore(counts.store),
-    clock,
-  });
-  const node = {
-    problems: [] as readonly string[],
-    isStopping: false,
-    log: logger.lines,
-    save: counts.save,
-    close() {
-      node.isStopping = true;
-      return counts.close();
-    },
-    /** Ends as after a failed start. */
-    fail: () => counts.close(),
-    take: (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!,
-    used: (key: string) => 1_000 - node.take(key, 0).remaining,
-  };
-  counts.start({
-    isStopping: () => node.isStopping,
-    report(problems) {
-      node.problems = problems;
-    },
-  });
-  return node;
-}
-
-const filesOf = (directory: string) => readdirSync(join(directory, "counts")).sort();
-
-/** Returns a directory whose file has a line for each of the keys a, b and c. */
-async function withThreeKeys() {
-  const directory = temporaryFolder("admin");
-  const node = await open(directory);
-  for (const key of ["a", "b", "c"]) {
-    await node.save();
-    node.take(key, 5);
-  }
-  await node.close();
-  return { directory, file: join(directory, "counts", "1.rows") };
-}
+import { filesOf, open, withThreeKeys } from "./support.ts";
 
 test("an orderly stop loses nothing, and leaves one file that only its owner can read", async () => {
   const { directory } = await withThreeKeys();
@@ -151,6 +75,7 @@ test("a snapshot that was not finished is reported, unless the file before it is
   const crashed = temporaryFolder("admin");
   cpSync(directory, crashed, { recursive: true });
   writeFileSync(join(crashed, "counts", "1.rows"), earlier);
+  writeFileSync(join(crashed, "counts", "owner"), '{"files":["1.rows","2.rows"]}');
   const nodes = [await open(directory), await open(crashed)] as const;
   assert.match(nodes[0].problems.join(), /2\.rows is damaged \(the end of its snapshot is missing/);
   assert.deepEqual([nodes[1].problems, nodes[1].used("c")], [[], 5]);
@@ -199,7 +124,7 @@ test("a crash between the creation of a file and its first write is no damage", 
 test("a crash between a write and the record of its size is no damage", async () => {
   const file = new CountsFile(join(temporaryFolder("admin"), "1.rows"));
   await file.write();
-  await file.recordSize();
+  await file.recordSave({ savedMs: 1, latestMs: 1 });
   file.add("page");
   await file.write();
   await file.close();
@@ -327,7 +252,10 @@ test("a service that cannot start leaves no folder for the next one to choose", 
 test("a service that cannot start leaves a folder to the name that had it", async () => {
   const { directory } = await withThreeKeys();
   await (await open(directory, 1)).fail();
-  assert.equal(readFileSync(join(directory, "counts", "owner"), "utf8"), '{"name":"host-0"}');
+  assert.equal(
+    readFileSync(join(directory, "counts", "owner"), "utf8"),
+    '{"name":"host-0","files":["2.rows"]}',
+  );
 });
 
 test("a service warns if it starts without counts because they are in use", async () => {
@@ -338,18 +266,6 @@ test("a service warns if it starts without counts because they are in use", asyn
   assert.deepEqual(warnings[0], []);
   assert.match(warnings[1]![0]!.message, /starting without counts/);
   await Promise.all([first.close(), second.close()]);
-});
-
-test("a file that is deleted while it is in use is written again", async () => {
-  const directory = temporaryFolder("admin");
-  const node = await open(directory);
-  node.take("a");
-  await node.save();
-  rmSync(join(directory, "counts", "1.rows"));
-  await node.close();
-  const next = await open(directory);
-  assert.equal(next.used("a"), 1);
-  await next.close();
 });
 
 test("a service that has lost its folder while it was frozen moves to another one", async () => {
