@@ -5,7 +5,7 @@
 // Several processes may have the same path. Each appends only to a file that it has written, and deletes only files
 // whose changes it has. If the path is taken, its file is `PATH.part-ID`. A start merges all of them.
 
-import type { Stats } from "node:fs";
+import { existsSync, type Stats } from "node:fs";
 import { type FileHandle, link, mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { TidegateError } from "tidegate";
@@ -21,6 +21,8 @@ const MAX_READS = 10;
 
 export class ChangeFile {
   readonly #path: string;
+  /** A folder that was missing from the start is not created: it may be a volume that is not mounted. */
+  readonly #hadFolder: boolean;
   readonly #rewritten: (() => void) | undefined;
   /** By path: the state of each file whose changes the log has. After a save, that is only its own. */
   #stamps = new Map<string, string>();
@@ -34,6 +36,7 @@ export class ChangeFile {
   constructor(path: string, rewritten?: () => void) {
     this.#rewritten = rewritten;
     this.#path = path;
+    this.#hadFolder = existsSync(dirname(path));
   }
 
   /**
@@ -119,8 +122,7 @@ export class ChangeFile {
     const part = this.#newPath("part");
     let stamp: string;
     try {
-      // If this fails, the write has the more useful error.
-      await mkdir(dirname(draft), { recursive: true, mode: 0o700 }).catch(() => undefined);
+      if (this.#hadFolder) await mkdir(dirname(draft), { recursive: true, mode: 0o700 });
       stamp = await writeLines(draft, undefined, `${startOf(0)}${head.slice(1)}\n`, changes);
       await rename(draft, part);
     } catch (cause) {

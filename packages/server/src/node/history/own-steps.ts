@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { namesIn } from "../../base/names-in.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { StepStore } from "../cluster/cluster.ts";
@@ -40,13 +40,16 @@ export function stepsInFiles(
   isExpired: IsExpired,
   lost?: () => void,
 ): StepStore {
+  // The folder above is created again only if it was there at the start, as for the file of changes.
+  const options = { recursive: existsSync(dirname(directory)), mode: 0o700 };
   let hasExisted = existsSync(directory);
   const writer = drawBytes(4).toString("hex");
   const read = (name: string) => readFile(join(directory, name), "utf8").catch(ignoring("ENOENT"));
   return {
     get: (names) => Promise.all(names.map(read)),
     async swap(name, { before, after }) {
-      const created = before === null && (await mkdir(directory, { recursive: true, mode: 0o700 }));
+      const created =
+        before === null && (await mkdir(directory, options).catch(ignoring("EEXIST")));
       if (created && hasExisted) lost?.();
       hasExisted = true;
       // A draft that a crash leaves expires with its step.
