@@ -3,6 +3,7 @@
 
 import { delimiter, join } from "node:path";
 import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
+import { DEBIAN_BIN, downloadPrograms, findOnPath } from "./programs/debian-programs.mjs";
 import { installEsbuild, installPeers } from "./programs/peers.mjs";
 import { ENVOY, installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
@@ -32,9 +33,14 @@ if (names.some((name) => name.startsWith("quota") || ["proxies", "adaptive"].inc
   process.env.PYTHONPATH = pythonDirectory(ENVOY);
   process.env.PATH = [join(pythonDirectory(ENVOY), "bin"), process.env.PATH].join(delimiter);
 }
-if (names.includes("databases")) {
+if (names.some((name) => name.startsWith("database"))) {
   const problem = installCondaProgram(POSTGRES);
   if (problem !== undefined) throw new Error(`PostgreSQL could not be installed: ${problem}.`);
   process.env.PATH = [condaDirectory(POSTGRES), process.env.PATH].join(delimiter);
+}
+if (names.includes("database-load") && findOnPath("pgbouncer") === undefined) {
+  const problem = downloadPrograms({ pgbouncer: "pgbouncer" });
+  if (problem !== undefined) throw new Error(`PgBouncer could not be installed: ${problem}.`);
+  process.env.PATH = [DEBIAN_BIN, process.env.PATH].join(delimiter);
 }
 runWithRedis("bench/src/main.ts", "The benchmarks");

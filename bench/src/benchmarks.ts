@@ -9,6 +9,7 @@ import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
+import { databaseLoadBenchmark } from "./databases/load.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { fairShareBenchmark } from "./fair-share/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
@@ -54,6 +55,7 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   rareKeysBenchmark,
   fairShareBenchmark,
   databasesBenchmark,
+  databaseLoadBenchmark,
   overridesBenchmark,
   gossipBenchmark,
   quotaBenchmark,

@@ -6,6 +6,7 @@ import type { Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { STEPS } from "../../packages/tidegate/src/stores/guarded/timeout.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
+import { InRows } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
 
 /** The longest timeout, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;
@@ -27,7 +28,11 @@ export function extendTimeouts(): () => void {
   ScriptCalls.prototype.requireTime = function (call) {
     requireTime.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
   };
+  // So is the time for which a call may wait for a locked row.
+  const { patienceMs } = InRows.prototype;
+  InRows.prototype.patienceMs = (call) => extend(patienceMs(call));
   return () => {
+    Object.assign(InRows.prototype, { patienceMs });
     Object.assign(systemTimer, { after });
     Object.assign(ScriptCalls.prototype, { requireTime });
   };

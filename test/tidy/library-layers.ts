@@ -77,7 +77,7 @@ export const LAYERS: readonly Layer[] = [
       "stores/share-store.ts",
       "stores/guarded/timeout.ts",
     ],
-    packages: ["node:"],
+    packages: ["node:", "pg"],
   },
   {
     files: ["stores/share-store.ts"],

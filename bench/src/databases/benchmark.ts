@@ -24,7 +24,7 @@ const LOADS = [
 
 const HOW = {
   PostgreSQL:
-    "One process with a pool of 10. The server is on the same machine, and commits wait for the disk.",
+    "One process; rate-limiter-flexible has a pool of 10. The server is local, and commits wait for the disk.",
   SQLite: "One process. Both use `node:sqlite` with a write-ahead log and `synchronous = NORMAL`.",
 };
 

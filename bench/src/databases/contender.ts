@@ -24,7 +24,9 @@ extendTimeouts();
 
 function withTidegate(limit: Limit): Send {
   const limiter = createLimiter({
-    store: pool ? postgresStore({ pool }) : sqliteStore({ directory: join(address, policy) }),
+    store: pool
+      ? postgresStore({ url: address })
+      : sqliteStore({ directory: join(address, policy) }),
     coordination: name.includes("hybrid") ? "hybrid" : "central",
     policies: patient({ [policy]: { limits: [limit] } }),
   });

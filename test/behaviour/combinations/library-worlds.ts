@@ -3,7 +3,9 @@
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
 import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
-import { type RowDatabase, sqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
+import { sqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
   createManualTimer,
@@ -101,10 +103,10 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
       close: () => database.close?.(),
       transact(transaction) {
         const { work } = transaction;
-        transaction.work = (texts) => {
-          const done = work(texts, clock.now());
-          // Pings and announcements are no counts.
-          writes += done.changes.filter(({ name }) => name.includes(":")).length;
+        transaction.work = (texts, _now, skipped) => {
+          const done = work(texts, clock.now(), skipped);
+          // Pings, announcements and marks are no counts.
+          writes += done.changes.filter(({ name }) => /^[kcrw]:/.test(name)).length;
           // PostgreSQL would delete rows by its own clock.
           return database.name === "SQLite" ? done : { ...done, sweep: 0 };
         };

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "tidegate";
-import { InRows, type RowDatabase } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
+import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { askFor } from "../../support/account.ts";
 import { withEdges, withSomeEdges } from "../../support/edges.ts";
 import { FAIR_SHARES } from "../../support/fair-share-histories.ts";
@@ -37,7 +38,10 @@ function withoutSweep(database: () => RowDatabase, clock: Clock): RowDatabase {
     timeoutMs: 1_000,
     transact(transaction) {
       const { work } = transaction;
-      transaction.work = (texts) => ({ ...work(texts, clock.now()), sweep: 0 });
+      transaction.work = (texts, _now, skipped) => ({
+        ...work(texts, clock.now(), skipped),
+        sweep: 0,
+      });
       return database().transact(transaction);
     },
   };

@@ -15,8 +15,8 @@ import { onlyLong } from "../../support/size.ts";
 
 extendTimeouts();
 
-const LOST = "TIDEGATE_REDIS_LOST_DATA";
-const UNSAVED = "TIDEGATE_REDIS_NOT_PERSISTENT";
+const LOST = "TIDEGATE_STORE_LOST_DATA";
+const UNSAVED = "TIDEGATE_STORE_NOT_PERSISTENT";
 const MARK = "t:{ping}:mark";
 const limitsOf = (window: string) => [fixedWindow({ limit: 9, window })];
 

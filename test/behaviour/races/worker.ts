@@ -24,10 +24,7 @@ const endings = new Map<string, () => void>();
 
 async function openStore(url: string): Promise<Store> {
   if (url.startsWith("redis")) return redisStore({ url });
-  if (url.startsWith("postgres")) {
-    const { createPool } = await import("../../support/postgres-server.ts");
-    return (await import("tidegate/postgres")).postgresStore({ pool: createPool(url) });
-  }
+  if (url.startsWith("postgres")) return (await import("tidegate/postgres")).postgresStore({ url });
   return (await import("tidegate/sqlite")).sqliteStore({ directory: url });
 }
 

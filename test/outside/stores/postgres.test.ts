@@ -15,7 +15,7 @@ import {
 } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { extendTimeouts } from "../../support/patient.ts";
-import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
+import { startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
 import { SEED } from "../../support/seed.ts";
 import { isRelease } from "../../support/size.ts";
 
@@ -31,24 +31,28 @@ const server = await startPostgres([
 const bouncer = await startPgBouncer(server);
 await server.query(`CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0`);
 await server.query(postgresSchema());
-const [direct, pooled] = [createPool(server.url), createPool(bouncer.url)];
-const latin = createPool(server.url.replace(/postgres$/, "latin"));
+const latin = server.url.replace(/postgres$/, "latin");
 after(async () => {
-  await Promise.all([direct, pooled, latin].map((pool) => pool.end()));
   await bouncer.stop();
   await server.stop();
 });
-const clear = () => direct.query("DELETE FROM tidegate_counts");
+const clear = () => server.query("DELETE FROM tidegate.counts");
 
-for (const [name, pool] of Object.entries({ "in Latin-1": latin, "behind PgBouncer": pooled })) {
-  const createStore = () => unwrapStore(postgresStore({ pool, table: "public.order" }));
+for (const [name, url] of Object.entries({
+  "in Latin-1": latin,
+  "behind PgBouncer": bouncer.url,
+})) {
+  // The contract keeps more stores open than the server has connections.
+  const stores = Array.from({ length: 8 }, () => postgresStore({ url, table: "public.order" }));
+  let created = 0;
+  const createStore = () => unwrapStore(stores[created++ % stores.length]!);
   const open = async () => ({ createStore, close: async () => {} });
   storeContract(`PostgreSQL ${name}`, open, { skip: false });
 }
 
 async function openEmpty() {
   await clear();
-  return new InPostgres(direct, "tidegate_counts");
+  return new InPostgres({ connectionString: server.url }, "tidegate.counts");
 }
 
 equalsMemory(HISTORIES, onDatabase(openEmpty));

@@ -198,7 +198,7 @@ for (const proxy of [envoy, twemproxy]) {
     await redis.client.multi().flushall().script("FLUSH").exec();
     await eventually(async () => {
       await checkEach();
-      assert.equal(limiter.warnings[0]?.code, "TIDEGATE_REDIS_LOST_DATA");
+      assert.equal(limiter.warnings[0]?.code, "TIDEGATE_STORE_LOST_DATA");
     });
   });
 

@@ -15,7 +15,8 @@ const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
   message:
     'More calls arrive than can be decided within their timeout. Some are denied with the source "overload", those ' +
-    "of the busiest keys first. Make fewer calls at once, or raise the timeout.",
+    "of the busiest keys first. Make fewer calls at once, or raise the timeout. In a database, the row of a key may " +
+    'also be locked: if many processes share the key, use the coordination "hybrid".',
 };
 
 const MESSAGES = {

@@ -3,6 +3,7 @@
 
 import { OVERLOADED } from "../../errors.ts";
 import type { Thenable } from "../../ports/eventual.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
 import { type CallKind, type Load, PendingCall, STEPS, type Timeout } from "./timeout.ts";
 
 /** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
@@ -45,6 +46,7 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
 }
 
 export interface CallQueueOptions {
+  readonly store?: Pick<StoreProtocol, "busyAnswers">;
   /** The shortest timeout of all calls to the store: calls with longer ones must not make these late. */
   shortestTimeoutMs(): number;
   /** Called for each call that is shed. */
@@ -61,8 +63,8 @@ interface Waiting {
 
 /** The calls to one server. */
 export class CallQueue implements Load {
-  busyAnswers = 0;
   readonly #options: CallQueueOptions;
+  #busyAnswers = 0;
   /** Sum of the weights of the calls that were sent, and are not over. */
   #inFlight = 0;
   #waiting: Waiting[] = [];
@@ -73,6 +75,10 @@ export class CallQueue implements Load {
 
   constructor(options: CallQueueOptions) {
     this.#options = options;
+  }
+
+  get busyAnswers(): number {
+    return this.#busyAnswers + (this.#options.store?.busyAnswers ?? 0);
   }
 
   get #maxInFlight(): number {
@@ -131,7 +137,7 @@ export class CallQueue implements Load {
   ended(weight: number, isAnswered: boolean): void {
     this.#isBurstOver = this.isFull;
     // With a long timeout, a burst may be too much for the store before the queue is full.
-    if (isAnswered && (this.#isBurstOver || this.#inFlight >= IN_FLIGHT)) this.busyAnswers += 1;
+    if (isAnswered && (this.#isBurstOver || this.#inFlight >= IN_FLIGHT)) this.#busyAnswers += 1;
     if (this.#burst.size > 0) this.#burst.clear();
     this.#inFlight -= weight;
     if (this.#waiting.length === 0) return;

@@ -50,7 +50,10 @@ const WARN_EVERY_US = 60_000_000;
 const MAX_CIRCUITS = 10_000;
 
 export interface CircuitOptions extends Timing {
-  readonly store: Pick<StoreProtocol, "ping" | "nodeOf" | "connecting" | "isServerless">;
+  readonly store: Pick<
+    StoreProtocol,
+    "ping" | "nodeOf" | "connecting" | "isServerless" | "busyAnswers"
+  >;
   readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
   /** Of all calls to the store. Default: the timeout of the circuit. */
@@ -109,8 +112,8 @@ export class Circuit implements ResultCounter {
   }
 
   #createQueue(): CallQueue {
-    const { shortestTimeoutMs = () => this.timeoutMs, telemetry } = this.#options;
-    return new CallQueue({ shortestTimeoutMs, shed: () => telemetry?.shed?.() });
+    const { shortestTimeoutMs = () => this.timeoutMs, store, telemetry } = this.#options;
+    return new CallQueue({ store, shortestTimeoutMs, shed: () => telemetry?.shed?.() });
   }
 
   /** Separates the next call from all earlier ones: they share neither a timer nor a queue. */

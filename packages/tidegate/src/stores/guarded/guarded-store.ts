@@ -119,6 +119,7 @@ export class GuardedStore implements StoreProtocol {
     cost: number,
     consume: boolean,
   ): Decision | Promise<Decision> {
+    this.#nodes.wake();
     const circuit = this.#circuits.of(policy, key);
     const check = { policy, key, cost, consume, circuit };
     const known = this.#decideKnown(check, circuit.state !== "closed");
@@ -165,6 +166,7 @@ export class GuardedStore implements StoreProtocol {
   };
 
   run(command: Command): Outcome | Promise<Outcome> {
+    this.#nodes.wake();
     switch (command.kind) {
       case "take":
         return this.#take(command);

@@ -21,6 +21,9 @@ const CERTAIN_ANSWERS = 4;
 /** How long an answer is valid after its request was sent. Other nodes count this one for more than twice as long. */
 const FRESH_US = 2_000_000;
 
+/** Announcements after the last call, if the store has `restsWhenIdle`. */
+const IDLE_ANNOUNCEMENTS = 6;
+
 export interface LiveNodesOptions extends Timing {
   readonly store: StoreProtocol;
   /** Unique ID of this limiter. */
@@ -54,6 +57,9 @@ export class LiveNodes {
   #announcement: TimedCall<number> | undefined;
   #started = false;
   #stopped = false;
+  /** Announcements since the last call. */
+  #sinceCall = 0;
+  #isResting = false;
 
   constructor(options: LiveNodesOptions) {
     this.#options = options;
@@ -79,12 +85,21 @@ export class LiveNodes {
     void this.#announce();
   }
 
+  /** Call it with each call of the limiter. A node that has rested joins like a new one, but with its last count. */
+  wake(): void {
+    this.#sinceCall = 0;
+    if (!this.#isResting || this.#stopped) return;
+    this.#isResting = false;
+    this.#lower = [];
+    void this.#announce();
+  }
+
   /** Announces that this node leaves, without waiting for an answer. */
   stop(): void {
     this.#stopped = true;
     this.#cancelNext?.();
     this.#announcement?.end(new Error("the limiter was closed"));
-    if (!this.#started || this.#options.isDown()) return;
+    if (!this.#started || this.#isResting || this.#options.isDown()) return;
     const { store, id } = this.#options;
     // If this fails, the other nodes stop counting this one after GONE_MS.
     store.announce!(id, 0).catch(() => undefined);
@@ -111,7 +126,9 @@ export class LiveNodes {
       this.#lower = [];
       this.#answered = 0;
     }
-    if (this.#stopped) return;
+    this.#sinceCall += 1;
+    this.#isResting = store.restsWhenIdle === true && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
+    if (this.#stopped || this.#isResting) return;
     const delayMs = Math.ceil(ANNOUNCE_MS * (0.75 + 0.25 * random.next()));
     this.#cancelNext = timer.after(delayMs, () => void this.#announce());
   }

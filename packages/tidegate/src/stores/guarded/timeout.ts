@@ -1,7 +1,7 @@
 // Timeouts of calls to a store. Many calls can share a timeout: those that begin in one tick of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
-import { isUnavailable, reasonOf } from "../../errors.ts";
+import { isUnavailable, OVERLOADED, reasonOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
@@ -225,7 +225,8 @@ export class PendingCall<Request, Answer> {
 
   /** Ends the call after an error. If the store is unavailable, the fallback answers. */
   reject(error: unknown): void {
-    if (isUnavailable(error)) {
+    if (error === OVERLOADED && this.#load !== undefined) this.giveUp(OVERLOADED, true);
+    else if (isUnavailable(error)) {
       if (this.isOver) this.#timeout.counter?.report(error, true);
       this.giveUp(error);
     } else if (!this.isOver) {

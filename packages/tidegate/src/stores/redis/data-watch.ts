@@ -33,7 +33,7 @@ local info = redis.pcall('INFO', 'stats')
 return type(info) == 'string' and string.match(info, 'evicted_keys:(%d+)') or 0`;
 
 const LOST: Warning = {
-  code: "TIDEGATE_REDIS_LOST_DATA",
+  code: "TIDEGATE_STORE_LOST_DATA",
   message:
     "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. Keys that have lost their " +
     "counts are allowed again. Set appendonly yes and maxmemory-policy noeviction in Redis.",
@@ -116,7 +116,7 @@ export class DataWatch {
     const message =
       `Redis has appendonly no, but the counts of policy ${this.#long} last a day or more. A restart of Redis can ` +
       "lose all that was counted since its last snapshot. Set appendonly yes in Redis.";
-    warn({ code: "TIDEGATE_REDIS_NOT_PERSISTENT", message });
+    warn({ code: "TIDEGATE_STORE_NOT_PERSISTENT", message });
   }
 
   async #isLost(key: string, at: number): Promise<boolean> {

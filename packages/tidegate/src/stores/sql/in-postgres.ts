@@ -1,272 +1,252 @@
-// Transactions in PostgreSQL, in two round trips: lock and read, then write and commit. Each is one string of several
-// statements. They leave no state in the session, so a pooler may pass each transaction to another one.
+// Transactions in PostgreSQL, on one connection and in two round trips: lock and read, then write and commit.
+// See docs/decisions/0100-a-guest-in-the-database.md.
 
+import pg from "pg";
 import { messageOf } from "../../errors.ts";
-import type { RowChange } from "../rows/row-batch.ts";
-import type { RowDatabase, RowTransaction } from "./sql-store.ts";
+import { createSystemId } from "../../runtime/system.ts";
+import { PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
+import {
+  BEGIN,
+  PostgresTable,
+  READ_CLOCK,
+  ROLLBACK,
+  SET_UP,
+  setUpLocks,
+} from "./postgres-statements.ts";
+import type { RowDatabase, RowTransaction } from "./row-database.ts";
 
-/** The part of a `Pool` of the package `pg` that the store uses. */
-export interface PostgresPool {
-  /** The number of its connections. */
-  readonly totalCount: number;
-  /** Returns a connection for the use of the store alone. */
-  connect(): Promise<PostgresClient>;
-}
-
-/** A connection of the pool. */
-export interface PostgresClient {
-  /** Runs statements, and returns the result of each. */
-  query(text: string): Promise<unknown>;
-  /** Returns the connection to the pool, or closes it. */
-  release(closes?: boolean): void;
-  /** Adds a listener for the end of the connection. */
-  on(event: "error", listener: (error: Error) => void): unknown;
-  /** Removes it. */
-  removeListener(event: "error", listener: (error: Error) => void): unknown;
-}
-
-interface PostgresResult {
-  /** Each line has the name of a row, a tab and its text. */
-  readonly rows: readonly { readonly lines: string | null; readonly time: string }[];
-}
-
-/** The rows that exist, by name, and the database's time in microseconds. */
+/** The arguments of a transaction's `work`. */
 interface RowsRead {
   readonly stored: Map<string, string>;
   readonly now: number;
+  readonly skipped: Set<string>;
 }
+
+/** An idle connection would keep some hosted databases awake. */
+const POOL = {
+  max: 1,
+  min: 0,
+  connectionTimeoutMillis: 2_000,
+  idleTimeoutMillis: 60_000,
+  allowExitOnIdle: true,
+  pipeline: false,
+};
 
 /** The server takes the locks from a node that is silent for this long. It doubles for a node that is only slow. */
 const LEAST_HOLD_MS = 100;
 const MOST_HOLD_MS = 1_000;
-/** The server may not notice that the store has given up, as while it waits for a lock. */
-const STATEMENT_MS = 5_000;
-
-/** In microseconds. Not now(): that is the time before the wait for the locks. */
-const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint AS time";
-/** Only a damaged row has a line break. */
-const LINE = "name || E'\\t' || replace(state, E'\\n', ' ')";
-const ONE_LINE = `${LINE} AS lines, ${CLOCK}`;
-const ALL_LINES = `string_agg(${LINE}, E'\\n') AS lines, ${CLOCK}`;
-/** Up to this many rows, the time goes into planning the statements. Beyond it, into the rows. */
-const FEW_ROWS = 8;
-/** After this many transactions that found all their rows, the next one expects that too. */
+/** After this many transactions that found and locked all their rows, the next one expects that too. */
 const EXPECTS_AFTER = 4;
 
 const NO_TABLE = "42P01";
 const NO_PERMISSION = "42501";
+const READ_ONLY = "25006";
 const HELD_TOO_LONG = "25P03";
+const TIMED_OUT = "57014";
 
-export function schemaOf(table: string): string {
-  return `CREATE TABLE IF NOT EXISTS ${quoted(table)} (
-  name text COLLATE "C" PRIMARY KEY,
-  state text NOT NULL,
-  expires bigint NOT NULL
-) WITH (fillfactor = 50);
-CREATE INDEX IF NOT EXISTS "${table.split(".").at(-1)}_expires" ON ${quoted(table)} (expires);`;
-}
+const REMEDIES: Readonly<Record<string, string>> = {
+  [READ_ONLY]: "the url must lead to the primary, and the role must be allowed to write",
+  [TIMED_OUT]: "check in pg_locks whether another session has locked the table",
+  "28P01": "check the user and the password in the url",
+  "53100": "give the database more room on its disk",
+  "53300": "each process needs one connection; raise max_connections, or use a pooler",
+};
 
 export class InPostgres implements RowDatabase {
   readonly name = "PostgreSQL";
   readonly timeoutMs = 250;
-  readonly #pool: PostgresPool;
-  readonly #table: string;
+  persistenceRemedy: string | undefined;
+  readonly #config: pg.ClientConfig;
+  readonly #table: PostgresTable;
+  /** A comment in the statements that write, by which this store finds its own session in pg_stat_activity. */
+  readonly #tag = `/* tidegate ${createSystemId()} */`;
+  #pool: pg.Pool | undefined;
+  #hasTable = false;
+  /** Whether a commit got no answer, so that the server may still be working on it. */
+  #hasAbandoned = false;
   #holdMs = LEAST_HOLD_MS;
   /** Of the last row written. If a new row is inserted with its final expiry, its update leaves the indexes alone. */
   #expires = 0;
-  /** Number of transactions since one had to lock a missing row. */
+  /** Number of transactions since one has missed or skipped a row. */
   #sinceMissing = 0;
-  /** The request for a connection. The next transaction takes it over, so an outage never fills the pool. */
-  #connecting: Promise<PostgresClient> | undefined;
-  #newest: RowTransaction | undefined;
 
-  constructor(pool: PostgresPool, table: string) {
-    this.#pool = pool;
-    this.#table = table;
+  /** @param table with its schema. */
+  constructor(config: pg.ClientConfig, table: string) {
+    this.#config = config;
+    this.#table = new PostgresTable(table);
+  }
+
+  get isDisconnected(): boolean {
+    return !this.#pool?.totalCount;
   }
 
   /** Repeats a transaction only if it is certain that the server has committed nothing. */
   async transact(transaction: RowTransaction): Promise<void> {
-    this.#newest = transaction;
-    let creates = false;
     for (let isFirst = true; !transaction.isOver; isFirst = false) {
-      const session = await this.#open(transaction);
-      if (session === undefined) return;
+      const session = await this.#connect();
+      if (transaction.isOver) return session.end(false);
+      transaction.abort = () => session.end(true);
       try {
-        if (creates) await this.#create(session);
-        await this.#run(session, transaction);
+        if (this.#hasAbandoned) await this.#endAbandoned(session);
+        if (!this.#hasTable) await this.#prepare(session);
+        await this.#run(session, transaction, isFirst);
         this.#holdMs = Math.max(this.#holdMs - 1, LEAST_HOLD_MS);
         return session.end(false);
       } catch (error) {
-        session.end(true);
         const { code } = error as { code?: string };
-        // The server may have closed an idle connection, as in a restart.
-        const isStale = isFirst && !session.commits && !/^(?!57P|08)\d\w{4}$/.test(code ?? "");
-        if (code === HELD_TOO_LONG) this.#holdMs = Math.min(2 * this.#holdMs, MOST_HOLD_MS);
-        else if (code === NO_TABLE && !creates) creates = true;
-        else if (code === NO_PERMISSION) throw this.#lacksPermission(error);
-        else if (!isStale) throw error;
+        const isLost = await session.run(ROLLBACK).then(
+          () => false,
+          () => true,
+        );
+        // After a failover, a new connection may lead to the new primary.
+        session.end(isLost || code === READ_ONLY);
+        // The server may have closed an idle connection. The timeout of a short wait may strike outside its block.
+        const mayPass =
+          isLost || code === READ_ONLY || (code === TIMED_OUT && transaction.awaited.length > 0);
+        if (code === HELD_TOO_LONG) {
+          this.#holdMs = Math.min(2 * this.#holdMs, MOST_HOLD_MS);
+          this.#hasAbandoned = false;
+        } else if (code === NO_TABLE && this.#hasTable) this.#hasTable = false;
+        else if (!mayPass || !isFirst || session.commits) throw this.#withRemedy(error);
       }
     }
   }
 
-  /** Returns undefined if the time of the transaction is over. */
-  async #open(transaction: RowTransaction): Promise<PostgresSession | undefined> {
-    this.#connecting ??= this.#pool.connect();
-    const client = await this.#connecting.finally(() => {
-      if (transaction === this.#newest) this.#connecting = undefined;
-    });
-    if (transaction !== this.#newest) return undefined;
-    if (transaction.isOver) return void client.release();
-    const session = new PostgresSession(client);
-    transaction.abort = () => session.end(true);
-    return session;
+  close(): void {
+    void this.#pool?.end();
+    this.#pool = undefined;
   }
 
-  /** Only after the table was missed: CREATE INDEX waits for all writers, even if the index exists. */
-  async #create(session: PostgresSession): Promise<void> {
-    // IF NOT EXISTS fails if two nodes run it at once.
-    const lock = `SELECT pg_advisory_xact_lock(hashtext('tidegate ${this.#table}'))`;
-    await session.query(`${lock}; ${schemaOf(this.#table)}`).catch((error) => {
-      throw error.code === NO_PERMISSION ? this.#lacksTable(error) : error;
-    });
+  async #connect(): Promise<PostgresSession> {
+    // An error of an idle connection only removes it from the pool.
+    this.#pool ??= new pg.Pool({
+      fallback_application_name: "tidegate",
+      ...this.#config,
+      ...POOL,
+    }).on("error", () => {});
+    try {
+      return new PostgresSession(await this.#pool.connect());
+    } catch (error) {
+      throw this.#withRemedy(error);
+    }
+  }
+
+  /**
+   * No timeout ends a commit that waits for a standby or a disk, and neither does closing its connection. Each further
+   * transaction would leave one more behind, so none begins until this one has ended.
+   */
+  async #endAbandoned(session: PostgresSession): Promise<void> {
+    const sql =
+      "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state <> 'idle' AND query LIKE $1";
+    const [ended] = await session.run([sql, `%${this.#tag}`]);
+    if (ended!.length > 0)
+      throw new Error(
+        "the last commit has not ended; check the disk and the synchronous standbys of the database",
+      );
+    this.#hasAbandoned = false;
+  }
+
+  /** Creates only the missing objects. Even with IF NOT EXISTS, CREATE needs a permission, and may wait for writers. */
+  async #prepare(session: PostgresSession): Promise<void> {
+    const { name } = this.#table;
+    const [rows] = await session.run(this.#table.inspect());
+    const [schema, persistence, fsync, role] = rows![0]!;
+    if (persistence === "u") this.persistenceRemedy = `Run ALTER TABLE ${name} SET LOGGED`;
+    else if (fsync === "off") this.persistenceRemedy = "Set fsync = on";
+    if (persistence === null) {
+      const definition = this.#table.definition().slice(schema === null ? 0 : 1);
+      // IF NOT EXISTS fails if two nodes run it at once.
+      const lock: Statement = ["SELECT pg_advisory_xact_lock(hashtext('tidegate'))"];
+      const statements = definition.map((sql): Statement => [sql]);
+      await session.run(BEGIN, SET_UP, lock, ...statements, ["COMMIT"]).catch((cause) => {
+        if (cause.code !== NO_PERMISSION) throw cause;
+        const sql = `${definition.join("; ").replace(/\s+/g, " ")}; ${this.#grants(role!)};`;
+        const missing = `the table ${name} is missing, and the role cannot create it (${messageOf(cause)})`;
+        throw new Error(`${missing}; run this as another role: ${sql}`, { cause });
+      });
+    }
+    this.#hasTable = true;
   }
 
   /** Locks and reads the rows. */
-  async #read(session: PostgresSession, { names, locked }: RowTransaction): Promise<RowsRead> {
-    const table = quoted(this.#table);
-    const from = `FROM ${table} WHERE ${isOneOf(names)}`;
-    if (locked.length === 0) return session.read(`SELECT ${ALL_LINES} ${from}`);
-    let begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
-      SET LOCAL idle_in_transaction_session_timeout = ${this.#holdMs}; SET LOCAL statement_timeout = ${STATEMENT_MS}`;
-    const locksAll = names.length === locked.length;
-    const isShort = locksAll && names.length <= FEW_ROWS;
-    const hasAll = ({ stored }: RowsRead) => locked.every((name) => stored.has(name));
-    if (locksAll && this.#sinceMissing >= EXPECTS_AFTER) {
-      // It takes a fifth less of the server's time, and adds no version of a row. The outer query reads the clock after
-      // the wait for the locks. The order must be that of the upsert, even if a migration has dropped the collation.
-      const rows = `(SELECT name, state ${from} ORDER BY name COLLATE "C" FOR UPDATE) AS t`;
-      const read = await session.read(
-        `${begin}; SELECT ${isShort ? ONE_LINE : ALL_LINES} FROM ${rows}`,
-      );
+  async #read(
+    session: PostgresSession,
+    transaction: RowTransaction,
+    mayWait: boolean,
+  ): Promise<RowsRead> {
+    const { names, locked, awaited } = transaction;
+    const table = this.#table;
+    if (locked.length === 0)
+      return rowsRead(await session.run(SET_UP, table.read(names), READ_CLOCK));
+    const lock = [setUpLocks(this.#holdMs), table.lock(locked)];
+    const hasAll = ({ stored, skipped }: RowsRead) =>
+      skipped.size === 0 && locked.every((name) => stored.has(name));
+    const statements: Statement[] = [];
+    // If all rows exist and are free, that takes four statements in place of nine.
+    if (names.length === locked.length && this.#sinceMissing >= EXPECTS_AFTER) {
+      const read = rowsRead(await session.run(BEGIN, ...lock, READ_CLOCK));
       if (hasAll(read)) return read;
-      // All nodes take their locks in the order of the names. That prevents deadlocks.
-      begin = `ROLLBACK; ${begin}`;
+      statements.push(ROLLBACK);
     }
-    // A missing row is locked by inserting an empty one, which is never committed.
-    const empty = locked.toSorted().map((name) => ({ name, text: "", expires: this.#expires }));
-    const lock = `${begin}; ${upsert(table, empty)} SET state = t.state`;
-    // RETURNING spares a statement, but writes each row once more.
-    const read = await session.read(
-      isShort
-        ? `${lock} RETURNING ${ONE_LINE}`
-        : `${lock} WHERE false; SELECT ${ALL_LINES} ${from}`,
+    statements.push(...table.addMissing(locked, this.#expires), BEGIN);
+    if (mayWait && awaited.length > 0) statements.push(...table.waitFor(awaited));
+    const results = await session.run(...statements, ...lock, table.read(names), READ_CLOCK);
+    const granted = new Set(results.at(-3)!.map(([name]) => name));
+    const read = rowsRead(
+      results,
+      locked.filter((name) => !granted.has(name)),
     );
     this.#sinceMissing = hasAll(read) ? this.#sinceMissing + 1 : 0;
     return read;
   }
 
-  async #run(session: PostgresSession, transaction: RowTransaction): Promise<void> {
+  async #run(
+    session: PostgresSession,
+    transaction: RowTransaction,
+    mayWait: boolean,
+  ): Promise<void> {
     const { locked, work } = transaction;
-    const table = quoted(this.#table);
-    const { stored, now } = await this.#read(session, transaction);
-    const { changes, sweep } = work(stored, now);
+    const { stored, now, skipped } = await this.#read(session, transaction, mayWait);
+    const { changes, sweep } = work(stored, now, skipped);
+    if (locked.length === 0) return;
     for (const { name, text } of changes) stored.set(name, text);
-    if (changes.length === 0) {
-      if (locked.length > 0) await session.query("ROLLBACK");
-      return;
-    }
-    this.#expires = changes[0]!.expires;
-    const empty = locked.filter((name) => !stored.get(name));
-    const statements = [
-      `${upsert(table, changes)} SET state = excluded.state, expires = excluded.expires`,
-      empty.length > 0 && `DELETE FROM ${table} WHERE ${isOneOf(empty)}`,
-      sweep > 0 && sweepRows(table, sweep, now),
-      "COMMIT",
-    ];
+    const written = changes.filter(({ text }) => text !== "");
+    const empty = locked.filter((name) => !stored.get(name) && !skipped.has(name));
+    if (written.length === 0 && empty.length === 0) return void (await session.run(ROLLBACK));
+    this.#expires = written[0]?.expires ?? this.#expires;
+    const statements: Statement[] = [];
+    if (written.length > 0) statements.push(this.#table.write(written));
+    if (empty.length > 0) statements.push(this.#table.remove(empty));
+    if (sweep > 0) statements.push(this.#table.sweep(sweep, now));
+    statements.push(["COMMIT"]);
     session.commits = true;
-    await session.query(statements.filter(Boolean).join("; "));
+    this.#hasAbandoned = true;
+    await session.run(
+      ...statements.map(([sql, ...values]): Statement => [`${sql} ${this.#tag}`, ...values]),
+    );
+    this.#hasAbandoned = false;
   }
 
-  #lacksPermission(cause: unknown): Error {
-    const remedy = `GRANT SELECT, INSERT, UPDATE, DELETE ON ${this.#table} to the role, and USAGE on its schema`;
-    return new Error(`${messageOf(cause)}; ${remedy}`, { cause });
+  #grants(role: string): string {
+    const { schema, name } = this.#table;
+    return `GRANT USAGE ON SCHEMA ${schema} TO ${role}; GRANT SELECT, INSERT, UPDATE, DELETE ON ${name} TO ${role}`;
   }
 
-  #lacksTable(cause: unknown): Error {
-    const missing = `the table ${this.#table} is missing, and the role cannot create it (${messageOf(cause)})`;
-    return new Error(`${missing}; run the SQL of postgresSchema() as another role`, { cause });
-  }
-}
-
-/** A connection while the store has it. */
-class PostgresSession {
-  /** Whether a COMMIT may have been sent. */
-  commits = false;
-  readonly #client: PostgresClient;
-  #hasEnded = false;
-  /** Why the server has closed the connection. Without a listener, that error would end the process. */
-  #failure: Error | undefined;
-  readonly #listener = (error: Error) => {
-    this.#failure ??= error;
-  };
-
-  constructor(client: PostgresClient) {
-    this.#client = client;
-    client.on("error", this.#listener);
-  }
-
-  query(text: string): Promise<unknown> {
-    return this.#failure ? Promise.reject(this.#failure) : this.#client.query(text);
-  }
-
-  /** Runs statements. The last one must select ONE_LINE or ALL_LINES. */
-  async read(text: string): Promise<RowsRead> {
-    const { rows } = [await this.query(text)].flat().at(-1) as PostgresResult;
-    const stored = new Map<string, string>();
-    for (const line of rows.flatMap(({ lines }) => lines?.split("\n") ?? [])) {
-      const tab = line.indexOf("\t");
-      if (tab < line.length - 1) stored.set(line.slice(0, tab), line.slice(tab + 1));
-    }
-    return { stored, now: Number(rows.at(-1)?.time) };
-  }
-
-  end(closes: boolean): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.#client.release(closes);
-    if (!closes) this.#client.removeListener("error", this.#listener);
+  #withRemedy(cause: unknown): unknown {
+    // If a host has several addresses, the error of a connection has no message of its own.
+    const error = cause instanceof AggregateError ? cause.errors[0] : cause;
+    const { code = "", routine } = error as pg.DatabaseError;
+    let remedy = REMEDIES[code];
+    if (routine === "check_enable_rls")
+      remedy = `run ALTER TABLE ${this.#table.name} DISABLE ROW LEVEL SECURITY`;
+    else if (code === NO_PERMISSION) remedy = `run ${this.#grants("the role")}`;
+    return remedy === undefined ? error : new Error(`${messageOf(error)}; ${remedy}`, { cause });
   }
 }
 
-/** Returns the statement up to its SET. It finds rows by the index, whatever the statistics of the table are. */
-function upsert(table: string, rows: readonly RowChange[]): string {
-  const values =
-    rows.length <= FEW_ROWS
-      ? `VALUES ${rows.map(({ name, text, expires }) => `(${literal(name)}, ${literal(text)}, ${expires})`)}`
-      : `SELECT * FROM unnest(${arrayOf(rows.map(({ name }) => name))}, ${arrayOf(rows.map(({ text }) => text))},
-          '{${rows.map(({ expires }) => expires)}}'::bigint[])`;
-  return `INSERT INTO ${table} AS t ${values} ON CONFLICT (name) DO UPDATE`;
-}
-
-function sweepRows(table: string, most: number, now: number): string {
-  return `DELETE FROM ${table} WHERE name = ANY(ARRAY(SELECT name FROM ${table}
-    WHERE expires < ${Math.floor(now / 1_000_000)} ORDER BY expires LIMIT ${most} FOR UPDATE SKIP LOCKED))`;
-}
-
-/** For ASCII. With the E, it means the same under any `standard_conforming_strings`. */
-function literal(text: string): string {
-  return `E'${text.replace(/['\\]/g, "$&$&")}'`;
-}
-
-function arrayOf(values: readonly string[]): string {
-  return `string_to_array(${literal(values.join("\n"))}, E'\\n')`;
-}
-
-function isOneOf(names: readonly string[]): string {
-  return names.length === 1 ? `name = ${literal(names[0]!)}` : `name = ANY(${arrayOf(names)})`;
-}
-
-function quoted(table: string): string {
-  return `"${table.replace(".", '"."')}"`;
+/** The last two statements must have selected the rows and the clock. An empty row counts as missing. */
+function rowsRead(results: readonly TextRows[], skipped: readonly string[] = []): RowsRead {
+  const stored = new Map<string, string>();
+  for (const [name, state] of results.at(-2)!) if (state !== "") stored.set(name!, state!);
+  return { stored, now: Number(results.at(-1)![0]![0]), skipped: new Set(skipped) };
 }

@@ -6,7 +6,7 @@ import { DatabaseSync } from "node:sqlite";
 import { messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import type { RowDatabase, RowTransaction } from "./sql-store.ts";
+import type { RowDatabase, RowTransaction } from "./row-database.ts";
 import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
 import {
   READ_ROW,
@@ -58,11 +58,25 @@ export class InSqlite implements RowDatabase {
     this.#clock = clock;
   }
 
-  /** Returns a promise only if the file is busy. */
-  transact(transaction: RowTransaction): Promise<void> | undefined {
+  /**
+   * Returns a promise only if the file is busy. If other processes commit meanwhile, that is overload, and all rows are
+   * skipped. If none does, the holder of the lock is stuck, and the wait ends as an outage.
+   * @param version of the file when it was last found busy.
+   */
+  transact(transaction: RowTransaction, version?: unknown): Promise<void> | undefined {
     try {
-      if (!transaction.isOver) this.#run(transaction);
-      return undefined;
+      if (transaction.isOver) return undefined;
+      const database = this.#connect();
+      this.#statements ??= prepare(database);
+      const sql = this.#statements;
+      const { locked } = transaction;
+      if (locked.length > 0 && tryToLock(sql)) return this.#run(transaction);
+      if (locked.length > 0) {
+        const latest = sql.version.get()!.data_version;
+        if (latest === (version ?? latest)) return this.#retry(transaction, latest);
+      }
+      sql.beginReading.run();
+      return this.#run(transaction, new Set(locked));
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
       if (codeOf(error) !== SQLITE_BUSY) {
@@ -70,23 +84,25 @@ export class InSqlite implements RowDatabase {
         if (this.#files !== undefined) this.close();
         throw withRemedy(error);
       }
-      const pause = new Promise<void>((resolve) => systemTimer.after(1, resolve));
-      return pause.then(() => this.transact(transaction));
+      return this.#retry(transaction, version);
     }
   }
 
-  #run({ names, locked, work }: RowTransaction): void {
-    const database = this.#connect();
-    this.#statements ??= prepare(database);
-    const sql = this.#statements;
-    (locked.length > 0 ? sql.beginWriting : sql.beginReading).run();
+  async #retry(transaction: RowTransaction, version: unknown): Promise<void> {
+    await new Promise<void>((resolve) => systemTimer.after(1, resolve));
+    await this.transact(transaction, version);
+  }
+
+  /** Completes a transaction that has begun. */
+  #run({ names, work }: RowTransaction, skipped?: ReadonlySet<string>): undefined {
+    const sql = this.#statements!;
     const stored = new Map<string, string>();
     for (const name of names) {
       const row = sql.read.get(name);
       if (row !== undefined) stored.set(name, row.state as string);
     }
     const now = this.#clock.now();
-    const { changes, sweep } = work(stored, now);
+    const { changes, sweep } = work(stored, now, skipped);
     for (const { name, text, expires } of changes) {
       if (text === "") sql.remove.run(name);
       else if (!stored.has(name) || sql.update.run(text, name, expires).changes === 0)
@@ -94,7 +110,8 @@ export class InSqlite implements RowDatabase {
     }
     if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);
     sql.commit.run();
-    if (changes.length > 0 && this.#writes++ % WRITES_PER_READING === 0) restartLog(database);
+    if (changes.length > 0 && this.#writes++ % WRITES_PER_READING === 0)
+      restartLog(this.#database!);
   }
 
   #connect(): DatabaseSync {
@@ -134,6 +151,17 @@ function restartLog(database: DatabaseSync): void {
   }
 }
 
+/** Begins a transaction that writes. Returns false if the file is busy. */
+function tryToLock({ beginWriting }: ReturnType<typeof prepare>): boolean {
+  try {
+    beginWriting.run();
+    return true;
+  } catch (error) {
+    if (codeOf(error) === SQLITE_BUSY) return false;
+    throw error;
+  }
+}
+
 /** Returns SQLite's primary result code. */
 function codeOf(error: unknown): number {
   return (error as { errcode: number }).errcode & 255;
@@ -149,6 +177,7 @@ function prepare(database: DatabaseSync) {
   return {
     beginWriting: database.prepare("BEGIN IMMEDIATE"),
     beginReading: database.prepare("BEGIN"),
+    version: database.prepare("PRAGMA data_version"),
     commit: database.prepare("COMMIT"),
     read: database.prepare(READ_ROW),
     update: database.prepare(UPDATE_ROW),

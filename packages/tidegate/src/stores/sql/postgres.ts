@@ -2,61 +2,102 @@
 
 import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
 import { type Store, wrapStore } from "../../ports/handles.ts";
-import { InPostgres, type PostgresClient, type PostgresPool, schemaOf } from "./in-postgres.ts";
+import { createTelemetryOf } from "../share-store.ts";
+import { InPostgres } from "./in-postgres.ts";
+import { PostgresTable } from "./postgres-statements.ts";
 import { sqlStore } from "./sql-store.ts";
 
-export type { PostgresClient, PostgresPool };
-
-/** Options of the PostgreSQL store. */
+/** Options of the PostgreSQL store: a `url` or a `config`. */
 export interface PostgresStoreOptions {
+  /** Such as "postgres://user:password@host/database?sslmode=verify-full". The package `pg` connects to it. */
+  readonly url?: string | undefined;
+  /** The options of a `pg.Client`, for settings that do not fit into a URL, such as a function as the `password`. */
+  readonly config?: object | undefined;
   /**
-   * A `Pool` of the package `pg`. The store uses one of its connections at a time, and never ends the pool. If the
-   * application may use all connections, give the store a pool of its own.
-   */
-  readonly pool: PostgresPool;
-  /**
-   * The table of the counts, such as "limits" or "app.limits"; default "tidegate_counts". It is created if it is
-   * missing. If the role may not do that, run the SQL of postgresSchema() first.
+   * The table of the counts; default "tidegate.counts". A name without a schema is in the schema "tidegate". Both are
+   * created if they are missing. If the role may not do that, run the SQL of postgresSchema() first.
    */
   readonly table?: string | undefined;
 }
 
-const DEFAULT_TABLE = "tidegate_counts";
+const MESSAGES = {
+  back: "PostgreSQL answers again: limits are enforced.",
+  unavailable: (_node: string, reason: string | undefined) =>
+    `Limits are not enforced as configured: PostgreSQL is unavailable (${reason}). Until it answers, onStoreFailure ` +
+    "of each policy decides; by default, each process counts its share of a limit in memory.",
+};
 
 /**
- * Creates a store in PostgreSQL. Limiters with the same database, table and policies share counts. The default
- * `timeout` of its policies is 250 ms.
+ * Creates a store in PostgreSQL, with one connection of its own. Limiters with the same database, table and policies
+ * share counts. Its policies have the defaults `timeout: "250ms"` and `onStoreFailure: "local"`.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
- * const store = postgresStore({ pool: new pg.Pool({ connectionString: url }) });
+ * const store = postgresStore({ url: process.env.DATABASE_URL });
  * const limiter = createLimiter({ store, policies });
  */
 export function postgresStore(options: PostgresStoreOptions): Store {
-  validateOptions("postgresStore", options, ["pool", "table"]);
-  const { pool, table = DEFAULT_TABLE } = options;
-  // A Client has connect() too, and other queries would run inside the store's transactions.
-  if (typeof pool?.connect !== "function" || typeof pool.totalCount !== "number") {
-    const expected = "a Pool of the package pg";
-    throw invalid({ path: ["pool"], expected, remedy: "pass new pg.Pool({ connectionString })" });
-  }
-  return wrapStore(sqlStore(new InPostgres(pool, validateTable(table))));
+  const database = new InPostgres(configOf(options), validateTable(options.table));
+  // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
+  const store = Object.assign(sqlStore(database), { onStoreFailure: "local" as const });
+  store.telemetryOf = createTelemetryOf(MESSAGES);
+  return wrapStore(store);
 }
 
 /**
- * Returns the SQL that creates the table and its index, for a migration. The store's role then needs only SELECT,
- * INSERT, UPDATE and DELETE on the table.
+ * Returns the SQL that creates the schema, the table and its index, for a migration. The store's role then needs only
+ * USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on the table.
  * @throws TidegateError INVALID_OPTION if the name is malformed.
  * @example
- * console.log(postgresSchema("app.limits"));
+ * console.log(postgresSchema());
  */
-export function postgresSchema(table: string = DEFAULT_TABLE): string {
-  return schemaOf(validateTable(table));
+export function postgresSchema(table?: string): string {
+  return `${new PostgresTable(validateTable(table)).definition().join(";\n")};`;
 }
 
-function validateTable(table: unknown): string {
+function configOf(options: PostgresStoreOptions): object {
+  for (const [name, value] of Object.entries(options ?? {})) {
+    if (typeof value?.query !== "function") continue;
+    const wrong = "cannot be a pool or a client: the store opens its own connection";
+    const remedy = "pass a url; in tests with PGlite, leave out the store to count in memory";
+    throw invalid({ path: [name], wrong, remedy });
+  }
+  validateOptions("postgresStore", options, ["url", "config", "table"]);
+  const { url, config } = options;
+  if (IS_WORKER) {
+    throw invalid({
+      path: [config === undefined ? "url" : "config"],
+      wrong: "needs a socket, which a Cloudflare Worker cannot keep between requests",
+      remedy: 'use durableObjectStore of "tidegate/cloudflare"',
+    });
+  }
+  if (config === undefined) return { connectionString: validateUrl(url) };
+  if (url !== undefined || typeof config !== "object" || config === null)
+    throw invalid({ path: ["config"], expected: "the options of a pg.Client, in place of url" });
+  // The options of a Pool hide their password from a spread.
+  return { ...config, password: Reflect.get(config, "password") };
+}
+
+function validateUrl(url: unknown): string {
+  const expected = "a URL such as postgres://user:password@host/database";
+  if (typeof url !== "string" || url === "") throw optionError("url", expected, url);
+  // A Unix socket has no host.
+  if (/^postgres(ql)?:\/\//.test(url) && URL.canParse(url.replace("@/", "@host/"))) return url;
+  // The password of a malformed URL could be anywhere in it.
+  const got = `"${/^[a-z+]+:\/\//.exec(url) ?? ""}…"`;
+  throw invalid({
+    path: ["url"],
+    expected,
+    got,
+    remedy: "check its scheme, and percent-encode the password",
+  });
+}
+
+/** Returns the name with its schema. */
+function validateTable(table: unknown = "counts"): string {
   if (typeof table === "string" && /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/.test(table))
-    return table;
+    return table.includes(".") ? table : `tidegate.${table}`;
   const expected =
     'up to 55 small letters, digits and _, with an optional schema, as in "app.limits"';
   throw optionError("table", expected, table);

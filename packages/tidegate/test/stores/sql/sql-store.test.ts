@@ -15,11 +15,8 @@ import {
 import { sized } from "../../../../../test/support/size.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { systemTimer } from "../../../src/runtime/system.ts";
-import {
-  InRows,
-  type RowDatabase,
-  type RowTransaction,
-} from "../../../src/stores/sql/sql-store.ts";
+import type { RowDatabase, RowTransaction } from "../../../src/stores/sql/row-database.ts";
+import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 

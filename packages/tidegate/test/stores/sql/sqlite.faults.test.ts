@@ -173,7 +173,8 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   const lasting = createPolicy("api", { limits });
   const flood = (from: number, length: number) =>
     Promise.all(Array.from({ length }, (_, at) => store.decide(brief, `${from + at}`, 1, true)));
-  const count = () => query(file, "SELECT count(*) AS n FROM tidegate_counts")[0]!.n;
+  const count = () =>
+    query(file, "SELECT count(*) AS n FROM tidegate_counts WHERE name LIKE 'k:%'")[0]!.n;
   await flood(0, 2_000);
   await store.decide(lasting, "k", 1, true);
   clock.advanceMs(120_000);

@@ -1,0 +1,135 @@
+// The SQL of the store in PostgreSQL. All settings end with their transaction, so a pooler may pass each transaction to
+// another session.
+
+import type { RowChange } from "../rows/row-batch.ts";
+import type { Statement } from "./postgres-session.ts";
+import { TRANSACTION_MS } from "./row-database.ts";
+
+/** Longest wait for rows that were skipped before. The other calls of the batch wait with them. */
+const WAIT_MS = 25;
+/** The server must give up before the store does: an abandoned statement would keep its connection. */
+const STATEMENT_MS = 0.8 * TRANSACTION_MS;
+/** With row_security off, a policy that would hide rows causes an error instead. */
+const SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true), set_config('row_security', 'off', true)`;
+/** A node that vanishes in the middle of a message does not count as idle. PostgreSQL has this setting from 17 on. */
+const MAX_AGE = `CASE current_setting('transaction_timeout', true)
+  WHEN '0' THEN set_config('transaction_timeout', '5s', true) END`;
+/** In microseconds. Not now(): that is the time before the locks were taken. */
+const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint";
+
+export const SET_UP: Statement = [`SELECT ${SETTINGS}`];
+export const READ_CLOCK: Statement = [`SELECT ${CLOCK}`];
+export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
+export const ROLLBACK: Statement = ["ROLLBACK"];
+
+/** Like SET_UP. The server also ends the transaction, and frees its rows, if this node is silent for `holdMs`. */
+export function setUpLocks(holdMs: number): Statement {
+  return [
+    `SELECT ${SETTINGS}, set_config('idle_in_transaction_session_timeout', $1, true), ${MAX_AGE}`,
+    `${holdMs}`,
+  ];
+}
+
+export class PostgresTable {
+  /** With its schema. */
+  readonly name: string;
+  readonly schema: string;
+  readonly #quoted: string;
+
+  constructor(name: string) {
+    this.name = name;
+    this.schema = name.split(".")[0]!;
+    this.#quoted = `"${name.replace(".", '"."')}"`;
+  }
+
+  /** Returns the SQL that creates the schema, the table and its index. */
+  definition(): [schema: string, table: string, index: string] {
+    return [
+      `CREATE SCHEMA IF NOT EXISTS "${this.schema}"`,
+      `CREATE TABLE IF NOT EXISTS ${this.#quoted} (
+  name text COLLATE "C" PRIMARY KEY,
+  state text NOT NULL,
+  expires bigint NOT NULL
+) WITH (fillfactor = 50)`,
+      `CREATE INDEX IF NOT EXISTS "${this.name.split(".")[1]}_expires" ON ${this.#quoted} (expires)`,
+    ];
+  }
+
+  /** Selects the schema and the table's persistence, each null if it is missing; the setting fsync; and the role. */
+  inspect(): Statement {
+    const sql = `SELECT to_regnamespace($1), (SELECT relpersistence FROM pg_class WHERE oid = to_regclass($2)),
+      current_setting('fsync'), quote_ident(current_user)`;
+    return [sql, this.schema, this.#quoted];
+  }
+
+  /** Selects the name and the state of each row. */
+  read(names: readonly string[]): Statement {
+    return [`SELECT name, state FROM ${this.#quoted} WHERE ${isOneOf(names)}`, names.join("\n")];
+  }
+
+  /** Like `read`, for the rows that can be locked without a wait. */
+  lock(names: readonly string[]): Statement {
+    const [sql, ...parameters] = this.read(names);
+    return [`${sql} FOR UPDATE SKIP LOCKED`, ...parameters];
+  }
+
+  /**
+   * Inserts an empty row for each missing one, in a transaction of its own: other nodes can skip a locked row, but not
+   * an insert that is still open. ON CONFLICT alone would wait for the writer of an existing row.
+   */
+  addMissing(names: readonly string[], expires: number): Statement[] {
+    const insert = `INSERT INTO ${this.#quoted} (name, state, expires)
+      SELECT wanted, '', $2 FROM unnest(${list("$1")}) wanted
+      WHERE (SELECT true FROM ${this.#quoted} WHERE name = wanted) IS NULL ON CONFLICT (name) DO NOTHING`;
+    return [
+      BEGIN,
+      [`SELECT ${SETTINGS}, set_config('synchronous_commit', 'off', true)`],
+      [insert, names.toSorted().join("\n"), `${expires}`],
+      ["COMMIT"],
+    ];
+  }
+
+  /**
+   * Locks all rows, or none if that takes longer than WAIT_MS. One order for all nodes prevents deadlocks, even if a
+   * migration has dropped the collation. Only a block of PL/pgSQL can go on after a timeout, and it has no parameters.
+   */
+  waitFor(names: readonly string[]): Statement[] {
+    const block = `DO $$ BEGIN
+      PERFORM FROM ${this.#quoted} WHERE name = ANY(${list("current_setting('tidegate.names')")})
+        ORDER BY name COLLATE "C" FOR UPDATE;
+      EXCEPTION WHEN query_canceled OR lock_not_available THEN NULL; END $$`;
+    const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', '${WAIT_MS}', true)`;
+    return [[`SELECT ${settings}`, names.join("\n")], [block]];
+  }
+
+  /** An upsert finds its rows by the index, whatever the statistics of the table are. */
+  write(rows: readonly RowChange[]): Statement {
+    const values =
+      rows.length === 1
+        ? "VALUES ($1, $2, $3)"
+        : `SELECT * FROM unnest(${list("$1")}, ${list("$2")}, ${list("$3")}::bigint[])`;
+    const sql = `INSERT INTO ${this.#quoted} (name, state, expires) ${values}
+      ON CONFLICT (name) DO UPDATE SET state = excluded.state, expires = excluded.expires`;
+    const column = (field: keyof RowChange) => rows.map((row) => row[field]).join("\n");
+    return [sql, column("name"), column("text"), column("expires")];
+  }
+
+  remove(names: readonly string[]): Statement {
+    return [`DELETE FROM ${this.#quoted} WHERE ${isOneOf(names)}`, names.join("\n")];
+  }
+
+  sweep(most: number, now: number): Statement {
+    const sql = `DELETE FROM ${this.#quoted} WHERE name = ANY(ARRAY(SELECT name FROM ${this.#quoted}
+      WHERE expires < $1 ORDER BY expires LIMIT $2 FOR UPDATE SKIP LOCKED))`;
+    return [sql, `${Math.floor(now / 1_000_000)}`, `${most}`];
+  }
+}
+
+/** Names and states are printable ASCII, so a list of them can be one string of lines. */
+function list(lines: string): string {
+  return `string_to_array(${lines}, E'\\n')`;
+}
+
+function isOneOf(names: readonly string[]): string {
+  return names.length === 1 ? "name = $1" : `name = ANY(${list("$1")})`;
+}
