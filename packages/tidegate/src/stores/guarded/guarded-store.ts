@@ -276,7 +276,16 @@ export class GuardedStore implements StoreProtocol {
   readonly #takes: QueuedKind<RoutedTake, Outcome> = {
     send: (routed) => {
       routed.wasSent = true;
-      return this.#store.run(routed.command);
+      const { command } = routed;
+      const outcome = this.#store.run(command);
+      // If the store itself sheds a take, it has granted nothing that needs a settlement.
+      if ((command.record || command.permit) && outcome instanceof Promise)
+        outcome.catch((error) => {
+          if (error !== OVERLOADED) return;
+          routed.wasSent = false;
+          this.#late.arrived(command, true);
+        });
+      return outcome;
     },
     namesOf: ({ command: { whole, parts } }) =>
       whole === undefined ? parts.map(nameOfPart) : namesOfList(whole),

@@ -4,6 +4,7 @@
 import pg from "pg";
 import { messageOf } from "../../errors.ts";
 import { createSystemId } from "../../runtime/system.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
 import { PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
 import {
   BEGIN,
@@ -37,6 +38,8 @@ const LEAST_HOLD_MS = 100;
 const MOST_HOLD_MS = 1_000;
 /** After this many transactions that found and locked all their rows, the next one expects that too. */
 const EXPECTS_AFTER = 4;
+/** A wrong expectation costs a third round trip. If one takes longer than this, that could exceed a timeout. */
+const NEAR_US = 10_000;
 
 const NO_TABLE = "42P01";
 const NO_PERMISSION = "42501";
@@ -60,6 +63,7 @@ export class InPostgres implements RowDatabase {
   readonly #table: PostgresTable;
   /** A comment in the statements that write, by which this store finds its own session in pg_stat_activity. */
   readonly #tag = `/* tidegate ${createSystemId()} */`;
+  readonly #clock = createSystemClock();
   #pool: pg.Pool | undefined;
   #hasTable = false;
   /** Whether a commit got no answer, so that the server may still be working on it. */
@@ -67,8 +71,8 @@ export class InPostgres implements RowDatabase {
   #holdMs = LEAST_HOLD_MS;
   /** Of the last row written. If a new row is inserted with its final expiry, its update leaves the indexes alone. */
   #expires = 0;
-  /** Number of transactions since one has missed or skipped a row. */
-  #sinceMissing = 0;
+  /** Number of transactions since one has missed or skipped a row, or was slow. */
+  #smoothReads = 0;
 
   /** @param table with its schema. */
   constructor(config: pg.ClientConfig, table: string) {
@@ -183,7 +187,7 @@ export class InPostgres implements RowDatabase {
       skipped.size === 0 && locked.every((name) => stored.has(name));
     const statements: Statement[] = [];
     // If all rows exist and are free, that takes four statements in place of nine.
-    if (names.length === locked.length && this.#sinceMissing >= EXPECTS_AFTER) {
+    if (names.length === locked.length && this.#smoothReads >= EXPECTS_AFTER) {
       const read = rowsRead(await session.run(BEGIN, ...lock, READ_CLOCK));
       if (hasAll(read)) return read;
       statements.push(ROLLBACK);
@@ -196,7 +200,7 @@ export class InPostgres implements RowDatabase {
       results,
       locked.filter((name) => !granted.has(name)),
     );
-    this.#sinceMissing = hasAll(read) ? this.#sinceMissing + 1 : 0;
+    this.#smoothReads = hasAll(read) ? this.#smoothReads + 1 : 0;
     return read;
   }
 
@@ -206,7 +210,9 @@ export class InPostgres implements RowDatabase {
     mayWait: boolean,
   ): Promise<void> {
     const { locked, work } = transaction;
+    const startedAt = this.#clock.steady();
     const { stored, now, skipped } = await this.#read(session, transaction, mayWait);
+    if (this.#clock.steady() - startedAt > NEAR_US) this.#smoothReads = 0;
     const { changes, sweep } = work(stored, now, skipped);
     if (locked.length === 0) return;
     for (const { name, text } of changes) stored.set(name, text);

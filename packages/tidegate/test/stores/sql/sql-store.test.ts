@@ -139,6 +139,8 @@ for (let history = 0; history < sized(50, 5); history += 1) {
     const timer = createManualTimer(database.clock);
     t.mock.method(systemTimer, "after", timer.after);
     const store = new InRows(database);
+    // It is measured in real time; sql-store.overload.test.ts covers it.
+    store.patienceMs = () => Number.POSITIVE_INFINITY;
     const model = new QueueModel();
     let open: ModelCall[] = [];
     const send = () => {

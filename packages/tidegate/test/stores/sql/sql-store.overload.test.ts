@@ -1,0 +1,64 @@
+// A limiter on a database that answers, but not every call: rows are locked, or batches are full.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow } from "tidegate";
+import { wrapStore } from "tidegate/internal";
+import { sqlStore } from "../../../src/stores/sql/sql-store.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { createManualTimer, settled } from "../../support/manual-timer.ts";
+
+/** Each transaction takes 50 ms of the store's clock. The timeout is 250 ms. */
+async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const rows = new Map<string, string>();
+  let elapsedMs = 0;
+  t.mock.method(performance, "now", () => elapsedMs);
+  const store = sqlStore({
+    name: "the database",
+    timeoutMs: 250,
+    transact({ names, work }): undefined {
+      elapsedMs += 50;
+      const stored = new Map([...rows].filter(([name]) => names.includes(name)));
+      const skipped = new Set(isLocked(elapsedMs) ? ["k:api:busy"] : []);
+      for (const { name, text } of work(stored, clock.now(), skipped).changes) rows.set(name, text);
+    },
+  });
+  const limiter = createLimiter({
+    store: wrapStore(store),
+    policies: { api: { limits: [fixedWindow({ limit: 10, window: "1h" })] } },
+    telemetry: { onWarning() {} },
+    internal: { timer },
+  });
+  t.after(() => limiter.close());
+  await limiter.ping();
+  const charged = () => [...rows.keys()].filter((name) => name.startsWith("k:")).length;
+  return { limiter, store, timer, charged };
+}
+
+const busy = { policy: "api", key: "busy" } as const;
+
+test("a flood of different keys is shed, and only the allowed ones are charged", async (t) => {
+  const { limiter, charged } = await open(t);
+  const decisions = await Promise.all(
+    Array.from({ length: 3_000 }, (_, index) => limiter.check({ policy: "api", key: `${index}` })),
+  );
+  assert.deepEqual(new Set(decisions.map(({ source }) => source)), new Set(["store", "overload"]));
+  assert.equal(charged(), decisions.filter(({ allowed }) => allowed).length);
+});
+
+test("a reservation that gets no lock is denied, and leaves nothing to settle", async (t) => {
+  const { limiter, store, timer, charged } = await open(t, () => true);
+  const { allowed, source } = await limiter.reserve(busy);
+  const { mock } = t.mock.method(store, "run");
+  await timer.advanceMs(5_000);
+  await settled();
+  assert.deepEqual([allowed, source, charged(), mock.callCount()], [false, "overload", 0, 0]);
+});
+
+test("the charge for finished work outlasts a long lock", async (t) => {
+  const { limiter, charged } = await open(t, (elapsedMs) => elapsedMs < 5_000);
+  await limiter.check(busy, { chargeDenied: true });
+  assert.equal(charged(), 1);
+});
