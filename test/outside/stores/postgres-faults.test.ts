@@ -2,14 +2,18 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { Socket } from "node:net";
 import { after, test } from "node:test";
 import pg from "pg";
 import { createLimiter, fixedWindow } from "tidegate";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import {
   PostgresSession,
   type Statement,
 } from "../../../packages/tidegate/src/stores/sql/postgres-session.ts";
+import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { eventually } from "../../support/eventually.ts";
 import { extendTimeouts, patiently } from "../../support/patient.ts";
 import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
@@ -100,7 +104,7 @@ test("a role that cannot create the table gets the SQL, and a missing permission
   await server.query(message.split("run this as another role: ")[1]);
   await ping();
   await server.query("REVOKE DELETE ON migrated.counts FROM app");
-  await assert.rejects(ping(), /GRANT SELECT, INSERT, UPDATE, DELETE ON migrated.counts/);
+  await assert.rejects(ping(), /GRANT SELECT, INSERT, UPDATE, DELETE ON migrated.counts TO app/);
 });
 
 /** Creates a role with all permissions on the tables of the store. */
@@ -149,6 +153,33 @@ test("commits that wait for a missing standby leave no connections behind", asyn
   for (let count = 0; count < 5; count += 1)
     assert.equal(await take(limiter, `standby-${count}`), "fail-closed");
   await eventually(async () => assert.equal((await sessionsOf("committing")).length, 1));
+});
+
+test("a server that calls itself PGlite is rejected, and keeps no connection", async (context) => {
+  context.after(extendTimeouts());
+  await createRole("lite");
+  await server.query(`ALTER ROLE lite SET search_path = public, pg_catalog;
+    CREATE FUNCTION public.version() RETURNS text RETURN 'PostgreSQL 19.0 (PGlite 0.6.3)'`);
+  await assert.rejects(open(context, { role: "lite" }).limiter.ping(), /it is PGlite/);
+  await eventually(async () => assert.deepEqual(await sessionsOf("lite"), []));
+});
+
+test("a login without the password leaves no socket open", async (context) => {
+  context.after(extendTimeouts());
+  await createRole("secured", "PASSWORD 'secret'");
+  const [{ hba_file: file } = {}] = await server.query("SHOW hba_file");
+  writeFileSync(`${file}`, `host all secured all scram-sha-256\n${readFileSync(`${file}`)}`);
+  await server.query("SELECT pg_reload_conf()");
+  await eventually(async () => {
+    const socket = new Socket();
+    const config = {
+      connectionString: server.url.replace("postgres@", "secured@"),
+      stream: () => socket,
+    };
+    const store = new InRows(new InPostgres(config, "tidegate.counts"));
+    await assert.rejects(store.ping(), /check the user and the password/);
+    assert.ok(socket.destroyed);
+  });
 });
 
 test("out of connections: the policy answers, with the reason, until there is one", async (context) => {

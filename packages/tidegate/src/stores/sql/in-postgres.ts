@@ -1,11 +1,11 @@
 // Transactions in PostgreSQL, on one connection and in two round trips: lock and read, then write and commit.
 // See docs/decisions/0100-a-guest-in-the-database.md.
 
-import pg from "pg";
+import type pg from "pg";
 import { messageOf } from "../../errors.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
+import { createPool, PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
 import {
   BEGIN,
   PostgresTable,
@@ -23,16 +23,6 @@ interface RowsRead {
   readonly skipped: Set<string>;
 }
 
-/** An idle connection would keep some hosted databases awake. */
-const POOL = {
-  max: 1,
-  min: 0,
-  connectionTimeoutMillis: 2_000,
-  idleTimeoutMillis: 60_000,
-  allowExitOnIdle: true,
-  pipeline: false,
-};
-
 /** The server takes the locks from a node that is silent for this long. It doubles for a node that is only slow. */
 const LEAST_HOLD_MS = 100;
 const MOST_HOLD_MS = 1_000;
@@ -47,13 +37,19 @@ const READ_ONLY = "25006";
 const HELD_TOO_LONG = "25P03";
 const TIMED_OUT = "57014";
 
-const REMEDIES: Readonly<Record<string, string>> = {
-  [READ_ONLY]: "the url must lead to the primary, and the role must be allowed to write",
-  [TIMED_OUT]: "check in pg_locks whether another session has locked the table",
-  "28P01": "check the user and the password in the url",
-  "53100": "give the database more room on its disk",
-  "53300": "each process needs one connection; raise max_connections, or use a pooler",
-};
+/** By the code and the message of an error. */
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/^25006/, "the url must lead to the primary, and the role must be allowed to write"],
+  [/^57014/, "check in pg_locks whether another session has locked the table"],
+  [/^28P01|client password/, "check the user and the password in the url"],
+  [/^53100/, "give the database more room on its disk"],
+  [/^53300/, "each process needs one connection; raise max_connections, or use a pooler"],
+  [/no encryption/, "if the server needs TLS, add sslmode=verify-full to the url"],
+  [/certificate/, "for a private authority, add sslmode=verify-full&sslrootcert=FILE to the url"],
+];
+
+const PGLITE =
+  "it is PGlite, which has only one session; in tests, leave out the store to count in memory";
 
 export class InPostgres implements RowDatabase {
   readonly name = "PostgreSQL";
@@ -66,6 +62,8 @@ export class InPostgres implements RowDatabase {
   readonly #clock = createSystemClock();
   #pool: pg.Pool | undefined;
   #hasTable = false;
+  #isPglite = false;
+  #role = "the role";
   /** Whether a commit got no answer, so that the server may still be working on it. */
   #hasAbandoned = false;
   #holdMs = LEAST_HOLD_MS;
@@ -103,7 +101,7 @@ export class InPostgres implements RowDatabase {
           () => true,
         );
         // After a failover, a new connection may lead to the new primary.
-        session.end(isLost || code === READ_ONLY);
+        session.end(isLost || code === READ_ONLY || this.#isPglite);
         // The server may have closed an idle connection. The timeout of a short wait may strike outside its block.
         const mayPass =
           isLost || code === READ_ONLY || (code === TIMED_OUT && transaction.awaited.length > 0);
@@ -122,12 +120,8 @@ export class InPostgres implements RowDatabase {
   }
 
   async #connect(): Promise<PostgresSession> {
-    // An error of an idle connection only removes it from the pool.
-    this.#pool ??= new pg.Pool({
-      fallback_application_name: "tidegate",
-      ...this.#config,
-      ...POOL,
-    }).on("error", () => {});
+    if (this.#isPglite) throw new Error(PGLITE);
+    this.#pool ??= createPool(this.#config);
     try {
       return new PostgresSession(await this.#pool.connect());
     } catch (error) {
@@ -154,7 +148,10 @@ export class InPostgres implements RowDatabase {
   async #prepare(session: PostgresSession): Promise<void> {
     const { name } = this.#table;
     const [rows] = await session.run(this.#table.inspect());
-    const [schema, persistence, fsync, role] = rows![0]!;
+    const [schema, persistence, fsync, role, version] = rows![0]!;
+    this.#role = role!;
+    this.#isPglite = /PGlite|emscripten|emcc/i.test(version!);
+    if (this.#isPglite) throw new Error(PGLITE);
     if (persistence === "u") this.persistenceRemedy = `Run ALTER TABLE ${name} SET LOGGED`;
     else if (fsync === "off") this.persistenceRemedy = "Set fsync = on";
     if (persistence === null) {
@@ -164,7 +161,7 @@ export class InPostgres implements RowDatabase {
       const statements = definition.map((sql): Statement => [sql]);
       await session.run(BEGIN, SET_UP, lock, ...statements, ["COMMIT"]).catch((cause) => {
         if (cause.code !== NO_PERMISSION) throw cause;
-        const sql = `${definition.join("; ").replace(/\s+/g, " ")}; ${this.#grants(role!)};`;
+        const sql = `${definition.join("; ").replace(/\s+/g, " ")}; ${this.#grants()};`;
         const missing = `the table ${name} is missing, and the role cannot create it (${messageOf(cause)})`;
         throw new Error(`${missing}; run this as another role: ${sql}`, { cause });
       });
@@ -233,7 +230,8 @@ export class InPostgres implements RowDatabase {
     this.#hasAbandoned = false;
   }
 
-  #grants(role: string): string {
+  #grants(): string {
+    const role = this.#role;
     const { schema, name } = this.#table;
     return `GRANT USAGE ON SCHEMA ${schema} TO ${role}; GRANT SELECT, INSERT, UPDATE, DELETE ON ${name} TO ${role}`;
   }
@@ -242,10 +240,10 @@ export class InPostgres implements RowDatabase {
     // If a host has several addresses, the error of a connection has no message of its own.
     const error = cause instanceof AggregateError ? cause.errors[0] : cause;
     const { code = "", routine } = error as pg.DatabaseError;
-    let remedy = REMEDIES[code];
+    let remedy = REMEDIES.find(([pattern]) => pattern.test(`${code} ${messageOf(error)}`))?.[1];
     if (routine === "check_enable_rls")
       remedy = `run ALTER TABLE ${this.#table.name} DISABLE ROW LEVEL SECURITY`;
-    else if (code === NO_PERMISSION) remedy = `run ${this.#grants("the role")}`;
+    else if (code === NO_PERMISSION) remedy = `run ${this.#grants()}`;
     return remedy === undefined ? error : new Error(`${messageOf(error)}; ${remedy}`, { cause });
   }
 }

@@ -1,12 +1,40 @@
 // A connection of the package pg, while a transaction has it.
 
-import type { Connection, PoolClient } from "pg";
+import pg, { type Connection, type PoolClient } from "pg";
 
 /** SQL and its parameters. Keys belong into the parameters: logs and traces show the SQL. */
 export type Statement = readonly [sql: string, ...parameters: string[]];
 
 /** The rows of a statement, as text. The application's type parsers do not apply. */
 export type TextRows = string[][];
+
+/** If a login fails on the client's side, as without a password, pg leaves the socket open. */
+class ClosingClient extends pg.Client {
+  // @ts-expect-error A pool uses only this overload.
+  override connect(callback: (error?: Error) => void): void {
+    super.connect((error: Error) => {
+      if (error) this.connection.stream.destroy();
+      callback(error);
+    });
+  }
+}
+
+/** Returns a pool of one connection. It closes when it is idle, since it would keep some hosted databases awake. */
+export function createPool(config: pg.ClientConfig): pg.Pool {
+  const pool = new pg.Pool({
+    fallback_application_name: "tidegate",
+    ...config,
+    Client: ClosingClient as never,
+    max: 1,
+    min: 0,
+    connectionTimeoutMillis: 2_000,
+    idleTimeoutMillis: 60_000,
+    allowExitOnIdle: true,
+    pipeline: false,
+  });
+  // An error of an idle connection only removes it from the pool.
+  return pool.on("error", () => {});
+}
 
 export class PostgresSession {
   /** Whether counts may have been committed. */
@@ -49,7 +77,8 @@ export class PostgresSession {
  */
 class Pipeline {
   readonly results: TextRows[] = [];
-  /** Tracers read `text`, and wrap `callback`. */
+  /** Tracers read `text`, and wrap `callback`. Without a `name`, they may replace the query by a plain copy. */
+  readonly name = "";
   readonly text: string;
   callback: (error?: Error) => void;
   readonly #statements: readonly Statement[];

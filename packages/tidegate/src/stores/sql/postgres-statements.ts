@@ -17,6 +17,9 @@ const MAX_AGE = `CASE current_setting('transaction_timeout', true)
 /** In microseconds. Not now(): that is the time before the locks were taken. */
 const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint";
 
+/** Pgpool-II would send a read to a standby, which may lag behind. */
+const ON_PRIMARY = "/*NO LOAD BALANCE*/";
+
 export const SET_UP: Statement = [`SELECT ${SETTINGS}`];
 export const READ_CLOCK: Statement = [`SELECT ${CLOCK}`];
 export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
@@ -55,16 +58,20 @@ export class PostgresTable {
     ];
   }
 
-  /** Selects the schema and the table's persistence, each null if it is missing; the setting fsync; and the role. */
+  /** Selects the schema and the table's persistence, each null if it is missing; fsync; the role; and the version. */
   inspect(): Statement {
-    const sql = `SELECT to_regnamespace($1), (SELECT relpersistence FROM pg_class WHERE oid = to_regclass($2)),
-      current_setting('fsync'), quote_ident(current_user)`;
-    return [sql, this.schema, this.#quoted];
+    const sql = `${ON_PRIMARY} SELECT to_regnamespace($1),
+      (SELECT relpersistence FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relname = $2),
+      current_setting('fsync'), quote_ident(current_user), version()`;
+    return [sql, ...this.name.split(".")];
   }
 
   /** Selects the name and the state of each row. */
   read(names: readonly string[]): Statement {
-    return [`SELECT name, state FROM ${this.#quoted} WHERE ${isOneOf(names)}`, names.join("\n")];
+    return [
+      `${ON_PRIMARY} SELECT name, state FROM ${this.#quoted} WHERE ${isOneOf(names)}`,
+      names.join("\n"),
+    ];
   }
 
   /** Like `read`, for the rows that can be locked without a wait. */

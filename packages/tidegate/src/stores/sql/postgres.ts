@@ -57,8 +57,8 @@ export function postgresSchema(table?: string): string {
 }
 
 function configOf(options: PostgresStoreOptions): object {
-  for (const [name, value] of Object.entries(options ?? {})) {
-    if (typeof value?.query !== "function") continue;
+  for (const [name, value] of Object.entries({ options, ...options })) {
+    if (typeof Object(value).query !== "function") continue;
     const wrong = "cannot be a pool or a client: the store opens its own connection";
     const remedy = "pass a url; in tests with PGlite, leave out the store to count in memory";
     throw invalid({ path: [name], wrong, remedy });
@@ -90,7 +90,7 @@ function validateUrl(url: unknown): string {
     path: ["url"],
     expected,
     got,
-    remedy: "check its scheme, and percent-encode the password",
+    remedy: "use the direct URL of the database, and percent-encode its password",
   });
 }
 

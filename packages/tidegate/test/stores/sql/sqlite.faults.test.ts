@@ -169,6 +169,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new InRows(new InSqlite(dirname(file), clock));
   context.after(() => store.detach());
+  store.patienceMs = () => Number.POSITIVE_INFINITY;
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
   const lasting = createPolicy("api", { limits });
   const flood = (from: number, length: number) =>
