@@ -32,6 +32,8 @@ export interface FaultProxy {
   readonly isListening: boolean;
   /** Connections accepted since the start. */
   readonly accepted: number;
+  /** Connections that are open. */
+  readonly connections: number;
   /** Changes the weather, also for existing connections. Resolves when the proxy listens, or has stopped listening. */
   turn(weather: Weather): Promise<void>;
   /** Forwards new connections to another port of the loopback, like a host name when DNS changes. */
@@ -79,6 +81,10 @@ class FaultyLine implements FaultProxy {
 
   get isListening(): boolean {
     return this.#server !== undefined;
+  }
+
+  get connections(): number {
+    return this.#links.size;
   }
 
   async listen(): Promise<void> {

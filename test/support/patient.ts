@@ -2,9 +2,8 @@
 // then decide in place of the store.
 
 import type { PolicyOptions } from "tidegate";
-import type { Timer } from "../../packages/tidegate/src/ports/timer.ts";
+import { STEPS, type Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
-import { STEPS } from "../../packages/tidegate/src/stores/guarded/timeout.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 import { InRows } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
 

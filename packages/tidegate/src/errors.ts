@@ -125,6 +125,13 @@ export function unavailable(message: string, reason: string, cause?: unknown): T
   return Object.defineProperty(error, "reason", { value: reason });
 }
 
+/** The store answered, but cannot read the value of a key. That is no outage for other keys, so no circuit opens. */
+export class UnreadableError extends TidegateError {
+  constructor(message: string, cause?: unknown) {
+    super("STORE_UNAVAILABLE", message, { cause });
+  }
+}
+
 /** Returns why a store has failed, for a sentence that already names the store. */
 export function reasonOf(error: unknown): string {
   return (isUnavailable(error) && (error as { reason?: string }).reason) || messageOf(error);

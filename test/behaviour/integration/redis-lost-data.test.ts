@@ -2,14 +2,13 @@
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { createLimiter, fixedWindow } from "tidegate";
+import { fixedWindow } from "tidegate";
 import { connectRedis } from "tidegate/internal/redis";
-import { redisStore } from "tidegate/redis";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { eventually } from "../../support/eventually.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
+import { extendTimeouts } from "../../support/patient.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 
@@ -46,29 +45,6 @@ async function watch(context: TestContext, url: string, window = "1h") {
 }
 
 describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
-  test("a limiter warns about no persistence, and about a Redis that comes back empty", {
-    skip: onlyLong,
-  }, async (context) => {
-    const first = await start(context);
-    const codes: string[] = [];
-    const limiter = createLimiter({
-      store: redisStore({ url: first.url, prefix: "t" }),
-      policies: patient({ api: { limits: limitsOf("1d") } }),
-      telemetry: { onWarning: ({ code }) => void (code.includes("_REDIS_") && codes.push(code)) },
-    });
-    context.after(() => limiter.close());
-    const warns = (...expected: string[]) =>
-      eventually(async () => {
-        await limiter.check({ policy: "api", key: "a", cost: 0 });
-        assert.deepEqual(codes, expected);
-      });
-    await warns(UNSAVED);
-    await first.stop();
-    const second = await startRedis({ port: first.port });
-    context.after(() => second.stop());
-    await warns(UNSAVED, LOST);
-  });
-
   test("each node reports a loss once, also if another one was first", async (context) => {
     const { url, client } = await start(context);
     const [one, other] = [await watch(context, url), await watch(context, url)];

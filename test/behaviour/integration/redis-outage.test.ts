@@ -260,19 +260,6 @@ async function load(limiter: Limiter, rate: { perSecond: number; forMs: number }
 }
 
 describe("a replica", options, () => {
-  test("is not ready; after a failover by DNS the connection follows the name", async () => {
-    const [first, second] = await Promise.all([startRedis(), startRedis()]);
-    const name = await startForwarder(first.port);
-    const limiter = open({ url: name.url });
-    await first.client.call("REPLICAOF", "127.0.0.1", String(second.port));
-    await rejectsWithin(limiter.ping(), /READONLY/);
-    name.leadTo(second.port);
-    await eventually(() => limiter.ping());
-    await limiter.close();
-    name.stop();
-    await Promise.all([first.stop(), second.stop()]);
-  });
-
   test("a check that it rejected is not retried on the new master", async () => {
     const [first, second] = await Promise.all([startRedis(), startRedis()]);
     const name = await startForwarder(first.port);

@@ -190,26 +190,6 @@ describe("Redis store", { skip: withoutRedis }, () => {
   });
 });
 
-test("checks reject quickly while Redis is down, and recover by themselves", {
-  skip: withoutRedis,
-}, async () => {
-  const first = await startRedis();
-  const limiter = createLimiter({
-    store: wrapStore(bareStore(unwrapStore(redisStore({ url: first.url })))),
-    policies,
-  });
-  const ask = () => limiter.check({ policy: "api", key: "a" });
-  assert.equal((await ask()).remaining, 99);
-  await first.stop();
-  await assert.rejects(ask(), { code: "STORE_UNAVAILABLE", transient: true });
-  await assert.rejects(limiter.ping(), { code: "STORE_UNAVAILABLE" });
-  await assert.rejects(limiter.reset({ policy: "api", key: "a" }), { code: "STORE_UNAVAILABLE" });
-  const second = await startRedis({ port: first.port });
-  assert.equal((await eventually(ask)).remaining, 99, "the new Redis is empty");
-  await limiter.close();
-  await second.stop();
-});
-
 test("a limiter starts without its Redis", { skip: withoutRedis }, async () => {
   const limiter = createLimiter({
     store: wrapStore(bareStore(unwrapStore(redisStore({ url: "redis://127.0.0.1:1" })))),
@@ -220,25 +200,6 @@ test("a limiter starts without its Redis", { skip: withoutRedis }, async () => {
     message: "Redis gave no answer: no connection (connect ECONNREFUSED 127.0.0.1:1)",
   });
   await limiter.close();
-});
-
-test("an interrupted call is not retried", { skip: withoutRedis }, async () => {
-  const server = await startRedis();
-  const limiter = createLimiter({
-    store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
-    policies,
-  });
-  const ask = () => limiter.check({ policy: "api", key: "a", cost: 10 });
-  await ask();
-  // Redis runs the check when it wakes up, but its response finds the connection closed.
-  process.kill(server.pid, "SIGSTOP");
-  const asked = assert.rejects(ask(), { code: "STORE_UNAVAILABLE" });
-  await asked;
-  process.kill(server.pid, "SIGCONT");
-  const decision = await eventually(() => limiter.peek({ policy: "api", key: "a", cost: 0 }));
-  assert.ok(decision.remaining >= 80 && decision.remaining <= 81, `${decision.remaining} remain`);
-  await limiter.close();
-  await server.stop();
 });
 
 describe("Redis Cluster", { skip: withoutRedis }, () => {

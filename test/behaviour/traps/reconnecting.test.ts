@@ -94,32 +94,6 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     );
   });
 
-  test("trap 37: also if the connection only fails with its next use", async (context) => {
-    const server = await startRedis();
-    let isDead = false;
-    const heard = () => {
-      if (isDead) proxy.disconnect();
-      isDead = false;
-    };
-    const proxy = await startFaultProxy({ target: server.port, heard });
-    const { check } = open(context, { url: `redis://127.0.0.1:${proxy.port}` });
-    context.after(() => Promise.all([proxy.stop(), server.stop()]));
-    assert.equal(await check(), "store 99");
-    freeze();
-    isDead = true;
-    assert.equal(await check(), "store 98");
-  });
-
-  test("trap 37: a check in the tick in which the connection closes is counted", async (context) => {
-    const server = await startRedis();
-    const { check } = open(context, { url: server.url });
-    context.after(() => server.stop());
-    for (let remaining = 99; remaining > 90; remaining -= 1) {
-      assert.equal(await check(), `store ${remaining}`);
-      await closeOthers(server);
-    }
-  });
-
   test("checks do not wait for a client that reconnects late", async (context) => {
     const server = await startRedis();
     const client = new Redis({ port: server.port, retryStrategy: () => 60_000 });

@@ -1,5 +1,5 @@
-// Traps of a limiter that does not limit, and says nothing: before its first connection, without access to Redis, and
-// on a Redis that deletes counts.
+// Traps of a limiter that does not limit, and says nothing: before its first connection, and without access to Redis.
+// The fault suite in store-faults has more of them, for all stores.
 
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket } from "node:net";
@@ -10,12 +10,7 @@ import { createLimiter, fixedWindow, type Warning } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
-import {
-  type RedisServer,
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../support/redis-server.ts";
+import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
@@ -116,60 +111,7 @@ function collectWarnings(context: TestContext): Warning[] {
   return warnings;
 }
 
-interface Mistake {
-  /** Returns the URL with the mistake. */
-  readonly urlOf: (server: RedisServer) => string | Promise<string>;
-  readonly reason: RegExp;
-  readonly repair: (server: RedisServer) => unknown;
-}
-
-const ACL = ["ACL", "SETUSER", "tidegate", "on", ">secret", "~tidegate:*"] as const;
-const MISTAKES: Readonly<Record<string, Mistake>> = {
-  password: {
-    urlOf: ({ url }) => url.replace("//", "//tidegate:wrong@"),
-    reason: /WRONGPASS/,
-    repair: ({ client }) =>
-      client.call("ACL", "SETUSER", "tidegate", "on", ">wrong", "~*", "+@all"),
-  },
-  "permission for TIME": {
-    async urlOf({ client, url }) {
-      await client.call(...ACL, "+@read", "+@write", "+eval", "+evalsha");
-      return url.replace("//", "//tidegate:secret@");
-    },
-    reason: /NOPERM|permission/,
-    repair: ({ client }) => client.call("ACL", "SETUSER", "tidegate", "+time"),
-  },
-};
-
 describe("a library without access to Redis", { skip: withoutRedis }, () => {
-  for (const [name, { urlOf, reason, repair }] of Object.entries(MISTAKES)) {
-    test(`trap 24: a wrong ${name} causes one warning, and its repair another`, async (context) => {
-      const warnings = collectWarnings(context);
-      const server = await startRedis();
-      context.after(() => server.stop());
-      const limiter = createLimiter({
-        store: redisStore({ url: await urlOf(server) }),
-        policies: { api: { limits } },
-      });
-      context.after(() => limiter.close());
-      for (let time = 0; time < 6; time += 1) {
-        assert.equal((await limiter.check(request)).source, "fail-open");
-      }
-      const [down] = await eventually(() => {
-        assert.equal(warnings.length, 1);
-        return warnings;
-      });
-      assert.equal(down!.code, "TIDEGATE_STORE_UNAVAILABLE");
-      assert.match(down!.message, reason);
-      await repair(server);
-      await eventually(async () => {
-        assert.equal((await limiter.check(request)).source, "store");
-        assert.equal(warnings.length, 2);
-      });
-      assert.equal(warnings[1]!.code, "TIDEGATE_STORE_BACK");
-    });
-  }
-
   test("trap 24: a wrong address causes a warning after the first check", async (context) => {
     const warnings = collectWarnings(context);
     const url = `redis://127.0.0.1:${await freePort()}`;
@@ -178,21 +120,4 @@ describe("a library without access to Redis", { skip: withoutRedis }, () => {
     await limiter.check(request);
     await eventually(() => assert.match(warnings[0]!.message, /ECONNREFUSED.*Check .* URL/));
   });
-});
-
-test("trap 27: a Redis that may evict limited keys causes one warning", {
-  skip: withoutRedis,
-}, async (context) => {
-  const warnings = collectWarnings(context);
-  const server = await startRedis({ args: ["--maxmemory-policy", "volatile-lru"] });
-  context.after(() => server.stop());
-  const store = redisStore({ url: server.url });
-  const limiter = createLimiter({ store, policies: { api: { limits } } });
-  context.after(() => limiter.close());
-  await eventually(async () => {
-    await limiter.check(request);
-    assert.equal(warnings.length, 1);
-  });
-  assert.equal(warnings[0]!.code, "TIDEGATE_REDIS_EVICTS");
-  assert.match(warnings[0]!.message, /volatile-lru.*Set maxmemory-policy to noeviction/);
 });

@@ -2,9 +2,8 @@
 // isolates, and evictions. `npm run test:release` runs more histories.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { cpSync, mkdirSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { cpSync } from "node:fs";
+import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
 import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
@@ -15,63 +14,23 @@ import { findFault } from "../../behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
 import { extendTimeouts } from "../../support/patient.ts";
 import { SEED } from "../../support/seed.ts";
 import { isRelease } from "../../support/size.ts";
-import { ROOT, read } from "../../tidy/repository-files.ts";
-import { bin, install, project, run, WORKERD } from "./project.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { serveIsolates, wrangler } from "./isolates.ts";
+import { install, project, WORKERD } from "./project.ts";
 
 const HISTORIES = isRelease ? 50 : 1;
 
-const wrangler = JSON.parse(read("examples/cloudflare/wrangler.json"));
-const [{ name: BINDING, class_name: CLASS }] = wrangler.durable_objects.bindings;
-const ends: (() => void)[] = [];
-
-/** Serves a Worker in several isolates, as the example's wrangler file says. Returns the URL of each. */
-async function serveIsolates(file: string, count: number, flags = ""): Promise<string[]> {
-  const name = basename(file).replace(/\W/g, "-");
-  const options = ["--bundle", "--format=esm", "--external:cloudflare:*", `--outfile=${name}.js`];
-  await run(bin("esbuild"), file, ...options);
-  mkdirSync(join(project, name));
-  const hasSql = wrangler.migrations[0].new_sqlite_classes.includes(CLASS);
-  const objects = `durableObjectNamespaces = [(className = "${CLASS}", uniqueKey = "a", enableSql = ${hasSql})],
-    durableObjectStorage = (localDisk = "disk"),`;
-  const ports = await Promise.all(Array.from({ length: count }, freePort));
-  const workers = ports.map(
-    (_, at) => `(name = "w${at}", worker = (${at === 0 ? objects : ""}
-      modules = [(name = "main", esModule = embed "${name}.js")], compatibilityFlags = [${flags}],
-      compatibilityDate = "${wrangler.compatibility_date}",
-      bindings = [(name = "${BINDING}", durableObjectNamespace = (className = "${CLASS}", serviceName = "w0"))]))`,
-  );
-  const sockets = ports.map(
-    (port, at) => `(name = "s${at}", address = "127.0.0.1:${port}", http = (), service = "w${at}")`,
-  );
-  writeFileSync(
-    join(project, `${name}.capnp`),
-    `using Workerd = import "/workerd/workerd.capnp";
-    const config :Workerd.Config = (sockets = [${sockets}],
-      services = [${workers}, (name = "disk", disk = (path = "${name}", writable = true))]);`,
-  );
-  const child = spawn(bin("workerd"), ["serve", `${name}.capnp`], {
-    cwd: project,
-    stdio: ["ignore", "ignore", "inherit"],
-  });
-  ends.push(() => child.kill("SIGKILL"));
-  const urls = ports.map((port) => `http://127.0.0.1:${port}`);
-  await eventually(() => fetch(urls[0]!, { headers: { "cf-connecting-ip": "192.0.2.0" } }), 20_000);
-  return urls;
-}
-
-process.on("exit", () => {
-  for (const end of ends) end();
-});
 await install(WORKERD, []);
-const urls = await serveIsolates("objects.mjs", 4, '"no_nodejs_compat", "no_nodejs_compat_v2"');
-const [clocked] = await serveIsolates(join(ROOT, "test/support/clocked-objects.ts"), 1);
-after(() => {
-  for (const end of ends) end();
-});
+const { urls, kill } = await serveIsolates(
+  "objects.mjs",
+  4,
+  '"no_nodejs_compat", "no_nodejs_compat_v2"',
+);
+const clocked = await serveIsolates(join(ROOT, "test/support/clocked-objects.ts"), 1);
+after(() => Promise.all([kill(), clocked.kill()]));
 extendTimeouts();
 
 async function call<Answer = Decision>(isolate: number, name: string, ...args: unknown[]) {
@@ -98,15 +57,16 @@ async function flood(policy: string, key: string, count: number) {
   return { allowed: passed, failed };
 }
 
-test("the example allows three requests, over two isolates", async () => {
+test("the example allows three requests, over two isolates", async (t) => {
   cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
   const own = await serveIsolates(`example/${wrangler.main}`, 2);
+  t.after(own.kill);
   let addresses = 0;
   // On a busy machine, a check may time out.
   await eventually(async () => {
     const headers = { "cf-connecting-ip": `198.51.100.${++addresses}` };
     const statuses = [];
-    for (const at of [0, 1, 0, 1]) statuses.push((await fetch(own[at]!, { headers })).status);
+    for (const at of [0, 1, 0, 1]) statuses.push((await fetch(own.urls[at]!, { headers })).status);
     assert.deepEqual(statuses, [200, 200, 200, 429]);
   }, 20_000);
 });
@@ -206,7 +166,7 @@ let histories = 0;
 
 /** Returns empty objects that decide by a manual clock, and a function that waits for all their answers. */
 function openClocked(clock: Clock) {
-  const prefix = `${clocked}/${++histories}-`;
+  const prefix = `${clocked.urls[0]}/${++histories}-`;
   let last: Promise<unknown> = Promise.resolve();
   function post(name: string, init: RequestInit): Promise<Response> {
     const headers = { now: `${clock.now()}` };

@@ -8,11 +8,11 @@ import type { RedisServer } from "../../support/redis-server.ts";
 
 export const TOKEN = "the-token";
 
-export async function startRestFront({ client }: RedisServer) {
+export async function startRestFront({ client }: RedisServer, token = TOKEN) {
   const server = createServer(async (request, response) => {
     try {
       const [command, ...args] = (await json(request)) as string[];
-      if (request.headers.authorization !== `Bearer ${TOKEN}`)
+      if (request.headers.authorization !== `Bearer ${token}`)
         throw new Error("WRONGPASS invalid token");
       if (request.url !== "/") throw new Error("ERR this server has no pipelines");
       const reply = await client.call(command!, args);

@@ -10,3 +10,19 @@ export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Pr
   const cancel = timer.after(ms, timeout.resolve);
   return Promise.race([work, timeout.promise]).finally(cancel);
 }
+
+/**
+ * A timeout passes in steps. A process that is busy for longer than a step can send and read before the next one, so
+ * it does not take its own delay for one of the store.
+ */
+export const STEPS = 5;
+
+/** Like `timer.after`, but the time passes in STEPS. */
+export function afterSteps(timer: Timer, delayMs: number, work: () => void): () => void {
+  let cancel: () => void;
+  const wait = (steps: number) => {
+    cancel = timer.after(delayMs / STEPS, steps > 1 ? () => wait(steps - 1) : work);
+  };
+  wait(STEPS);
+  return () => cancel();
+}

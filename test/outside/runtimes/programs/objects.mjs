@@ -13,7 +13,9 @@ export class TidegateCounts extends Counts {
     this.state = state;
   }
 
-  fetch(request) {
+  async fetch(request) {
+    if (request.method === "PUT")
+      return Response.json(this.state.storage.sql.exec(await request.text()).toArray());
     if (fails) return new Response("", { status: 503 });
     return request.method === "DELETE" ? this.state.abort() : super.fetch(request);
   }

@@ -4,7 +4,8 @@
 import { OVERLOADED } from "../../errors.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { StoreProtocol } from "../../ports/store.ts";
-import { type CallKind, type Load, PendingCall, STEPS, type Timeout } from "./timeout.ts";
+import { STEPS } from "../../ports/timer.ts";
+import { type CallKind, type Load, PendingCall, type Timeout } from "./timeout.ts";
 
 /** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
 export const HEAVY = 2;

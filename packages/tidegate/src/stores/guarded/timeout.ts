@@ -1,12 +1,12 @@
 // Timeouts of calls to a store. Many calls can share a timeout: those that begin in one tick of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
-import { isUnavailable, OVERLOADED, reasonOf } from "../../errors.ts";
+import { isUnavailable, OVERLOADED, reasonOf, UnreadableError } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { StoreProtocol } from "../../ports/store.ts";
-import type { Timer } from "../../ports/timer.ts";
+import { STEPS, type Timer } from "../../ports/timer.ts";
 
 /** A call exceeded its timeout. */
 export class NoAnswerError extends Error {
@@ -53,12 +53,6 @@ export interface Load {
 export interface TimeoutOptions extends Timing {
   readonly store: Pick<StoreProtocol, "connecting">;
 }
-
-/**
- * A timeout passes in steps. A process that is busy for longer than a step can send and read before the next one, so
- * it does not take its own delay for one of the store.
- */
-export const STEPS = 5;
 
 /** Calls that began in the same tick. */
 interface TickCalls {
@@ -275,6 +269,7 @@ export class PendingCall<Request, Answer> {
   #countFailure(error: Error): void {
     const { counter } = this.#timeout;
     counter?.report(error, false);
+    if (error instanceof UnreadableError) return;
     if (!this.#tick.isCounted) counter?.failed(this.#tick.generation, reasonOf(error));
     this.#tick.isCounted = true;
   }

@@ -1,6 +1,7 @@
 // Sends the store's commands through a client of @upstash/redis, each as one HTTP request.
 
 import { messageOf } from "../../errors.ts";
+import { afterSteps } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import type { RedisCommands } from "./client.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -39,7 +40,8 @@ export function adaptUpstash(client: UpstashLike): RedisCommands {
     isServerless: true,
     async send(_key, body) {
       const timeout = new AbortController();
-      const cancel = systemTimer.after(CALL_TIMEOUT_MS, () => {
+      // The request leaves only after this tick, however long that is.
+      const cancel = afterSteps(systemTimer, CALL_TIMEOUT_MS, () => {
         timeout.abort(new Error(`no answer within ${CALL_TIMEOUT_MS} ms`));
       });
       try {

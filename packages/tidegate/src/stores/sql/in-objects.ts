@@ -2,7 +2,7 @@
 // share a fetch, so no request waits for that of another. A fetch is never repeated.
 
 import type { Decision } from "../../decision.ts";
-import { messageOf, unavailable } from "../../errors.ts";
+import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, StoreProtocol } from "../../ports/store.ts";
@@ -96,6 +96,8 @@ export class InObjects implements StoreProtocol {
     try {
       return readWire(await this.#send(object, writeWire(calls))) as RowResult[];
     } catch (cause) {
+      // Cloudflare sets this field if too many requests wait for the object.
+      if ((cause as { overloaded?: boolean } | undefined)?.overloaded) throw OVERLOADED;
       const reason = messageOf(cause);
       throw unavailable(`the Durable Object gave no answer: ${reason}`, reason, cause);
     }

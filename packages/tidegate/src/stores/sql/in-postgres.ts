@@ -39,6 +39,7 @@ const TIMED_OUT = "57014";
 
 /** By the code and the message of an error. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/^ECONNREFUSED/, "check that the database runs, and the host and the port in the url"],
   [/^25006/, "the url must lead to the primary, and the role must be allowed to write"],
   [/^57014/, "check in pg_locks whether another session has locked the table"],
   [/^28P01|client password/, "check the user and the password in the url"],

@@ -3,7 +3,7 @@
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { type Decision, EARLIEST_US } from "../../decision.ts";
-import { messageOf, TidegateError } from "../../errors.ts";
+import { messageOf, TidegateError, UnreadableError } from "../../errors.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
 
@@ -26,6 +26,8 @@ export function writeWire(root: unknown): string {
     if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
     if (typeof value !== "object" || value === null) return value;
     if (value instanceof Float64Array) return ["floats", Array.from(value, write)];
+    if (value instanceof UnreadableError)
+      return ["error", value.message, { ...UNAVAILABLE, isUnreadable: true }];
     if (value instanceof Error) {
       const { code, problem } = value instanceof TidegateError ? value : UNAVAILABLE;
       return ["error", messageOf(value), { code, problem }];
@@ -63,6 +65,7 @@ export function readWire(text: string): unknown {
     if (tag === "undefined") return undefined;
     if (tag === "number") return Number(content);
     if (tag === "floats") return Float64Array.from(content, (element) => read(element) as number);
+    if (tag === "error" && "isUnreadable" in extra) return new UnreadableError(content);
     if (tag === "error") return new TidegateError((extra as TidegateError).code, content, extra);
     if (tag === "same") return seen[content];
     if (tag === "calendar") return calendarOf(content);

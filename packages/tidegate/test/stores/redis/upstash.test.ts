@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
+import { STEPS } from "../../../src/ports/timer.ts";
 import { CALL_TIMEOUT_MS } from "../../../src/stores/redis/open-ioredis.ts";
 import { adaptUpstash } from "../../../src/stores/redis/upstash.ts";
 
@@ -12,6 +13,6 @@ test("an aborted request fails, although the client returns a result for it", as
     once(signal, "abort").then(() => ({ result: null }));
   const upstash = { readYourWritesSyncToken: undefined, client: { request } };
   const reply = adaptUpstash(upstash).send("key", ["GET", "key"], 1_000);
-  t.mock.timers.tick(CALL_TIMEOUT_MS);
+  for (let step = 0; step < STEPS; step += 1) t.mock.timers.tick(CALL_TIMEOUT_MS / STEPS);
   await assert.rejects(reply, /no answer within/);
 });

@@ -139,3 +139,16 @@ test("wrong options are rejected, and a failing object gives the policy's answer
   assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fail-open");
   await assert.rejects(limiter.ping(), /status is 404/);
 });
+
+test("if Cloudflare reports an object as overloaded, its checks are denied, and no circuit opens", async () => {
+  const fetch = () => Promise.reject(Object.assign(new Error("overloaded"), { overloaded: true }));
+  const limiter = createLimiter({
+    store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
+    policies: { api: { limits } },
+    telemetry: { onWarning() {} },
+  });
+  for (let count = 0; count < 10; count += 1) {
+    const { allowed, source } = await limiter.check({ policy: "api", key: "k" });
+    assert.deepEqual([allowed, source], [false, "overload"]);
+  }
+});

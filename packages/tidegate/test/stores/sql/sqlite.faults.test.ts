@@ -1,9 +1,9 @@
-// The store in SQLite with a busy file, a stopped or killed writer, a full disk, and expired or damaged rows.
+// The store in SQLite with a busy file, a stopped or killed writer, a full disk, and expired rows.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { type TestContext, test } from "node:test";
@@ -62,17 +62,6 @@ test("a store can be created while another process writes", async (context) => {
   const limiter = open(context, sqliteStore({ directory: dirname(file) }));
   writer.kill("SIGKILL");
   assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 98 });
-});
-
-test("the file closes with its last limiter, and a later limiter finds the counts", async (context) => {
-  const file = createFile();
-  const store = sqliteStore({ directory: dirname(file) });
-  for (const remaining of [99, 98]) {
-    const limiter = open(context, store);
-    assert.equal((await limiter.check(request)).remaining, remaining);
-    await limiter.close();
-    assert.equal(existsSync(`${file}-wal`), false);
-  }
 });
 
 test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
@@ -152,16 +141,6 @@ test("a write-ahead log that other connections have kept from restarting returns
   reader.exec("COMMIT");
   for (let count = 0; count < 20; count += 1) await take();
   assert.ok(logBytes() <= 4e6, `${logBytes()} bytes`);
-});
-
-test("a damaged row fails only the calls that need it", async (context) => {
-  const file = createFile();
-  const limiter = open(context, sqliteStore({ directory: dirname(file) }));
-  await limiter.check(request);
-  query(file, "UPDATE tidegate_counts SET state = '[99,[],[]]' WHERE name = 'k:api:k'");
-  const both = await Promise.all(["k", "other"].map((key) => limiter.check({ ...request, key })));
-  assert.deepEqual([both[0]!.source, both[1]!.source], ["fail-closed", "store"]);
-  await assert.rejects(limiter.usage(request), /its format is 99/);
 });
 
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {

@@ -1,0 +1,343 @@
+// The faults that every shared store must survive, each with its rule. The fixture of a store supplies `cause`.
+
+import assert from "node:assert/strict";
+import { inspect } from "node:util";
+import type { TidegateError } from "tidegate";
+import { eventually } from "../../support/eventually.ts";
+import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
+
+export interface Fault<Effect> {
+  /** The first two cells of its row in docs/store-faults.md. */
+  readonly title: string;
+  readonly rule: string;
+  /**
+   * - "patient": no call should time out, so timeouts are extended.
+   * - "waits": it waits for seconds. It runs beside the others of this kind.
+   * - "heavy": it computes for seconds.
+   */
+  readonly pace?: "patient" | "waits" | "heavy";
+  run(scene: Scene, cause: () => Promise<Effect>): Promise<void>;
+}
+
+export interface Outage {
+  /** The warning must match it. */
+  readonly reason: RegExp;
+  repair(): unknown;
+}
+
+/** Brings the store to an earlier state. If that interrupts its service, it calls `meanwhile` in the gap. */
+export type Restore = (meanwhile: () => Promise<unknown>) => Promise<unknown>;
+
+const fault = <Effect = unknown>(definition: Fault<Effect>) => definition;
+
+/** For the rules about a span of real time. */
+function elapse(ms: number): Promise<void> {
+  const end = performance.now() + ms;
+  return eventually(() => assert.ok(performance.now() > end));
+}
+
+function isUnavailable(error: TidegateError): true {
+  assert.deepEqual([error.code, error.transient], ["STORE_UNAVAILABLE", true]);
+  assert.doesNotMatch(inspect(error, { depth: 9 }), new RegExp(PASSWORD));
+  return true;
+}
+
+/** The rules of every outage. */
+async function survives(node: Node, { reason, repair }: Outage): Promise<void> {
+  const request = { policy: "api", key: "during" } as const;
+  try {
+    assert.equal(await node.take("first"), "fail-open");
+    assert.match(await node.warns("TIDEGATE_STORE_UNAVAILABLE"), reason);
+    assert.equal(await node.take("during"), "fail-open");
+    await assert.rejects(node.limiter.usage(request), isUnavailable);
+    await assert.rejects(node.limiter.reset(request), isUnavailable);
+    await assert.rejects(node.limiter.ping(), isUnavailable);
+    assert.equal(node.messagesOf("TIDEGATE_STORE_UNAVAILABLE").length, 1);
+  } finally {
+    await repair();
+  }
+  await node.warns("TIDEGATE_STORE_BACK");
+  await node.ready();
+  assert.ok((await node.used("first")) <= 1, "a call in flight may count, but only once");
+  assert.equal(await node.used("during"), 0);
+}
+
+async function outageAtStart(scene: Scene, cause: () => Promise<Outage>): Promise<void> {
+  const outage = await cause();
+  await survives(scene.open(), outage);
+}
+
+async function outageLater(scene: Scene, cause: () => Promise<Outage>): Promise<void> {
+  const node = scene.open();
+  await node.ready();
+  await node.check("before", 5);
+  assert.equal(await node.used("before"), 5);
+  await survives(node, await cause());
+  assert.equal(await node.used("before"), 5);
+  assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
+}
+
+/** Another limiter has used the store before `cause` is called, and this one after it. */
+async function losesData(scene: Scene, cause: () => Promise<Restore>): Promise<void> {
+  const earlier = scene.open();
+  await earlier.ready();
+  await earlier.limiter.close();
+  const restore = await cause();
+  const node = scene.open();
+  await node.ready();
+  await node.check("k", 5);
+  assert.equal(await node.used("k"), 5);
+  assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
+  await restore(() => node.take("meanwhile"));
+  await node.warns("TIDEGATE_STORE_LOST_DATA");
+  assert.equal(await node.used("k"), 0);
+}
+
+const OUTAGE = "An outage";
+
+export const FAULTS = {
+  down: fault({ title: "unreachable at the start", rule: OUTAGE, run: outageAtStart }),
+  password: fault({ title: "wrong password", rule: OUTAGE, run: outageAtStart }),
+  permission: fault({ title: "missing permission", rule: OUTAGE, run: outageAtStart }),
+  readOnly: fault({ title: "read-only", rule: OUTAGE, run: outageAtStart }),
+  full: fault({ title: "full", rule: OUTAGE, run: outageLater }),
+  restart: fault({ title: "killed and restarted", rule: OUTAGE, run: outageLater }),
+  frozen: fault({ title: "frozen", rule: OUTAGE, pace: "waits", run: outageLater }),
+  moved: fault({
+    title: "the primary vanishes, and its address moves",
+    rule: "An outage that ends, although the old connections stay silent",
+    pace: "waits",
+    run: outageLater,
+  }),
+  demoted: fault({
+    title: "the primary becomes a replica, and its address moves",
+    rule: "An outage that ends, although the old connection stays open",
+    pace: "waits",
+    async run(scene, cause: () => Promise<Outage>) {
+      const node = scene.open();
+      await node.ready();
+      await survives(node, await cause());
+    },
+  }),
+  slowStart: fault<() => unknown>({
+    title: "slow first connection",
+    rule: "The first check waits for it, and is counted",
+    // A busy machine may still time out afterwards, so one of several attempts must succeed.
+    run: (scene, delay) =>
+      eventually(async () => {
+        const release = await delay();
+        const first = scene.open({ timeout: "100ms" }).take("k");
+        await elapse(200);
+        await release();
+        assert.equal(await first, "store");
+      }),
+  }),
+  idleClosed: fault<() => unknown>({
+    title: "an idle connection is closed",
+    rule: "No check fails",
+    pace: "patient",
+    async run(scene, prepare) {
+      const close = await prepare();
+      const node = scene.open();
+      for (let count = 1; count <= 9; count += 1) {
+        assert.equal(await node.take("k"), "store");
+        assert.equal(await node.used("k"), count);
+        await close();
+      }
+    },
+  }),
+  paused: fault({
+    title: "the process is paused, and its connection dies",
+    rule: "No check fails",
+    pace: "patient",
+    async run(scene, failNextUse) {
+      const node = scene.open();
+      assert.equal(await node.take("k"), "store");
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+      await failNextUse();
+      assert.deepEqual([await node.take("k"), await node.used("k")], ["store", 2]);
+    },
+  }),
+  lostAnswer: fault({
+    title: "an answer is lost",
+    rule: "The check is not sent again; `TIDEGATE_STORE_FAILED`",
+    pace: "patient",
+    async run(scene, loseNext) {
+      const node = scene.open();
+      await node.ready();
+      assert.equal(await node.used("unanswered"), 0);
+      await loseNext();
+      assert.deepEqual(
+        [await node.take("unanswered"), await node.used("unanswered")],
+        ["fail-open", 1],
+      );
+      await node.limiter.close();
+      assert.equal(node.messagesOf("TIDEGATE_STORE_FAILED").length, 1);
+    },
+  }),
+  slow: fault({
+    title: "slower than the timeout",
+    rule: "`TIDEGATE_STORE_SLOW` suggests a timeout",
+    pace: "waits",
+    async run(scene, delay) {
+      const node = scene.open({ timeout: "30ms" });
+      await eventually(() => node.limiter.ping());
+      await delay();
+      assert.match(await node.warns("TIDEGATE_STORE_SLOW"), /set the policy's timeout to "\d+ms"/);
+    },
+  }),
+  flood: fault({
+    title: "a flood of checks",
+    rule: "The excess is denied as `overload`; none fails open",
+    pace: "heavy",
+    async run(scene, cause) {
+      await cause();
+      const node = scene.open();
+      await node.ready();
+      const sources = await Promise.all(
+        Array.from({ length: 120_000 }, (_, at) => node.take(`${at}`)),
+      );
+      assert.deepEqual(new Set(sources), new Set(["store", "overload"]), inspect(node.warnings));
+      await node.warns("TIDEGATE_OVERLOADED");
+    },
+  }),
+  hotKey: fault({
+    title: "many nodes check one key",
+    rule: "The limit holds, and the store decides other keys",
+    pace: "patient",
+    async run(scene, cause) {
+      const nodes = Array.from({ length: 8 }, () => scene.open());
+      await Promise.all(nodes.map((node) => node.ready()));
+      await cause();
+      let allowed = 0;
+      const checkBoth = async (node: Node, at: number) => {
+        const [hot, other] = await Promise.all([node.check("hot", LIMIT / 10), node.take(`${at}`)]);
+        assert.equal(other, "store");
+        if (hot.allowed) allowed += 1;
+      };
+      for (let round = 0; round < 12; round += 1) await Promise.all(nodes.map(checkBoth));
+      assert.equal(allowed, 10);
+    },
+  }),
+  locked: fault<() => unknown>({
+    title: "other writers keep a key locked",
+    rule: "Its checks are denied as `overload`",
+    pace: "waits",
+    async run(scene, lock) {
+      const node = scene.open();
+      await eventually(async () => assert.equal(await node.take("k"), "store"));
+      const unlock = await lock();
+      try {
+        // Five failures would open the circuit.
+        for (let count = 0; count < 6; count += 1)
+          assert.partialDeepStrictEqual(await node.check("k"), {
+            allowed: false,
+            source: "overload",
+          });
+      } finally {
+        await unlock();
+      }
+      await eventually(async () => assert.equal(await node.take("k"), "store"));
+    },
+  }),
+  emptied: fault({
+    title: "all data is lost",
+    rule: "`TIDEGATE_STORE_LOST_DATA`",
+    pace: "waits",
+    run: losesData,
+  }),
+  snapshot: fault({
+    title: "an older snapshot or a lagging replica takes over",
+    rule: "`TIDEGATE_STORE_LOST_DATA`",
+    pace: "waits",
+    run: losesData,
+  }),
+  volatile: fault<RegExp>({
+    title: "a crash would lose long counts",
+    rule: "`TIDEGATE_STORE_NOT_PERSISTENT` names the setting",
+    async run(scene, cause) {
+      const before = scene.open();
+      await before.ready();
+      await before.limiter.close();
+      assert.deepEqual(before.messagesOf("TIDEGATE_STORE_NOT_PERSISTENT"), []);
+      const setting = await cause();
+      assert.match(await scene.open().warns("TIDEGATE_STORE_NOT_PERSISTENT"), setting);
+    },
+  }),
+  evicts: fault({
+    title: "set to evict counts",
+    rule: "`TIDEGATE_REDIS_EVICTS` names the setting",
+    async run(scene, cause: () => Promise<RegExp>) {
+      const setting = await cause();
+      const node = scene.open();
+      assert.match(await node.warns("TIDEGATE_REDIS_EVICTS"), setting);
+      await node.ready();
+      assert.equal(node.messagesOf("TIDEGATE_REDIS_EVICTS").length, 1);
+    },
+  }),
+  otherVersion: fault({
+    title: "another version writes another format",
+    rule: "A warning asks for one version",
+    pace: "patient",
+    async run(scene, rewrite) {
+      const before = scene.open();
+      await before.take("k");
+      await before.limiter.close();
+      await rewrite();
+      const node = scene.open();
+      await node.take("k");
+      await eventually(() => assert.match(inspect(node.warnings), /run one version/i));
+    },
+  }),
+  damaged: fault({
+    title: "the value of a key is damaged",
+    rule: "Other keys are not affected, however often it is checked",
+    pace: "patient",
+    async run(scene, damage) {
+      const node = scene.open();
+      await Promise.all([node.check("k", 500), node.take("other")]);
+      await damage();
+      const [damaged, other] = await Promise.all([node.check("k"), node.take("other")]);
+      assert.notEqual(damaged.remaining, LIMIT - 501);
+      for (let count = 0; count < 10; count += 1) await node.take("k");
+      assert.deepEqual(
+        [other, await node.take("other"), await node.used("other")],
+        ["store", "store", 3],
+      );
+    },
+  }),
+  idle: fault<() => unknown>({
+    title: "no calls",
+    rule: "The limiter soon sends nothing, also with `onStoreFailure: local`",
+    pace: "waits",
+    async run(scene, watch) {
+      const traffic = await watch();
+      const atStart = traffic();
+      await scene.open({ onStoreFailure: "local" }).ready();
+      assert.notEqual(traffic(), atStart);
+      await eventually(async () => {
+        const before = traffic();
+        await elapse(3_000);
+        assert.equal(traffic(), before);
+      });
+    },
+  }),
+  reopened: fault<() => number>({
+    title: "limiters are closed and created again",
+    rule: "They share one connection, which closes with the last",
+    pace: "patient",
+    async run(scene, watch) {
+      const connections = await watch();
+      const store = scene.createStore();
+      for (const used of [2, 4]) {
+        const [first, last] = [scene.open({}, store), scene.open({}, store)];
+        await Promise.all([first.take("k"), last.take("k")]);
+        assert.equal(connections(), 1);
+        await first.limiter.close();
+        assert.equal(await last.used("k"), used);
+        await last.limiter.close();
+        await eventually(() => assert.equal(connections(), 0));
+      }
+    },
+  }),
+};

@@ -1,0 +1,74 @@
+// The faults of the network, for every store that has a server.
+
+import type { TestContext } from "node:test";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
+import type { Causes } from "./suite.ts";
+
+/**
+ * Starts a proxy in front of a server.
+ * @param commit matches the message that makes a check of the key "unanswered" count.
+ */
+export async function startNetwork(context: TestContext, target: number, commit = /unanswered/) {
+  let pieces = 0;
+  let next: { pattern: RegExp; action(): unknown } | undefined;
+  const proxy = await startFaultProxy({
+    target,
+    heard(piece) {
+      pieces += 1;
+      if (!next?.pattern.test(piece.toString("latin1"))) return;
+      const { action } = next;
+      next = undefined;
+      action();
+    },
+  });
+  context.after(() => proxy.stop());
+  let { port } = proxy;
+  return {
+    proxy,
+    address: () => `127.0.0.1:${port}`,
+    /** Lets later stores connect directly. The proxy runs in this process, so it stands still during a long tick. */
+    bypass() {
+      port = target;
+    },
+    commit,
+    pieces: () => pieces,
+    heal: () => proxy.turn({ kind: "pass" }),
+    /** Runs `action` once, before the next matching piece of a client is forwarded. */
+    onNext(action: () => unknown, pattern = /^/) {
+      next = { pattern, action };
+    },
+  };
+}
+
+export type Network = Awaited<ReturnType<typeof startNetwork>>;
+
+const delay = ({ proxy }: Network) => proxy.turn({ kind: "delay", ms: 20 });
+
+export const NETWORK_CAUSES = {
+  async down({ proxy, heal }) {
+    await proxy.turn({ kind: "refuse" });
+    return { reason: /ECONNREFUSED.*check .* url/i, repair: heal };
+  },
+  async moved({ proxy, heal }) {
+    await proxy.turn({ kind: "drop", percent: 100 });
+    return { reason: /answer|connection/i, repair: heal };
+  },
+  async slowStart({ proxy, heal }) {
+    await proxy.turn({ kind: "delay", ms: 250 });
+    return heal;
+  },
+  paused: ({ proxy, onNext }) => onNext(() => proxy.disconnect()),
+  lostAnswer: ({ proxy, onNext, commit, heal }) =>
+    onNext(() => {
+      onNext(heal);
+      return proxy.turn({ kind: "cut" });
+    }, commit),
+  slow: delay,
+  flood: ({ bypass }) => bypass(),
+  hotKey: delay,
+  idle: ({ pieces }) => pieces,
+  reopened:
+    ({ proxy }) =>
+    () =>
+      proxy.connections,
+} satisfies Partial<Causes<Network>>;

@@ -1,0 +1,83 @@
+// The fault suite on a Redis, with the store's own connection.
+
+import { cpSync } from "node:fs";
+import { describe, type TestContext } from "node:test";
+import { redisStore } from "tidegate/redis";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import type { Restore } from "./faults.ts";
+import { NETWORK_CAUSES, startNetwork } from "./network.ts";
+import { REDIS_CAUSES } from "./redis-causes.ts";
+import { PASSWORD } from "./scene.ts";
+import { faultSuite } from "./suite.ts";
+
+async function start(context: TestContext) {
+  async function serve(directory: string) {
+    const server = await startRedis({
+      args: ["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"],
+    });
+    context.after(() => server.stop());
+    return server;
+  }
+  const directory = temporaryFolder("redis");
+  const server = await serve(directory);
+  const network = await startNetwork(context, server.port);
+  /** Starts another server on these files, and gives it the address. */
+  const replace = async (files = temporaryFolder("redis")) =>
+    network.proxy.leadTo((await serve(files)).port);
+  const restore =
+    (files?: string): Restore =>
+    async (meanwhile) => {
+      await server.stop();
+      await meanwhile();
+      await replace(files);
+    };
+  // Until the user has a password, Redis accepts any.
+  const url = () => `redis://default:${PASSWORD}@${network.address()}`;
+  return {
+    ...network,
+    server,
+    directory,
+    replace,
+    restore,
+    createStore: () => redisStore({ url: url() }),
+  };
+}
+
+describe("Redis", { skip: withoutRedis }, () => {
+  faultSuite(
+    "Redis",
+    start,
+    {
+      ...NETWORK_CAUSES,
+      ...REDIS_CAUSES,
+      async password({ server }) {
+        const set = (password: string) => server.client.config("SET", "requirepass", password);
+        await set("another");
+        return { reason: /WRONGPASS.*Check .* password/, repair: () => set(PASSWORD) };
+      },
+      async restart({ server, directory, replace }) {
+        await server.stop();
+        return { reason: /connection/, repair: () => replace(directory) };
+      },
+      demoted: async (site) => ({ ...(await REDIS_CAUSES.readOnly(site)), repair: site.replace }),
+      idleClosed({ server, bypass }) {
+        bypass();
+        return () => server.client.call("CLIENT", "KILL", "TYPE", "normal");
+      },
+      idle: "keeps announcing itself",
+      emptied: ({ restore }) => restore(),
+      snapshot({ directory, restore }) {
+        const copy = temporaryFolder("redis");
+        cpSync(directory, copy, { recursive: true });
+        return restore(copy);
+      },
+      async volatile({ server }) {
+        await server.client.config("SET", "appendonly", "no");
+        return /Set appendonly yes/;
+      },
+    },
+    onlyLong,
+  );
+});

@@ -1,0 +1,86 @@
+// The limiters of one test of the fault suite, on a store of their own.
+
+import assert from "node:assert/strict";
+import { createLimiter, fixedWindow, type PolicyOptions, type Store, type Warning } from "tidegate";
+import { eventually } from "../../support/eventually.ts";
+
+export const LIMIT = 1_000;
+/** Of each store that has one. No warning and no error may contain it. */
+export const PASSWORD = "sesame-4711";
+
+const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
+
+export class Scene {
+  readonly createStore: () => Store;
+  readonly #nodes: Node[] = [];
+
+  constructor(createStore: () => Store) {
+    this.createStore = createStore;
+  }
+
+  /** Creates a limiter that fails open. By default it has its own connection, as another process would. */
+  open(policy: Partial<PolicyOptions> = {}, store = this.createStore()): Node {
+    this.#nodes.push(new Node(store, policy));
+    return this.#nodes.at(-1)!;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#nodes.map(({ limiter }) => limiter.close()));
+    for (const { message } of this.#nodes.flatMap(({ warnings }) => warnings))
+      assert.ok(!message.includes(PASSWORD), message);
+  }
+}
+
+export class Node {
+  readonly warnings: Warning[] = [];
+  readonly limiter;
+
+  constructor(store: Store, policy: Partial<PolicyOptions>) {
+    this.limiter = createLimiter({
+      store,
+      policies: { api: { limits, timeout: "1s", onStoreFailure: "allow", ...policy } },
+      telemetry: { onWarning: (warning) => this.warnings.push(warning) },
+    });
+  }
+
+  check(key: string, cost = 1) {
+    return this.limiter.check({ policy: "api", key, cost });
+  }
+
+  /** Checks a key, and returns the source of the decision. */
+  async take(key: string): Promise<string> {
+    return (await this.check(key)).source;
+  }
+
+  /** Waits until the store decides a check. */
+  ready(): Promise<void> {
+    return eventually(async () => assert.equal(await this.#takeAny(), "store"));
+  }
+
+  /** Returns the units in use, as soon as the store answers. */
+  used(key: string): Promise<number> {
+    return eventually(async () => {
+      const { source, remaining } = await this.limiter.peek({ policy: "api", key });
+      assert.equal(source, "store");
+      return LIMIT - remaining;
+    });
+  }
+
+  messagesOf(code: string): string[] {
+    return this.warnings.filter((warning) => warning.code === code).map(({ message }) => message);
+  }
+
+  /** Makes checks until there is a warning with this code, and returns its message. */
+  warns(code: string): Promise<string> {
+    return eventually(async () => {
+      await this.#takeAny();
+      return (
+        this.messagesOf(code)[0] ?? assert.fail(`no ${code} in ${JSON.stringify(this.warnings)}`)
+      );
+    });
+  }
+
+  #takeAny(): Promise<string> {
+    return this.take(crypto.randomUUID());
+  }
+}

@@ -1,0 +1,69 @@
+// Runs all faults on one store, and compares its column in docs/store-faults.md.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import type { Store } from "tidegate";
+import { extendTimeouts } from "../../support/patient.ts";
+import { read } from "../../tidy/repository-files.ts";
+import { FAULTS, type Fault } from "./faults.ts";
+import { Scene } from "./scene.ts";
+
+type Name = keyof typeof FAULTS;
+type EffectOf<Key extends Name> = (typeof FAULTS)[Key] extends Fault<infer Effect> ? Effect : never;
+
+/** A test outside the suite, for a fault that needs the limiter in another process. */
+interface Elsewhere {
+  readonly file: string;
+  readonly test: string;
+}
+
+/** For each fault: a function that causes it, or the reason why its rule does not apply. */
+export type Causes<Site> = {
+  readonly [Key in Name]:
+    | ((site: Site) => EffectOf<Key> | Promise<EffectOf<Key>>)
+    | string
+    | Elsewhere;
+};
+
+/**
+ * @param start starts an empty store for one test.
+ * @param skipSlow the reason to skip the faults that take seconds, or false.
+ */
+export function faultSuite<Site extends { createStore(): Store }>(
+  store: string,
+  start: (context: TestContext) => Site | Promise<Site>,
+  causes: Causes<Site>,
+  skipSlow: string | false = false,
+): void {
+  const rows = (Object.keys(FAULTS) as Name[]).map((name) => ({
+    ...(FAULTS[name] as Fault<unknown>),
+    cause: causes[name],
+  }));
+
+  function add({ title, pace, run, cause }: (typeof rows)[number]): void {
+    if (typeof cause !== "function") return;
+    const skip = (pace === "waits" || pace === "heavy") && skipSlow;
+    test(`${store}: ${title}`, { skip }, async (context) => {
+      if (pace === "patient") context.after(extendTimeouts());
+      const site = await start(context);
+      const scene = new Scene(site.createStore);
+      await run(scene, async () => cause(site)).finally(() => scene.close());
+    });
+  }
+
+  for (const row of rows) if (row.pace !== "waits") add(row);
+  describe(`${store}: faults that take seconds`, { concurrency: 4 }, () => {
+    for (const row of rows) if (row.pace === "waits") add(row);
+  });
+
+  test(`${store}: the table of the docs matches the suite`, () => {
+    const lines = read("docs/store-faults.md").match(/(?<=^\| ).*(?= \|$)/gm)!;
+    const [head, ...body] = lines.map((line) => line.split(" | "));
+    assert.deepEqual(
+      body.map((cells) => [cells[0], cells[1], cells[head!.indexOf(store)]]),
+      rows.map(({ title, rule, cause }) => [title, rule, typeof cause === "string" ? cause : "✓"]),
+    );
+    for (const { cause } of rows)
+      if (typeof cause === "object") assert.ok(read(cause.file).includes(cause.test), cause.test);
+  });
+}
