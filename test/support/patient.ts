@@ -20,7 +20,7 @@ const FACTOR = 30;
 export function extendTimeouts(): () => void {
   const { after } = systemTimer;
   const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
-  const patientTimer: Timer = { after: (delayMs, work) => after(extend(delayMs), work) };
+  const patientTimer: Timer = { after: (delayMs, ...rest) => after(extend(delayMs), ...rest) };
   Object.assign(systemTimer, patientTimer);
   // The time to repeat a call, as after NOSCRIPT, is read from the clock.
   const { requireTime } = ScriptCalls.prototype;

@@ -128,7 +128,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["validation.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
-    files: ["create-limiter.ts"],
+    files: ["create-limiter.ts", "singleton.ts"],
     may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory/memory-store.ts"],
     packages: [],
   },

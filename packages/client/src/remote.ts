@@ -14,6 +14,7 @@ import {
 import {
   combineDecisions,
   createSystemClock,
+  guardTelemetry,
   type InternalTelemetry,
   isUnavailable,
   OVERLOADED,
@@ -71,7 +72,7 @@ export class Remote {
     const timing = createTiming();
     // One for each endpoint: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
-      withWarnings(settings.telemetry ?? {}, this.#clock, SERVICE_MESSAGES);
+      withWarnings(guardTelemetry(settings.telemetry ?? {}), this.#clock, SERVICE_MESSAGES);
     const endpoints = settings.urls.map(
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );

@@ -15,6 +15,8 @@ import { BUN, bin, install, project, run, serve, serveWorker, WORKERD } from "./
 const PROGRAMS = ["node@22.18.0", BUN, "deno@2.9.6", ...WORKERD];
 const LIBRARIES = [
   "jest@30.5.2",
+  "jest-environment-jsdom@30.5.2",
+  "vitest@5.1.2",
   "ts-jest@29.4.15",
   "@types/jest@30.0.0",
   "typescript@6.0.3",
@@ -198,4 +200,11 @@ test("Jest runs a CommonJS test without options, and the test of a Nest applicat
   // Nest 12 consists of ES modules, and its own test script has this option.
   await run(process.execPath, "--experimental-vm-modules", ...jest, "app");
   await run(process.execPath, bin("tsc"), "--project", "nest", "--noEmit");
+});
+
+test("the fake timers of Jest and of Vitest move a limiter, and leave it working", async () => {
+  const jest = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
+  await run(process.execPath, ...jest, "timers");
+  await run(process.execPath, ...jest, "--env=jsdom", "timers");
+  await run(process.execPath, bin("vitest"), "run", "--globals", "--root=nest", "timers");
 });

@@ -10,6 +10,7 @@ import {
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../options/options.ts";
+import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { type CallGuardOptions, createCallGuard, type Denial } from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
@@ -58,7 +59,7 @@ export interface RateLimitOptions<Name extends string = string>
 const CODES = { 429: status.RESOURCE_EXHAUSTED, 500: status.INTERNAL, 503: status.UNAVAILABLE };
 
 /** The metadata is the only object that all interceptors and the handler share. */
-const calls = new WeakMap<Metadata, GrpcCall>();
+const calls = sharedByCopies("grpcCalls", () => new WeakMap<Metadata, GrpcCall>());
 
 /**
  * Creates an interceptor that limits calls: `new Server({ interceptors: [rateLimit(options)] })`. A stream counts once,

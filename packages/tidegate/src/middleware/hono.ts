@@ -3,6 +3,7 @@
 import type { Context, MiddlewareHandler, Next } from "hono";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
+import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";
 import {
@@ -50,7 +51,7 @@ const HONO: Framework<Context, WebExchange> = {
   fingerprint: (c) => fingerprintOf(c.req.raw),
 };
 
-const addresses = new WeakMap<Context, () => unknown>();
+const addresses = sharedByCopies("honoAddresses", () => new WeakMap<Context, () => unknown>());
 
 /**
  * Creates a middleware that limits requests and sets `c.var.rateLimit`. Call it once, at start. A denial is a 429 or

@@ -3,6 +3,7 @@
 interface NodeModules {
   readonly crypto: typeof import("node:crypto");
   readonly os: typeof import("node:os");
+  readonly perf_hooks: typeof import("node:perf_hooks");
   readonly timers: typeof import("node:timers");
   readonly v8: typeof import("node:v8");
 }
@@ -11,7 +12,15 @@ interface NodeModules {
  * Whether this is Node itself. Other runtimes imitate its `process`, but their modules may throw, return placeholders
  * or ask the user for a permission.
  */
-export const IS_NODE = globalThis.navigator?.userAgent?.startsWith("Node.js") === true;
+export const IS_NODE = isNode();
+
+function isNode(): boolean {
+  const agent = globalThis.navigator?.userAgent;
+  if (agent !== undefined && !agent.startsWith("Mozilla")) return agent.startsWith("Node.js");
+  // A DOM for tests replaces the navigator.
+  const isImitation = "Bun" in globalThis || "Deno" in globalThis;
+  return !isImitation && Object.prototype.toString.call(globalThis.process) === "[object process]";
+}
 
 /**
  * Whether this is a Cloudflare Worker. Its timers, sockets and fetches end with the request that began them, so no

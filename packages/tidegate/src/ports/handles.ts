@@ -24,8 +24,18 @@ export interface Gossip {
 /** Raise it if a limiter of the last release could not use the stores of this one, or the reverse. */
 const PROTOCOL_VERSION = 1;
 
-export function wrapStore(protocol: StoreProtocol): Store {
-  return { "~store": { version: PROTOCOL_VERSION, protocol } };
+export function wrapStore(protocol: StoreProtocol, options: object = {}): Store {
+  // A function, so that a log of the handle shows no password.
+  const identity = () =>
+    JSON.stringify(options, (key, value) =>
+      key === "" || Object(value) !== value ? value : typeof value,
+    );
+  return { "~store": { version: PROTOCOL_VERSION, protocol, identity } };
+}
+
+/** Returns the same string for stores with the same options. It does not look into objects, such as a client. */
+export function identityOf(store: Store): string {
+  return Object(store["~store"]).identity();
 }
 
 /** @throws TidegateError INVALID_OPTION if the value is no store, or one of another version. */

@@ -1,8 +1,11 @@
 /** Runs work after a delay. Tests decide when a delay is over. */
 export interface Timer {
   /** Runs `work` once, after `delayMs`. The returned function cancels it. */
-  after(delayMs: number, work: () => void): () => void;
+  after(delayMs: number, work: () => void, options?: { readonly ref: boolean }): () => void;
 }
+
+/** For a timer that no caller waits for, such as that of a probe. It does not keep the process alive. */
+export const BACKGROUND = { ref: false };
 
 /** Waits for `work`, but for no longer than `ms`. The work goes on after that. */
 export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Promise<unknown> {

@@ -11,15 +11,44 @@ const STEP_MS = 50;
 /**
  * Creates the clock of this machine. It runs on the monotonic clock. If the wall clock differs by more than 50 ms,
  * because the machine slept or its wall clock was changed, the clock is set to it.
+ *
+ * While the host has replaced `Date`, as fake timers do, the clock follows only that. Each step forward is then time
+ * that has passed, and each step back is a change of the wall clock.
  */
 export function createSystemClock(): SteadyClock {
   // The global is a getter. Reading it on every call would take a tenth of the time of a check in memory.
-  const { performance } = globalThis;
+  const { performance } = nodeModule("perf_hooks") ?? globalThis;
   const startMs = Date.now() - performance.now();
-  const awakeMs = uptimeMs() - performance.now();
+  let awakeMs = uptimeMs() - performance.now();
   let offsetMs = startMs;
   let sleptMs = 0;
   let nextAnchorMs = performance.now() + REANCHOR_AFTER_MS;
+  let lastDate = Date;
+  let isReplaced = !isBuiltIn(Date);
+
+  /** Updates both offsets, and returns the time to add them to. */
+  function read(): number {
+    if (isReplaced || Date !== lastDate) return followDate();
+    const monotonicMs = performance.now();
+    if (monotonicMs > nextAnchorMs) anchor(monotonicMs);
+    return monotonicMs;
+  }
+
+  function followDate(): number {
+    const beforeMs = isReplaced ? 0 : performance.now();
+    const wallMs = Date.now();
+    // Whole milliseconds keep the sums exact.
+    const steadyMs = Math.ceil(sleptMs + beforeMs + Math.max(wallMs - offsetMs - beforeMs, 0));
+    if (Date !== lastDate) isReplaced = !isBuiltIn(Date);
+    lastDate = Date;
+    const monotonicMs = isReplaced ? 0 : Math.floor(performance.now());
+    offsetMs = wallMs - monotonicMs;
+    sleptMs = steadyMs - monotonicMs;
+    if (!isReplaced) awakeMs = uptimeMs() - steadyMs;
+    const steppedUs = Math.round((wallMs - startMs - steadyMs) * 1_000);
+    if (Math.abs(steppedUs - clock.steppedUs) > 1_000 * STEP_MS) clock.steppedUs = steppedUs;
+    return monotonicMs;
+  }
 
   function anchor(monotonicMs: number): void {
     nextAnchorMs = monotonicMs + REANCHOR_AFTER_MS;
@@ -36,17 +65,19 @@ export function createSystemClock(): SteadyClock {
   const clock = {
     steppedUs: 0,
     now() {
-      const monotonicMs = performance.now();
-      if (monotonicMs > nextAnchorMs) anchor(monotonicMs);
+      const monotonicMs = read();
       return Math.floor((offsetMs + monotonicMs) * 1_000);
     },
     steady() {
-      const monotonicMs = performance.now();
-      if (monotonicMs > nextAnchorMs) anchor(monotonicMs);
+      const monotonicMs = read();
       return Math.floor((sleptMs + monotonicMs) * 1_000);
     },
   };
   return clock;
+}
+
+function isBuiltIn(date: DateConstructor): boolean {
+  return /^function Date\(\) \{\s*\[native code]/.test(Function.prototype.toString.call(date));
 }
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */

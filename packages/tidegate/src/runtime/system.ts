@@ -9,11 +9,12 @@ import type { Timer } from "../ports/timer.ts";
 /** The longest delay of setTimeout. It runs longer ones at once. */
 const LONGEST_MS = 2 ** 31 - 1;
 
-/** The platform's timer. A pending timer keeps the process alive, so cancel it when it is no longer needed. */
+/** The platform's timer. By default a pending timer keeps the process alive, so cancel it if it is not needed. */
 export const systemTimer: Timer = {
-  after(delayMs, work) {
+  after(delayMs, work, options) {
     if (delayMs <= LONGEST_MS) {
       const timer = setTimeout(work, delayMs);
+      if (options?.ref === false) timer.unref?.();
       return () => {
         // Without unref(), Node drops its list of timers with this delay, and the next check must make a new one.
         // With it, the empty list stays until the delay is over, so it is only for delays as short as a timeout.
@@ -21,17 +22,33 @@ export const systemTimer: Timer = {
         clearTimeout(timer);
       };
     }
-    let cancel = systemTimer.after(LONGEST_MS, () => {
-      cancel = systemTimer.after(delayMs - LONGEST_MS, work);
-    });
+    let cancel = systemTimer.after(
+      LONGEST_MS,
+      () => {
+        cancel = systemTimer.after(delayMs - LONGEST_MS, work, options);
+      },
+      options,
+    );
     return () => cancel();
   },
 };
 
+const timers = nodeModule("timers") ?? globalThis;
+/** Browsers have no setImmediate(). */
+const findImmediate = (): ((work: () => void) => unknown) => timers.setImmediate ?? setTimeout;
+const immediateAtLoad = findImmediate();
+
 /** Runs work in the event loop's check phase: after all I/O callbacks of the tick, before it waits again. */
 export const systemScheduler: Scheduler = {
-  // While this file loads, the global function may be the fake of a test. Browsers have none.
-  afterTick: ((nodeModule("timers") ?? globalThis).setImmediate ?? setTimeout).bind(globalThis),
+  afterTick(work) {
+    const immediate = findImmediate();
+    if (immediate === immediateAtLoad) return void immediate(work);
+    // One of the two may be the fake of a test, which never runs by itself.
+    let calls = 0;
+    const once = () => calls++ === 0 && work();
+    immediateAtLoad(once);
+    immediate(once);
+  },
 };
 
 /** Runs work as soon as the running code has ended. In a Worker, that is still within the same request. */

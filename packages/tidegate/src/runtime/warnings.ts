@@ -4,7 +4,6 @@
 import { IS_NODE } from "../platform/node-module.ts";
 import type { SteadyClock } from "../ports/clock.ts";
 import type { InternalTelemetry, Warning } from "../ports/telemetry.ts";
-import { HOOKS } from "../ports/telemetry.ts";
 
 export type { Warning };
 
@@ -61,16 +60,13 @@ export function logError(error: unknown): void {
   console.warn(error);
 }
 
-/** Completes the hooks of an application: outages and overload become warnings, unless they have a hook. */
+/** Completes the result of guardTelemetry(): outages and overload become warnings, unless they have a hook. */
 export function withWarnings(
   hooks: InternalTelemetry,
   clock: SteadyClock,
   messages = MESSAGES,
 ): InternalTelemetry {
-  const bound: InternalTelemetry = Object.fromEntries(
-    HOOKS.filter((name) => hooks[name]).map((name) => [name, hooks[name]!.bind(hooks)]),
-  );
-  return { ...createWarningTelemetry(clock, bound.onWarning, messages), ...bound };
+  return { ...createWarningTelemetry(clock, hooks.onWarning, messages), ...hooks };
 }
 
 /** Creates hooks that warn about overload, when the store becomes unavailable, and when it is back. */

@@ -1,25 +1,19 @@
 // Stores and gossip are opaque, and work with the limiter of another copy of the library.
 
 import assert from "node:assert/strict";
-import { cpSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
-import { pathToFileURL } from "node:url";
 import { createLimiter, fixedWindow, manualClock, memoryStore, TidegateError } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import { InMemory, type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
-import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
 import { SPLIT_AGAIN } from "../../src/ports/store.ts";
 import { bareStore } from "../support/bare-store.ts";
 import { createFaultyStore } from "../support/faulty-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "../support/manual-timer.ts";
+import { importCopy } from "../support/second-copy.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 
-const folder = temporaryFolder("copy");
-cpSync(new URL("../../src", import.meta.url), folder, { recursive: true });
-writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
-const copy: typeof import("tidegate") = await import(pathToFileURL(join(folder, "index.ts")).href);
+const copy: typeof import("tidegate") = await importCopy("index.ts");
 
 const policies = { api: { limits: [fixedWindow({ limit: 10, window: "1h" })] } };
 const ann = { policy: "api", key: "ann" } as const;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Telemetry, type Warning } from "tidegate";
-import { createSystemClock, withWarnings, wrapStore } from "tidegate/internal";
+import { createSystemClock, guardTelemetry, withWarnings, wrapStore } from "tidegate/internal";
 import { createFaultyStore } from "../support/faulty-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -50,7 +50,7 @@ test("onDecision and onThreshold keep the process warnings, and onCircuitChange 
 
 test("onWarning receives overload and full memory", () => {
   const log = new WarningLog();
-  withWarnings(log, createSystemClock()).shed!();
+  withWarnings(guardTelemetry(log), createSystemClock()).shed!();
   const { limiter } = createTestLimiter(policies, { telemetry: log, maxBytes: 2_000 });
   for (let count = 0; count < 400; count += 1)
     limiter.checkNow({ policy: "api", key: `${count >> 1}` });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import os from "node:os";
 import { type TestContext, test } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
 import { createSystemClock } from "../../src/runtime/system-clock.ts";
 
 const START_MS = Date.UTC(2026, 0, 1);
@@ -80,3 +81,20 @@ test("durations include the time that the machine sleeps, but no change of the w
   pass(1_500);
   assert.equal(passedMs(), passed + 1_500, "it counts once");
 });
+
+for (const isCreatedFirst of [true, false]) {
+  test(`follows fake timers that begin ${isCreatedFirst ? "after" : "before"} it, and outlasts them`, async (t) => {
+    const first = createSystemClock();
+    t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+    const clock = isCreatedFirst ? first : createSystemClock();
+    const startUs = clock.steady();
+    t.mock.timers.tick(3_600_000);
+    assert.equal(clock.now(), 1_000 * Date.now());
+    const fakeUs = clock.steady();
+    assert.equal(fakeUs - startUs, 3_600_000_000);
+    t.mock.timers.reset();
+    assert.ok(clock.steady() >= fakeUs, "the way back is a change of the wall clock");
+    assert.ok(clock.steppedUs < -3_000_000_000);
+    await eventually(() => assert.ok(clock.steady() > fakeUs + 2_000));
+  });
+}

@@ -65,7 +65,7 @@ export class Budget {
   readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
 
   warn(code: MisuseCode, message: string, subject?: string): void {
-    this.#guard(() => reportOnce(this.#options.onWarning ?? emitWarning, code, message, subject));
+    reportOnce(this.#options.onWarning ?? emitWarning, code, message, subject);
   }
 
   #guard(run: () => void): void {

@@ -1,6 +1,7 @@
 // Detects middlewares that are set up wrongly but seem to work. Each mistake is reported once, with its remedy. Nothing
 // here changes a decision or stops a request.
 
+import { guardOnWarning } from "../../runtime/hooks.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 
 /** Codes of the warnings. Each has a row in docs/troubleshooting.md. */
@@ -29,7 +30,7 @@ export function reportOnce(warn: Warn, code: MisuseCode, message: string, subjec
   const id = `${code} ${subject}`;
   if (sent.has(id)) return;
   messagesByReceiver.set(warn, sent.add(id));
-  warn({ code, message });
+  guardOnWarning(warn)({ code, message });
 }
 
 export function reportCountedTwice(warn: Warn, policy: string): void {

@@ -19,7 +19,7 @@ export interface Visit {
 }
 
 // A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.
-const VISIT = Symbol("tidegate");
+const VISIT = Symbol.for("tidegate.visit");
 type Visited = { [VISIT]?: Visit | undefined };
 
 export function visitOf(request: object): Visit | undefined {

@@ -2,6 +2,7 @@
 
 import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decision.ts";
+import { sharedByCopies } from "../../platform/shared-by-copies.ts";
 import { Guard, headersOf } from "./guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
 import { lastDecision, setVisit } from "./visit.ts";
@@ -38,7 +39,7 @@ export interface RateLimitOptions<
 }
 
 /** The requests in progress. */
-const clients = new WeakMap<Request, WebClient>();
+const clients = sharedByCopies("webClients", () => new WeakMap<Request, WebClient>());
 
 /** Limits a handler, which also receives the exchange. */
 export function limitHandler<Input extends Request, Rest extends unknown[]>(

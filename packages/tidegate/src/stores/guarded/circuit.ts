@@ -9,6 +9,7 @@ import { MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Part, StoreProtocol } from "../../ports/store.ts";
 import type { CircuitState, InternalTelemetry } from "../../ports/telemetry.ts";
+import { BACKGROUND } from "../../ports/timer.ts";
 import { CallQueue } from "./call-queue.ts";
 import { FailureReport } from "./failure-report.ts";
 import {
@@ -32,6 +33,9 @@ const SPAN_US = 5_000_000;
 /** Longest delay before the first probe, and before any later one. A recovery goes unnoticed for about the latter. */
 const PROBE_MS_MIN = 100;
 const PROBE_MS_MAX = 500;
+/** With `restsWhenIdle`: after this many probes without a call, they no longer overlap, so the process can end. */
+const IDLE_PROBES = 8;
+const RESTING_PROBE_MS = 4_000;
 /** With a serverless store, callers wait for the probes. So the delay may grow to this many timeouts. */
 const TRIAL_TIMEOUTS = 4;
 
@@ -52,7 +56,7 @@ const MAX_CIRCUITS = 10_000;
 export interface CircuitOptions extends Timing {
   readonly store: Pick<
     StoreProtocol,
-    "ping" | "nodeOf" | "connecting" | "isServerless" | "busyAnswers"
+    "ping" | "nodeOf" | "connecting" | "isServerless" | "busyAnswers" | "restsWhenIdle"
   >;
   readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
@@ -72,6 +76,8 @@ export class Circuit implements ResultCounter {
   timeout: Timeout;
   /** Shared by all circuits of the node: the load of one delays the calls of the others. */
   queue: CallQueue;
+  /** Probes since the last call. */
+  idleProbes = 0;
   readonly node: string;
   readonly timeoutMs: number;
   readonly #options: CircuitOptions;
@@ -240,13 +246,14 @@ export class Circuit implements ResultCounter {
     this.reason = reason;
     const { clock, random, timer, store } = this.#options;
     const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), this.#maxDelayMs);
-    const delayMs = Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
+    const rests = store.restsWhenIdle && this.idleProbes++ >= IDLE_PROBES;
+    const delayMs = rests ? RESTING_PROBE_MS : Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
     this.#probes += 1;
     this.#probeAtUs = clock.now() + delayMs * 1_000;
     this.#change("open", reason);
     // The delay counts from the report, also if the process stalls. A hook may have closed the limiter.
     if (!this.#stopped && !store.isServerless)
-      this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe());
+      this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe(), BACKGROUND);
   }
 
   async #sendProbe(): Promise<void> {
@@ -332,6 +339,7 @@ export class Circuits {
     if (store.nodeOf !== undefined || this.#last?.timeoutMs !== timeoutMs)
       this.#last = this.#find(store.nodeOf?.(policy, key) ?? "", timeoutMs);
     if (store.isServerless) this.#last.beginTrialIfDue();
+    this.#last.idleProbes = 0;
     if (IS_WORKER) this.#last.separate();
     return this.#last;
   }

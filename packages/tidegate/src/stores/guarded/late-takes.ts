@@ -3,6 +3,7 @@
 
 import type { HeldCommand, TakeCommand } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
+import { BACKGROUND } from "../../ports/timer.ts";
 
 const PAUSE_MS = 1_000;
 /** More than can be in flight when a connection is lost. */
@@ -43,11 +44,15 @@ export class LateTakes {
   }
 
   #plan(take: TakeCommand, leftMs: number): void {
-    const cancel = this.#timer.after(PAUSE_MS, async () => {
-      const isSent = await this.#send(settlementOf(take, 0)).catch(() => undefined);
-      if (this.#unanswered.delete(take) && !isSent && leftMs > PAUSE_MS)
-        this.#plan(take, leftMs - PAUSE_MS);
-    });
+    const cancel = this.#timer.after(
+      PAUSE_MS,
+      async () => {
+        const isSent = await this.#send(settlementOf(take, 0)).catch(() => undefined);
+        if (this.#unanswered.delete(take) && !isSent && leftMs > PAUSE_MS)
+          this.#plan(take, leftMs - PAUSE_MS);
+      },
+      BACKGROUND,
+    );
     this.#unanswered.set(take, cancel);
   }
 }

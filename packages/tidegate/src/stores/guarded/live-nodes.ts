@@ -3,6 +3,7 @@
 
 import type { Random } from "../../ports/random.ts";
 import type { StoreProtocol } from "../../ports/store.ts";
+import { BACKGROUND } from "../../ports/timer.ts";
 import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 
 /** Longest time between announcements, and the silence after which a node is no longer counted. */
@@ -130,7 +131,7 @@ export class LiveNodes {
     this.#isResting = store.restsWhenIdle === true && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
     if (this.#stopped || this.#isResting) return;
     const delayMs = Math.ceil(ANNOUNCE_MS * (0.75 + 0.25 * random.next()));
-    this.#cancelNext = timer.after(delayMs, () => void this.#announce());
+    this.#cancelNext = timer.after(delayMs, () => void this.#announce(), BACKGROUND);
   }
 
   #update(answer: number): void {

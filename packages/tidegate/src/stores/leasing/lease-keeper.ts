@@ -49,6 +49,8 @@ export class LeaseKeeper {
   readonly #delayedByReset: Lease[] = [];
   /** Leases whose keys are in debt, or may be. */
   readonly #debts = new Set<Lease>();
+  /** By then, the units of all grants are spent or have gone back. */
+  #holdsUntil = 0;
   #cancelSweep: (() => void) | undefined;
 
   constructor(options: LeaseKeeperOptions) {
@@ -226,6 +228,8 @@ export class LeaseKeeper {
     // No decision has these: the units of other nodes have kept a crossing, or a debt has made it.
     if (lease.policy.thresholds !== undefined)
       reportCrossed(this.#options.telemetry, { crossed: lease.takeCrossed(now) });
+    if (outcome.lease!.units > 0)
+      this.#holdsUntil = Math.max(this.#holdsUntil, now + request.ask.keepUs);
     this.#passOnUnserved(lease);
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();
@@ -252,16 +256,20 @@ export class LeaseKeeper {
     for (const check of lease.fail(request)) check.reject(error);
   }
 
-  /** One timer serves all leases. */
-  #sweepLater(): void {
-    this.#cancelSweep ??= this.#options.timer.after(SWEEP_MS, () => {
-      this.#cancelSweep = undefined;
-      const now = this.#options.clock.now();
-      for (const lease of this.#leases.takeDue(now)) this.#inspect(lease, now);
-      // Other nodes may need the returned units, so they do not wait for a batch.
-      this.#requests.flush();
-      if (this.#leases.size > 0) this.#sweepLater();
-    });
+  /** One timer serves all leases. It keeps the process alive only while units may have to go back. */
+  #sweepLater(ref = true): void {
+    this.#cancelSweep ??= this.#options.timer.after(
+      SWEEP_MS,
+      () => {
+        this.#cancelSweep = undefined;
+        const now = this.#options.clock.now();
+        for (const lease of this.#leases.takeDue(now)) this.#inspect(lease, now);
+        // Other nodes may need the returned units, so they do not wait for a batch.
+        this.#requests.flush();
+        if (this.#leases.size > 0) this.#sweepLater(now < this.#holdsUntil);
+      },
+      { ref },
+    );
   }
 
   /** Returns a lease's expired units, or all if it is quiet. Drops an idle lease once it has nothing left to report. */

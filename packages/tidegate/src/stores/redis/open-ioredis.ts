@@ -87,6 +87,13 @@ export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: 
   });
 }
 
+/** Lets the process end although a client is connected, or waits to reconnect. ioredis has no option for that. */
+export function unrefLink(link: Ioredis.Redis | Ioredis.Cluster): void {
+  link.on("connect", () => Reflect.get(link, "stream")?.unref?.());
+  link.on("reconnecting", () => Reflect.get(link, "reconnectTimeout")?.unref?.());
+  link.on("+node", unrefLink);
+}
+
 function serverOf(address: RedisUrl, tls: ConnectionOptions): object {
   const { kind, nodes, path, masterName: name } = address;
   // twemproxy closes the connection on HELLO and INFO.
@@ -95,7 +102,15 @@ function serverOf(address: RedisUrl, tls: ConnectionOptions): object {
   if (kind === "single") return { ...nodes[0]!, ...plain };
   const { sentinelUsername, sentinelPassword } = address;
   const secure = address.tls ? { enableTLSForSentinelMode: true, sentinelTLS: tls } : {};
-  return { sentinels: [...nodes], name, sentinelUsername, sentinelPassword, ...secure };
+  // If no Sentinel answers, OwnConnection tries again. The timer of ioredis would keep the process alive.
+  return {
+    sentinels: [...nodes],
+    sentinelRetryStrategy: null,
+    name,
+    sentinelUsername,
+    sentinelPassword,
+    ...secure,
+  };
 }
 
 function keepName(name: string, callback: (error: null, address: string) => void): void {

@@ -4,13 +4,13 @@
 import type { Cluster, Redis } from "ioredis";
 import { messageOf } from "../../errors.ts";
 import { parseRedisUrl } from "../../options/redis-url.ts";
-import { waitAtMost } from "../../ports/timer.ts";
+import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
-import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
+import { CALL_TIMEOUT_MS, openIoredis, reconnectMs, unrefLink } from "./open-ioredis.ts";
 import { createOwnCallClass, type OwnCall } from "./own-call.ts";
 import { watchSetUp } from "./own-set-up.ts";
 import { type RedisTls, readTls } from "./redis-tls.ts";
@@ -32,6 +32,7 @@ export class OwnConnection implements RedisCommands {
   #lastError: unknown;
   readonly #clock = createSystemClock();
   #closed = false;
+  #keepsProcess = true;
   /** Whether calls are sent at once. */
   #isOpen = false;
   /** Whether the server has closed the connection, and no new one has been tried yet. */
@@ -71,9 +72,20 @@ export class OwnConnection implements RedisCommands {
     const endSetUp = watchSetUp(client, systemTimer, true);
     client.on("ready", () => void this.#greet(client as Redis, endSetUp));
     if (address.kind !== "sentinel") return;
+    const reconnect = () => this.#closed || client.connect().catch(() => undefined);
+    client.on("end", () =>
+      systemTimer.after(reconnectMs(this.#attempts++, random), reconnect, BACKGROUND),
+    );
     this.#stopSentinels = followSentinels(client as Redis, address, systemTimer, (warning) => {
       this.#events?.onWarning(warning);
     });
+  }
+
+  /** Lets the process end while no call is in flight. A caller that waits for a connection needs a timer of its own. */
+  unref(): this {
+    this.#keepsProcess = false;
+    unrefLink(this.#client);
+    return this;
   }
 
   /** Opens the connection for calls once the server answers PING, which all proxies accept. */
@@ -136,16 +148,20 @@ export class OwnConnection implements RedisCommands {
     else this.#waiting.add(call);
     call.atOnce = false;
     // Redis works meanwhile.
-    let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), () => {
-      // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
-      // cost the connection. The second timer also lets data be read that arrived while this process was busy.
-      if (this.#waiting.has(call)) this.#abandon(call, waitMs);
-      else {
-        cancel = systemTimer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
-          this.#abandon(call, CALL_TIMEOUT_MS);
-        });
-      }
-    });
+    let cancel = systemTimer.after(
+      Math.min(waitMs, CALL_TIMEOUT_MS),
+      () => {
+        // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
+        // cost the connection. The second timer also lets data be read that arrived while this process was busy.
+        if (this.#waiting.has(call)) this.#abandon(call, waitMs);
+        else {
+          cancel = systemTimer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
+            this.#abandon(call, CALL_TIMEOUT_MS);
+          });
+        }
+      },
+      this.#isOpen || this.#keepsProcess ? undefined : BACKGROUND,
+    );
     try {
       const reply = await call.promise;
       this.#attempts = 0;

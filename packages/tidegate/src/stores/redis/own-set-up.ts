@@ -2,6 +2,7 @@
 // and ioredis would pause for up to ten seconds. Only for connections that Tidegate opens.
 
 import type { Timer } from "../../ports/timer.ts";
+import { BACKGROUND } from "../../ports/timer.ts";
 
 /** Longest silence during set-up. Half of the time for a recovery, because the next attempt starts after it. */
 const SILENT_MS = 500;
@@ -27,11 +28,15 @@ export function watchSetUp(link: OwnLink, timer: Timer, isLonger = false): () =>
     cancel();
     const stream = current;
     // If this process was busy for that long, data may have arrived already. The second timer lets it be read.
-    cancel = timer.after(SILENT_MS, () => {
-      cancel = timer.after(0, () => {
-        stream?.destroy(new Error(`no data for ${SILENT_MS} ms during connection setup`));
-      });
-    });
+    cancel = timer.after(
+      SILENT_MS,
+      () => {
+        cancel = timer.after(0, () => {
+          stream?.destroy(new Error(`no data for ${SILENT_MS} ms during connection setup`));
+        });
+      },
+      BACKGROUND,
+    );
   };
   const end = () => {
     current = undefined;

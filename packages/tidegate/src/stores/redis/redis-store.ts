@@ -117,7 +117,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     if (store.closed) store = connect(checked);
     return store;
   });
-  return wrapStore(shared);
+  return wrapStore(shared, options);
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
@@ -153,7 +153,7 @@ function commandsOf({ url, tls, internal, client, send }: RedisStoreOptions): Re
     });
   }
   return client === undefined
-    ? new OwnConnection(url!, tls, internal?.random)
+    ? new OwnConnection(url!, tls, internal?.random).unref()
     : adaptClient(client);
 }
 

@@ -5,7 +5,8 @@ import type { Redis, RedisOptions } from "ioredis";
 import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
-import { loadIoredis } from "./open-ioredis.ts";
+import { BACKGROUND } from "../../ports/timer.ts";
+import { loadIoredis, unrefLink } from "./open-ioredis.ts";
 
 /** Delay before a lost Sentinel is tried again. */
 const RECONNECT_MS = 1_000;
@@ -65,6 +66,7 @@ export function followSentinels(
   } satisfies RedisOptions;
   const sentinels = nodes.map((node) => {
     const sentinel = new (loadIoredis().Redis)({ ...options, ...node });
+    unrefLink(sentinel);
     sentinel.on("error", () => undefined).on("message", switched);
     return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(rejected));
   });
@@ -93,8 +95,8 @@ function sendHeartbeats(sentinels: Redis[], timer: Timer, onSilence: () => void)
       // The user may lack the permission for PING.
       sentinel.ping().then(answered, (error) => error.message.startsWith("NOPERM") && answered());
     }
-    cancel = timer.after(HEARTBEAT_MS, beat);
+    cancel = timer.after(HEARTBEAT_MS, beat, BACKGROUND);
   };
-  let cancel = timer.after(HEARTBEAT_MS, beat);
+  let cancel = timer.after(HEARTBEAT_MS, beat, BACKGROUND);
   return () => cancel();
 }

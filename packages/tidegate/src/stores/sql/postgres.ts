@@ -42,7 +42,7 @@ export function postgresStore(options: PostgresStoreOptions): Store {
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
   const store = Object.assign(sqlStore(database), { onStoreFailure: "local" as const });
   store.telemetryOf = createTelemetryOf(MESSAGES);
-  return wrapStore(store);
+  return wrapStore(store, { ...options.config, ...options });
 }
 
 /**

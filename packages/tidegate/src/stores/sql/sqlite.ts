@@ -48,5 +48,5 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   };
   const store = sqlStore(new InSqlite(path, createWallClock()));
   store.telemetryOf = createTelemetryOf(messages);
-  return wrapStore(store);
+  return wrapStore(store, options);
 }

@@ -1,0 +1,112 @@
+// The option `singleton`: one limiter for a process, however often a bundler or a dev server runs its module.
+
+import { contextOf } from "./calls/call-context.ts";
+import type { LimiterOptions } from "./create-limiter.ts";
+import type { Limiter } from "./limiter.ts";
+import { sharedByCopies } from "./platform/shared-by-copies.ts";
+import { identityOf, unwrapStore } from "./ports/handles.ts";
+import { HOOKS, type InternalTelemetry } from "./ports/telemetry.ts";
+import { emitWarning } from "./runtime/warnings.ts";
+
+/** Applies the options of a later call, and returns the limiter. It is code of the copy that created the limiter. */
+type UpdateSingleton = (options: LimiterOptions) => Limiter;
+
+/** The mere presence of any other hook changes how a limiter reports events. */
+const DEFAULT_HOOKS: InternalTelemetry = {
+  onDecision() {},
+  onThreshold() {},
+  onWarning: emitWarning,
+};
+
+/** Returns the open limiter of this name with the new policies and hooks, or else creates one. */
+export function singletonOf(
+  name: string,
+  first: LimiterOptions,
+  create: (telemetry: InternalTelemetry) => Limiter,
+): Limiter {
+  const singletons = sharedByCopies("singletons", () => new Map<string, UpdateSingleton>());
+  const known = singletons.get(name);
+  if (known !== undefined) return known(first);
+  let hooks = first.telemetry;
+  const limiter = create(forwardTo(() => hooks));
+  const written = new Map(
+    Object.entries(first.policies).map(([key, policy]) => [key, JSON.stringify(policy)]),
+  );
+  const fixed = fixedOptions(first);
+  const update: UpdateSingleton = (options) => {
+    if (options.store !== undefined) {
+      // Closes the connection of the new store, unless a limiter uses it.
+      const store = unwrapStore(options.store);
+      store.attach(undefined);
+      void store.detach(undefined);
+    }
+    updatePolicies(limiter, options, written);
+    hooks = options.telemetry;
+    for (const [option, value] of Object.entries(fixedOptions(options))) {
+      if (value === fixed[option]) continue;
+      const message = `The singleton "${name}" keeps its earlier ${option}. To apply the change, restart the process.`;
+      contextOf(limiter).warn({ code: "TIDEGATE_RESTART_NEEDED", message });
+    }
+    return limiter;
+  };
+  singletons.set(name, update);
+  const { close } = limiter;
+  limiter.close = () => {
+    if (singletons.get(name) === update) singletons.delete(name);
+    return close();
+  };
+  return limiter;
+}
+
+/**
+ * Applies only edits of the code, so a bundle that loads late does not undo setPolicy().
+ * @param written the policies of the last call, as JSON.
+ */
+function updatePolicies(
+  limiter: Limiter,
+  { policies, defaultPolicy }: LimiterOptions,
+  written: Map<string, string>,
+): void {
+  const { entries } = contextOf(limiter);
+  for (const [name, policy] of Object.entries(policies)) {
+    const json = JSON.stringify(policy);
+    if (json !== written.get(name)) entries.set(name, policy);
+    written.set(name, json);
+  }
+  entries.setDefault(defaultPolicy);
+  for (const name of written.keys()) {
+    if (Object.hasOwn(policies, name)) continue;
+    if (entries.named(name) !== undefined) entries.delete(name);
+    written.delete(name);
+  }
+}
+
+function forwardTo(current: () => InternalTelemetry | undefined): InternalTelemetry {
+  const entries = hookNames(current()).map((name) => {
+    const forward = (...args: unknown[]) => {
+      const hook = current()?.[name] ?? DEFAULT_HOOKS[name];
+      return hook && Reflect.apply(hook, current(), args);
+    };
+    return [name, forward];
+  });
+  return Object.fromEntries(entries);
+}
+
+function hookNames(hooks: InternalTelemetry | undefined) {
+  return HOOKS.filter((name) => hooks?.[name] ?? DEFAULT_HOOKS[name]);
+}
+
+/** Returns the options that an open limiter cannot change, in a form that compares across copies. */
+function fixedOptions(options: LimiterOptions): Record<string, unknown> {
+  const { store, coordination, maxBytes, expectedNodes, region, clock, gossip } = options;
+  return {
+    store: store && identityOf(store),
+    coordination,
+    maxBytes,
+    expectedNodes,
+    region,
+    clock,
+    gossip: gossip !== undefined,
+    "set of hooks": hookNames(options.telemetry).join(),
+  };
+}

@@ -1,0 +1,81 @@
+// A hook that throws or rejects fails no request. An unhandled rejection would fail this file.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, slidingLog, type Warning } from "tidegate";
+import { withRateLimit } from "tidegate/fetch";
+import { redisStore } from "tidegate/redis";
+import { createClient } from "tidegate-client";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { settled } from "../support/manual-timer.ts";
+
+const limits = [slidingLog({ limit: 2, window: "1h" })];
+const policies = { api: { limits, plans: { pro: limits }, thresholds: { api: [0.5] } } };
+const ann = { policy: "api", key: "ann" } as const;
+const FAILURES = {
+  throws(): never {
+    throw new Error("no mail");
+  },
+  rejects: () => Promise.reject(new Error("no mail")),
+};
+
+for (const [kind, fail] of Object.entries(FAILURES)) {
+  test(`a hook that ${kind} is reported once, and the requests are decided`, async (t) => {
+    t.mock.timers.enable({ apis: ["Date"] });
+    const warnings: Warning[] = [];
+    const limiter = createLimiter({
+      policies,
+      telemetry: {
+        onDecision: fail,
+        onThreshold: fail,
+        onWarning: (warning) => warnings.push(warning),
+      },
+    });
+    for (const allowed of [true, true, false])
+      assert.equal((await limiter.check(ann)).allowed, allowed);
+    await settled();
+    const hooks = warnings.map(
+      ({ message }) => /^The hook (\w+) failed.*no mail/.exec(message)?.[1],
+    );
+    assert.deepEqual(hooks, ["onDecision", "onThreshold"]);
+  });
+
+  const telemetry = { onDecision: fail, onWarning: fail, onCircuitChange: fail };
+  const UNREACHABLE = {
+    limiter: () =>
+      createLimiter<string>({
+        policies,
+        telemetry,
+        store: redisStore({ url: "redis://127.0.0.1:1" }),
+      }),
+    client: () => createClient({ telemetry: { ...telemetry }, url: "http://127.0.0.1:2" }),
+  };
+  for (const [name, open] of Object.entries(UNREACHABLE)) {
+    test(`a ${name} outlasts an outage in which every hook ${kind}`, async (t) => {
+      const { mock } = t.mock.method(process, "emitWarning", () => {});
+      const limiter = open();
+      t.after(() => limiter.close());
+      const sources = new Set<unknown>();
+      await eventually(async () => {
+        sources.add(await limiter.check(ann).then(({ source }) => source, String));
+        assert.match(mock.calls.map((call) => call.arguments[0]).join(), /onCircuitChange failed/);
+      });
+      assert.deepEqual([...sources], ["fail-open"]);
+    });
+  }
+
+  test(`a middleware goes on if onWarning ${kind}, but fails uncharged if an input does`, async (t) => {
+    const { mock } = t.mock.method(process, "emitWarning", () => {});
+    const limiter = createLimiter<string>({ policies });
+    const send = async (more: object) =>
+      withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann", ...more })(
+        new Request("http://app/"),
+      );
+    for (const input of ["key", "cost", "plan", "limits"])
+      await assert.rejects(send({ [input]: fail }), /no mail/);
+    assert.equal((await limiter.peek(ann)).remaining, 2);
+    assert.equal((await send({ plan: () => "gone", onWarning: fail })).status, 200);
+    await settled();
+    assert.match(mock.calls.map((call) => call.arguments[0]).join(), /unknown plan/);
+  });
+}

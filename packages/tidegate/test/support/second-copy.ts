@@ -1,0 +1,15 @@
+// A second copy of the library, as a bundler makes one.
+
+import { cpSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+
+const folder = temporaryFolder("copy");
+cpSync(new URL("../../src", import.meta.url), folder, { recursive: true });
+writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
+
+/** @param file its path in src/. */
+export function importCopy(file: string) {
+  return import(pathToFileURL(join(folder, file)).href);
+}

@@ -1,0 +1,70 @@
+// An idle limiter does not keep its process alive, whatever has happened to its store; a call in flight does.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { describe, type TestContext, test } from "node:test";
+import { createLimiter, slidingWindow } from "tidegate";
+import { sqliteStore } from "tidegate/sqlite";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { patient } from "../../support/patient.ts";
+import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
+import { startWatched } from "../../support/sentinel.ts";
+import { onlyLong } from "../../support/size.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknown): Promise<void> {
+  const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/idle-limiter.ts`];
+  const child = spawn(process.execPath, [...program, ...args], { timeout: 60_000 });
+  t.after(() => child.kill());
+  const exit = once(child, "exit");
+  await Promise.race([once(child.stdout, "data"), exit]);
+  await meanwhile?.();
+  child.stdin.end();
+  assert.deepEqual(await exit, [0, null]);
+}
+
+test("on Redis", { skip: withoutRedis }, async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  await runToEnd(t, [redis.url]);
+});
+
+describe("on other stores, and in outages", {
+  concurrency: 4,
+  skip: withoutRedis || onlyLong,
+}, () => {
+  for (const [name, start] of Object.entries({
+    Cluster: () => startRedisCluster(),
+    Sentinel: () => startWatched(1_000),
+  })) {
+    test(`${name}, up and then down`, async (t) => {
+      const redis = await start();
+      t.after(() => redis.stop());
+      await runToEnd(t, [redis.url]);
+      await runToEnd(t, [redis.url, "hybrid"], () => redis.stop());
+    });
+  }
+
+  for (const scheme of ["redis", "postgres", "http"]) {
+    for (const kind of ["refuse", "mute"] as const) {
+      test(`${scheme}: ${kind}`, async (t) => {
+        const proxy = await startFaultProxy({ target: 1 });
+        t.after(() => proxy.stop());
+        await proxy.turn({ kind });
+        await runToEnd(t, [`${scheme}://127.0.0.1:${proxy.port}`]);
+      });
+    }
+  }
+
+  test("leased units go back before the process ends", async (t) => {
+    const directory = temporaryFolder("idle");
+    await runToEnd(t, [directory, "hybrid"]);
+    const policies = patient({
+      api: { limits: [slidingWindow({ limit: 1_000, window: "36500d" })] },
+    });
+    const limiter = createLimiter({ store: sqliteStore({ directory }), policies });
+    t.after(() => limiter.close());
+    assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 990);
+  });
+});
