@@ -128,7 +128,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["validation.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
-    files: ["create-limiter.ts", "singleton.ts"],
+    files: ["create-limiter.ts", "limiter-options.ts", "singleton.ts"],
     may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory/memory-store.ts"],
     packages: [],
   },
@@ -164,6 +164,7 @@ export const LAYERS: readonly Layer[] = [
       ...DOWN,
       "limiter.ts",
       "create-limiter.ts",
+      "limiter-options.ts",
       "runtime/manual-clock.ts",
       "stores/memory/memory-store.ts",
       "middleware/core/problem-details.ts",

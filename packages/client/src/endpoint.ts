@@ -32,13 +32,18 @@ export class Endpoint {
     this.#timing = timing;
     this.#transport = createTransport(url, settings);
     // An edge runtime would cancel the timer of a probe, and the circuit would stay open. There, calls are the probes.
-    const store = { ping: async () => void (await this.post([])), isServerless: !IS_PROCESS };
+    const store = {
+      ping: async () => void (await this.post([])),
+      isServerless: !IS_PROCESS,
+      restsWhenIdle: IS_PROCESS,
+    };
     const options = { ...timing, random: systemRandom, store, telemetry };
     this.circuit = new Circuit(url, settings.timeoutMs, options);
   }
 
   /** Returns whether a batch may be sent now. */
   maySend(): boolean {
+    this.circuit.wake();
     if (!IS_PROCESS) this.circuit.beginTrialIfDue();
     return this.circuit.state === "closed";
   }

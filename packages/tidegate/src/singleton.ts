@@ -1,8 +1,8 @@
 // The option `singleton`: one limiter for a process, however often a bundler or a dev server runs its module.
 
 import { contextOf } from "./calls/call-context.ts";
-import type { LimiterOptions } from "./create-limiter.ts";
 import type { Limiter } from "./limiter.ts";
+import type { LimiterOptions } from "./limiter-options.ts";
 import { sharedByCopies } from "./platform/shared-by-copies.ts";
 import { identityOf, unwrapStore } from "./ports/handles.ts";
 import { HOOKS, type InternalTelemetry } from "./ports/telemetry.ts";

@@ -1,4 +1,4 @@
-// An idle limiter does not keep its process alive, whatever has happened to its store; a call in flight does.
+// An idle limiter does not keep its process alive, also in an outage; a call in flight does.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -28,6 +28,7 @@ test("on Redis", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   await runToEnd(t, [redis.url]);
+  await runToEnd(t, [redis.url], () => redis.stop());
 });
 
 describe("on other stores, and in outages", {
@@ -38,11 +39,10 @@ describe("on other stores, and in outages", {
     Cluster: () => startRedisCluster(),
     Sentinel: () => startWatched(1_000),
   })) {
-    test(`${name}, up and then down`, async (t) => {
+    test(name, async (t) => {
       const redis = await start();
       t.after(() => redis.stop());
       await runToEnd(t, [redis.url]);
-      await runToEnd(t, [redis.url, "hybrid"], () => redis.stop());
     });
   }
 

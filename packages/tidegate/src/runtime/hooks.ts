@@ -1,6 +1,5 @@
 // Calls the hooks of an application that only report an event. Their errors fail no request, and end no process.
 
-import { messageOf } from "../errors.ts";
 import { HOOKS, type InternalTelemetry, PUBLIC_HOOKS, type Warning } from "../ports/telemetry.ts";
 import { emitWarning } from "./warnings.ts";
 
@@ -61,7 +60,7 @@ export function guardTelemetry(hooks: InternalTelemetry): InternalTelemetry {
 
 function describe(error: unknown): string {
   try {
-    return `${Object(error).stack ?? messageOf(error)}`;
+    return String(Object(error).stack ?? error);
   } catch {
     return "it threw a value without a message";
   }

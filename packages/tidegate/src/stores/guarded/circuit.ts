@@ -4,10 +4,9 @@
 // affects the others. Source: M. Nygard, "Release It!", 2007.
 
 import { reasonOf, type TidegateError, unavailable } from "../../errors.ts";
-import { IS_WORKER } from "../../platform/node-module.ts";
-import { MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
+import { MAX_TIMEOUT_MS } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Part, StoreProtocol } from "../../ports/store.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
 import type { CircuitState, InternalTelemetry } from "../../ports/telemetry.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
 import { CallQueue } from "./call-queue.ts";
@@ -50,9 +49,6 @@ const SKIPPED = 59;
 /** Shortest time between two warnings about late answers, for a store that is sometimes in time. */
 const WARN_EVERY_US = 60_000_000;
 
-/** Maximum number of circuits. No Cluster has that many nodes, and policies use few different timeouts. */
-const MAX_CIRCUITS = 10_000;
-
 export interface CircuitOptions extends Timing {
   readonly store: Pick<
     StoreProtocol,
@@ -77,7 +73,7 @@ export class Circuit implements ResultCounter {
   /** Shared by all circuits of the node: the load of one delays the calls of the others. */
   queue: CallQueue;
   /** Probes since the last call. */
-  idleProbes = 0;
+  #idleProbes = 0;
   readonly node: string;
   readonly timeoutMs: number;
   readonly #options: CircuitOptions;
@@ -126,6 +122,15 @@ export class Circuit implements ResultCounter {
   separate(): void {
     this.timeout = new Timeout(this.timeoutMs, this.#options, this);
     this.queue = this.#createQueue();
+  }
+
+  /** Call it for each call. If the probes rest, the next one is sent now. */
+  wake(): void {
+    const isResting = this.#idleProbes > IDLE_PROBES && this.state === "open" && !this.#stopped;
+    this.#idleProbes = 0;
+    if (!isResting) return;
+    this.#cancelProbe?.();
+    void this.#sendProbe();
   }
 
   /** A serverless store has no timer for a probe. So when one is due, calls are sent again until one has a result. */
@@ -246,7 +251,7 @@ export class Circuit implements ResultCounter {
     this.reason = reason;
     const { clock, random, timer, store } = this.#options;
     const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), this.#maxDelayMs);
-    const rests = store.restsWhenIdle && this.idleProbes++ >= IDLE_PROBES;
+    const rests = store.restsWhenIdle && this.#idleProbes++ >= IDLE_PROBES;
     const delayMs = rests ? RESTING_PROBE_MS : Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
     this.#probes += 1;
     this.#probeAtUs = clock.now() + delayMs * 1_000;
@@ -310,75 +315,5 @@ export class Circuit implements ResultCounter {
     this.state = state;
     const change = { node: this.node, timeoutMs: this.timeoutMs, state, reason };
     this.#options.telemetry?.onCircuitChange?.(change);
-  }
-}
-
-/** The circuits of a store. */
-export class Circuits {
-  readonly #options: CircuitOptions;
-  #all: Circuit[] = [];
-  #byNode = new Map<string, Circuit[]>();
-  /** The circuit of the last lookup. */
-  #last: Circuit | undefined;
-  #stopped = false;
-
-  constructor(options: CircuitOptions) {
-    this.#options = options;
-  }
-
-  /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
-  get down(): Circuit | undefined {
-    if (this.#options.store.isServerless)
-      for (const circuit of this.#all) circuit.beginTrialIfDue();
-    return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
-  }
-
-  /** Returns the circuit for calls about a key. */
-  of(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
-    const { store } = this.#options;
-    if (store.nodeOf !== undefined || this.#last?.timeoutMs !== timeoutMs)
-      this.#last = this.#find(store.nodeOf?.(policy, key) ?? "", timeoutMs);
-    if (store.isServerless) this.#last.beginTrialIfDue();
-    this.#last.idleProbes = 0;
-    if (IS_WORKER) this.#last.separate();
-    return this.#last;
-  }
-
-  /** Returns the circuit of a group of parts, with their shortest timeout. */
-  ofParts(parts: readonly Part[]): Circuit {
-    const timeoutMs = Math.min(...parts.map(({ policy }) => policy.timeoutMs));
-    return this.of(parts[0]!.policy, parts[0]!.key, timeoutMs);
-  }
-
-  /** Stops all probes for good, and sends the calls that wait. */
-  stop(): void {
-    this.#stopped = true;
-    for (const circuit of this.#all) {
-      circuit.stop();
-      circuit.queue.sendWaiting(Number.POSITIVE_INFINITY);
-    }
-  }
-
-  #find(node: string, timeoutMs: number): Circuit {
-    const ofNode = this.#byNode.get(node);
-    const known = ofNode?.find((circuit) => circuit.timeoutMs === timeoutMs);
-    if (known !== undefined) return known;
-    if (this.#all.length >= MAX_CIRCUITS) this.#forget();
-    const circuit = new Circuit(node, timeoutMs, this.#options, ofNode?.[0]?.queue);
-    if (this.#stopped) circuit.stop();
-    this.#all.push(circuit);
-    this.#byNode.set(node, [...(this.#byNode.get(node) ?? []), circuit]);
-    return circuit;
-  }
-
-  /** Drops all closed circuits, to make room for nodes under new addresses. */
-  #forget(): void {
-    const closed = this.#all.filter(({ state }) => state === "closed");
-    // If none is closed, drop an old one. Its node is most likely gone for good.
-    const dropped = new Set(closed.length > 0 ? closed : this.#all.slice(0, 1));
-    // Their last calls may still fail, and would start probes that nobody stops.
-    for (const circuit of dropped) circuit.stop();
-    this.#all = this.#all.filter((circuit) => !dropped.has(circuit));
-    this.#byNode = Map.groupBy(this.#all, ({ node }) => node);
   }
 }

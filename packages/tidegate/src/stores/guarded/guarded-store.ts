@@ -16,7 +16,8 @@ import type {
 } from "../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
 import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
-import { type Circuit, Circuits } from "./circuit.ts";
+import type { Circuit } from "./circuit.ts";
+import { Circuits } from "./circuits.ts";
 import { DenialCache } from "./denial-cache.ts";
 import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";

@@ -102,10 +102,9 @@ function serverOf(address: RedisUrl, tls: ConnectionOptions): object {
   if (kind === "single") return { ...nodes[0]!, ...plain };
   const { sentinelUsername, sentinelPassword } = address;
   const secure = address.tls ? { enableTLSForSentinelMode: true, sentinelTLS: tls } : {};
-  // If no Sentinel answers, OwnConnection tries again. The timer of ioredis would keep the process alive.
   return {
     sentinels: [...nodes],
-    sentinelRetryStrategy: null,
+
     name,
     sentinelUsername,
     sentinelPassword,

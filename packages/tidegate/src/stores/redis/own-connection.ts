@@ -72,10 +72,6 @@ export class OwnConnection implements RedisCommands {
     const endSetUp = watchSetUp(client, systemTimer, true);
     client.on("ready", () => void this.#greet(client as Redis, endSetUp));
     if (address.kind !== "sentinel") return;
-    const reconnect = () => this.#closed || client.connect().catch(() => undefined);
-    client.on("end", () =>
-      systemTimer.after(reconnectMs(this.#attempts++, random), reconnect, BACKGROUND),
-    );
     this.#stopSentinels = followSentinels(client as Redis, address, systemTimer, (warning) => {
       this.#events?.onWarning(warning);
     });
@@ -148,20 +144,18 @@ export class OwnConnection implements RedisCommands {
     else this.#waiting.add(call);
     call.atOnce = false;
     // Redis works meanwhile.
-    let cancel = systemTimer.after(
-      Math.min(waitMs, CALL_TIMEOUT_MS),
-      () => {
-        // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
-        // cost the connection. The second timer also lets data be read that arrived while this process was busy.
-        if (this.#waiting.has(call)) this.#abandon(call, waitMs);
-        else {
-          cancel = systemTimer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
-            this.#abandon(call, CALL_TIMEOUT_MS);
-          });
-        }
-      },
-      this.#isOpen || this.#keepsProcess ? undefined : BACKGROUND,
-    );
+    const giveUp = () => {
+      // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
+      // cost the connection. The second timer also lets data be read that arrived while this process was busy.
+      if (this.#waiting.has(call)) this.#abandon(call, waitMs);
+      else {
+        cancel = systemTimer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
+          this.#abandon(call, CALL_TIMEOUT_MS);
+        });
+      }
+    };
+    const options = this.#isOpen || this.#keepsProcess ? undefined : BACKGROUND;
+    let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), giveUp, options);
     try {
       const reply = await call.promise;
       this.#attempts = 0;

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { type CircuitChange, fixedWindow } from "tidegate";
 import type { Scheduler } from "tidegate/internal";
 import { createPolicy } from "../../../src/policy/policy.ts";
-import { Circuits } from "../../../src/stores/guarded/circuit.ts";
+import { Circuits } from "../../../src/stores/guarded/circuits.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualScheduler } from "../../support/manual-scheduler.ts";

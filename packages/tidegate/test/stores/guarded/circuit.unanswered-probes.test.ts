@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { StoreProtocol } from "../../../src/ports/store.ts";
-import { Circuits } from "../../../src/stores/guarded/circuit.ts";
+import { Circuits } from "../../../src/stores/guarded/circuits.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 

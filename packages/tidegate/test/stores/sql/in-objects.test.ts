@@ -95,7 +95,7 @@ test("a failing object has a circuit of its own, which later calls close without
   });
   const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
   for (let count = 0; count < 20; count += 1)
-    assert.deepEqual([await sourceOf("a"), await sourceOf("b")], ["fail-open", "store"]);
+    assert.deepEqual([await sourceOf("a"), await sourceOf("b")], ["fallback", "store"]);
   assert.equal(fetches, 5);
   for (const ms of [2_000, 2_000, -3_600_000]) {
     clock.advanceMs(ms);
@@ -136,7 +136,7 @@ test("wrong options are rejected, and a failing object gives the policy's answer
     policies: { api: { limits } },
     telemetry: { onWarning() {} },
   });
-  assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fail-open");
+  assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fallback");
   await assert.rejects(limiter.ping(), /status is 404/);
 });
 

@@ -1,0 +1,68 @@
+import type { CoordinationName, PolicyOptions } from "./policy/policy-options.ts";
+import type { Clock } from "./ports/clock.ts";
+import type { Gossip, Store } from "./ports/handles.ts";
+import type { Random } from "./ports/random.ts";
+import type { Scheduler } from "./ports/scheduler.ts";
+import type { Telemetry } from "./ports/telemetry.ts";
+import type { Timer } from "./ports/timer.ts";
+
+/** Options of createLimiter(). */
+export interface LimiterOptions<Name extends string = string> {
+  /** The policies by name; at least one. */
+  readonly policies: Readonly<Record<Name, PolicyOptions>>;
+  /**
+   * A name, such as "app", under which the process has only one limiter. Set it if a bundler or a dev server may run
+   * your module again. A later call returns the same limiter, with its counts and its connection, and applies edited
+   * policies and hooks. Other changes need a restart, and cause a warning. close() frees the name. Default: none.
+   */
+  readonly singleton?: string | undefined;
+  /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
+  readonly defaultPolicy?: NoInfer<Name> | undefined;
+  /** Keeps the counts: redisStore() shares them with other nodes. Default: the memory of this process. */
+  readonly store?: Store | undefined;
+  /** How nodes share a count. Default: "central" with a shared store, otherwise "local". A policy can set its own. */
+  readonly coordination?: CoordinationName | undefined;
+  /** Hooks for your metrics, logs and notifications, or the result of openTelemetry(). Default: none. */
+  readonly telemetry?: Telemetry | undefined;
+  /**
+   * Clock of the limiter and of the memory store that it creates, such as manualClock() in tests. A store passed in
+   * `store` has its own. Default: the system's clock.
+   */
+  readonly clock?: Clock | undefined;
+  /**
+   * Maximum size of the counts in the memory store that the limiter creates, in bytes. Also for the counts while a
+   * shared store is unavailable, and for gossip. A store in memory passed in `store` has its own. Default: 128 MiB, or
+   * less with a small heap; see {@link MemoryStoreOptions}.
+   */
+  readonly maxBytes?: number | undefined;
+  /**
+   * Number of nodes that share the store, 1 to 10,000; default 1. While the store is unavailable, policies with
+   * `onStoreFailure: "local"` divide their limits by it, unless the store has already returned the true number.
+   * Rejected without a shared store.
+   */
+  readonly expectedNodes?: number | undefined;
+  /**
+   * Region of this node, up to 64 characters; default "". It selects the node's part of the limits in policies with
+   * `regions`. Nodes gossip more often within a region than between regions.
+   */
+  readonly region?: string | undefined;
+  /**
+   * Made by gossip() from "tidegate/gossip". Policies with coordination "gossip" need it; rejected if there are none.
+   * Default: none.
+   */
+  readonly gossip?: Gossip | undefined;
+  /**
+   * For the service, the simulator and the tests of Tidegate. Any release may change it.
+   * @internal
+   */
+  readonly internal?: {
+    /** For schedule(), pending settlements, timeouts and probes. */
+    readonly timer?: Timer | undefined;
+    /** Runs work at the end of a tick of the event loop, to batch its calls. */
+    readonly scheduler?: Scheduler | undefined;
+    /** For jitter, and for the memory store that the limiter creates. */
+    readonly random?: Random | undefined;
+    /** Corrects the wall clock before it is compared with the `until` of an override. */
+    readonly clockOffsetMs?: (() => number) | undefined;
+  };
+}
